@@ -35,6 +35,7 @@ from objstore.s3.iam.endpoint import is_signed_iam_request
 from objstore.s3.iam.front import IamFront
 from objstore.s3.operations import sts
 from objstore.s3.operations.cors import cors_headers, preflight, with_cors_headers
+from objstore.s3.protocol.cors_rules import default_headers
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.query import query_of
 from objstore.s3.protocol.target import SUBRESOURCES, S3Target, is_bucket_name, is_endpoint_path, is_reserved, target_of
@@ -79,7 +80,8 @@ class S3:
             return self._serve(environ, start_response, bucket)
         name = _anonymous_bucket(environ, bucket)
         if name is None:
-            if environ["PATH_INFO"] == "/" and bucket is None and _is_unsigned_sts_request(environ):
+            is_for_service = environ["PATH_INFO"] == "/" and bucket is None
+            if is_for_service and (_is_unsigned_sts_request(environ) or self._is_default_preflight(environ)):
                 return self._serve(environ, start_response, None)
             response = self._iam.intercept(environ, self._authentication)
             if response is None and environ.get("HTTP_AUTHORIZATION") and not _is_for_swift(environ, bucket):
@@ -91,6 +93,10 @@ class S3:
         if bucket is not None or (not is_ambiguous and names is not None and names.owner(environ, name) is not None):
             return self._serve(environ, start_response, bucket)
         return self._serve_if_unrouted(environ, start_response, None)
+
+    def _is_default_preflight(self, environ: Environ) -> bool:
+        is_preflight = environ["REQUEST_METHOD"] == "OPTIONS" and "HTTP_ACCESS_CONTROL_REQUEST_METHOD" in environ
+        return is_preflight and bool(self._settings.default_cors_origins)
 
     def _serve_if_unrouted(
         self, environ: Environ, start_response: StartResponse, bucket: str | None
@@ -151,7 +157,10 @@ class S3:
             if is_signed_iam_request(environ):
                 return self._iam.endpoint.respond_to_signed(environ, self._authentication, self._clock.now().seconds)
             if sts.is_sts_request(environ) or (bucket is None and _is_unsigned_sts_request(environ)):
-                return sts.respond(environ, self._authentication, self._clock.now().seconds, self._iam.verifier)
+                response = sts.respond(environ, self._authentication, self._clock.now().seconds, self._iam.verifier)
+                origin = environ.get("HTTP_ORIGIN", "")
+                response.headers |= default_headers(self._settings.default_cors_origins, origin, "POST")
+                return response
         target = environ[TARGET] = target_of(environ["PATH_INFO"], bucket)
         query = query_of(environ).values
         if environ["REQUEST_METHOD"] == "OPTIONS":

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import Literal
+from typing import Literal, Self
 
 from objstore.config.settings import (
     SettingProblem,
@@ -21,6 +21,14 @@ from objstore.config.settings import (
 from objstore.http.client.service_url import parse_url
 
 _is_domain = re.compile(r"(?:[a-z0-9][a-z0-9-]{0,62}\.){0,20}[a-z][a-z0-9-]{0,62}").fullmatch
+_is_origin = re.compile(r"[\x21-\x7e]{1,1024}").fullmatch
+MINIO_DEFAULTS = {
+    "default_cors_origins": "*",
+    "allow_signature_v2": "yes",
+    "storage_domain": "",
+    "refuse_existing_bucket": "yes",
+}
+"""The defaults that minio_defaults selects."""
 
 
 def parse_domains(value: str) -> tuple[str, ...]:
@@ -32,6 +40,13 @@ def parse_domains(value: str) -> tuple[str, ...]:
                 f"{domain[:80]!r}: expected a domain such as sites.example.org, without a scheme or a port"
             )
     return domains
+
+
+def _origins(value: str) -> tuple[str, ...]:
+    origins = tuple(word.rstrip("/") for word in value.replace(",", " ").split())
+    if not all(map(_is_origin, origins)):
+        raise ValueError("")
+    return origins
 
 
 def _urls_or_boolean(value: str) -> bool | Literal["urls"]:
@@ -85,6 +100,25 @@ class S3Settings(Settings):
         "Whether new buckets get AWS's defaults: public access is blocked and ACLs are disabled (BucketOwnerEnforced). "
         "Most tools that set ACLs expect them to be enabled.",
     )
+    minio_defaults: bool = setting(
+        "no",
+        boolean,
+        "Whether to use MinIO's defaults where they differ from AWS's: "
+        + ", ".join(f"{key} = {value}" if value else f"an empty {key}" for key, value in MINIO_DEFAULTS.items())
+        + ". A key that is set keeps its value. `objstore server` turns this on.",
+    )
+    default_cors_origins: tuple[str, ...] = setting(
+        "",
+        SettingType(_origins, "origins such as https://*.example.com, separated by commas", is_plain=True),
+        "The origins whose pages may send any S3 request, except to a bucket that has CORS rules; * for all. Requests "
+        "still need their signatures. Browsers may send cookies only from origins that match another entry than *.",
+    )
+    refuse_existing_bucket: bool = setting(
+        "no",
+        boolean,
+        "Whether CreateBucket fails with BucketAlreadyOwnedByYou in us-east-1 too, as it does in other regions.",
+        advanced=True,
+    )
     allow_sse_c_over_http: bool = setting(
         "no",
         boolean,
@@ -121,6 +155,13 @@ class S3Settings(Settings):
     multi_delete_concurrency: int = setting(
         "32", number(1, 100), "How many keys of a DeleteObjects request are deleted concurrently.", advanced=True
     )
+
+    @classmethod
+    def from_pairs(
+        cls, pairs: Mapping[str, str], *, ignore: frozenset[str] = frozenset()
+    ) -> tuple[Self, list[SettingProblem]]:
+        found = super().from_pairs(pairs, ignore=ignore)
+        return super().from_pairs({**MINIO_DEFAULTS, **pairs}, ignore=ignore) if found[0].minio_defaults else found
 
     def problems(self) -> Iterator[SettingProblem]:
         for domain in self.storage_domain:

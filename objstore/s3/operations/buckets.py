@@ -134,7 +134,7 @@ def create(call: S3Call) -> Response:
         if lock and not info.has_object_lock:
             why = "You already own this bucket, and it has no object lock. Enable versioning and then object lock."
             raise S3Error("BucketAlreadyOwnedByYou", why, {"BucketName": bucket})
-        if call.settings.location != DEFAULT_LOCATION:
+        if call.settings.location != DEFAULT_LOCATION or call.settings.refuse_existing_bucket:
             raise S3Error("BucketAlreadyOwnedByYou", fields={"BucketName": bucket})
         _check_existing_acl(call, info)
     else:

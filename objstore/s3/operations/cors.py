@@ -1,7 +1,7 @@
 """CORS for the S3 API: PutBucketCors, GetBucketCors, DeleteBucketCors, preflight requests and response headers.
 
-The rules are in s3/protocol/cors_rules.py. Requests of the Swift API get their CORS headers from the container's
-metadata instead (proxy/handlers/cors.py).
+The rules are in s3/protocol/cors_rules.py. Where no bucket has any, the setting default_cors_origins applies. Requests
+of the Swift API get their CORS headers from the container's metadata instead (proxy/handlers/cors.py).
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from objstore.http.wsgi.response import Response
 from objstore.s3.access.settings import authorized_info, store_text
 from objstore.s3.call import S3Call
 from objstore.s3.failures import s3_error_of
-from objstore.s3.protocol.cors_rules import RULES_MAX, CorsRule, CorsRules, names_in, stored_rules
+from objstore.s3.protocol.cors_rules import RULES_MAX, CorsRule, CorsRules, default_headers, names_in, stored_rules
 from objstore.s3.protocol.documents import Content, document, parsed, text_in
 from objstore.s3.protocol.errors import S3Error
 
@@ -82,12 +82,16 @@ def preflight(call: S3Call, account: str | None) -> Response:
         raise S3Error("BadRequest", "A preflight request requires an Origin header.")
     if not method:
         raise S3Error("BadRequest", "A preflight request requires an Access-Control-Request-Method header.")
-    if call.target.bucket is None:
-        raise S3Error("AccessForbidden")
     rules = _rules_for(call, account)
-    if rules is None:
-        raise S3Error("AccessForbidden", "The bucket has no CORS rules.")
     headers = names_in(call.header("access-control-request-headers") or "")
+    if rules is None:
+        if headers is not None and (
+            found := default_headers(call.settings.default_cors_origins, origin, method, headers)
+        ):
+            return Response(HTTPStatus.OK, found)
+        if call.target.bucket is None:
+            raise S3Error("AccessForbidden")
+        raise S3Error("AccessForbidden", "The bucket has no CORS rules.")
     rule = None if headers is None else rules.rule_for(origin, method, headers)
     if rule is None or headers is None:
         raise S3Error("AccessForbidden", "No CORS rule of the bucket allows this origin, method and headers.")
@@ -112,20 +116,30 @@ def cors_headers(call: S3Call, account: str | None = None) -> dict[str, str]:
     account: As in preflight(), for a request whose signature was not accepted.
     """
     origin = call.header("origin")
-    if not origin or call.target.bucket is None:
+    if not origin:
         return {}
     try:
         rules = _rules_for(call, account)
     except S3Error:
         return {}
-    rule = rules.rule_for(origin, call.method) if rules is not None else None
+    if rules is None:
+        return default_headers(call.settings.default_cors_origins, origin, call.method)
+    rule = rules.rule_for(origin, call.method)
     return {} if rule is None else rule.response_headers(origin)
 
 
 def _rules_for(call: S3Call, account: str | None) -> CorsRules | None:
     """Returns the rules of the account's own container, or else those of the call's bucket. Raises S3Error."""
+    if call.target.bucket is None:
+        return None
     own = call.info(account, call.bucket) if account is not None else None
-    return _rules(own if own is not None and own.exists else call.bucket_info)
+    try:
+        return _rules(own if own is not None and own.exists else call.bucket_info)
+    except S3Error as error:
+        # The default origins may create a bucket, and learn that one is missing.
+        if error.code == "NoSuchBucket" and call.settings.default_cors_origins:
+            return None
+        raise
 
 
 def _rules(info: ContainerInfo) -> CorsRules | None:

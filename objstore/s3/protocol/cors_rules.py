@@ -23,6 +23,11 @@ RULES_MAX = 100
 REQUESTED_HEADERS_MAX = 256
 """The most header names in one preflight request. A request can have 160 headers and 90 items of metadata."""
 _LISTS = ("AllowedOrigin", "AllowedMethod", "AllowedHeader", "ExposeHeader")
+_EXPOSED = (
+    "Accept-Ranges", "Content-Disposition", "Content-Encoding", "Content-Range", "Date", "ETag", "Location",
+    "x-amz-bucket-region", "x-amz-delete-marker", "x-amz-request-id", "x-amz-version-id", "*",
+)  # fmt: skip
+"""The star exposes all headers, but browsers ignore it in a request with credentials."""
 _IS_NAME = re.compile(r"[!#$%&'*+\-.^_`|~0-9A-Za-z]{1,256}").fullmatch
 _IS_ORIGIN = re.compile(r"[\x21-\x7e]{1,1024}").fullmatch
 
@@ -92,7 +97,7 @@ class CorsRule:
     def response_headers(self, origin: str, headers: Sequence[str] = ()) -> dict[str, str]:
         """Returns the CORS response headers, with lower-case names.
 
-        Browser credentials are never allowed, because only a signature identifies an S3 client.
+        A bucket's rule never allows browser credentials, because only a signature identifies an S3 client.
         """
         found = {
             "access-control-allow-origin": "*" if "*" in self.origins else origin,
@@ -125,6 +130,21 @@ class CorsRules:
 
     def dump(self) -> str:
         return json.dumps([rule.content for rule in self.rules], separators=(",", ":"))
+
+
+def default_headers(origins: Sequence[str], origin: str, method: str, headers: Sequence[str] = ()) -> dict[str, str]:
+    """Returns the CORS response headers where no bucket has rules, which are none unless `origins` allows the request.
+
+    Credentials are allowed only for an origin that the operator has named. Otherwise any page could use the cookies
+    of a gateway in front of the store.
+    """
+    if method not in METHODS or not _IS_ORIGIN(origin):
+        return {}
+    is_named = any(matches(pattern, origin) for pattern in origins if pattern != "*")
+    if not is_named and "*" not in origins:
+        return {}
+    found = CorsRule((origin if is_named else "*",), METHODS, exposed=_EXPOSED).response_headers(origin, headers)
+    return found | {"access-control-allow-credentials": "true"} if is_named else found
 
 
 @lru_cache(maxsize=256)
