@@ -9,8 +9,10 @@ from pathlib import Path
 
 from objstore.cli.environment import value_of
 from objstore.cli.terminal import USAGE, CommandError
+from objstore.cluster.directory import ON_DRIVE
 
 _VARIABLE = "OBJSTORE_CLUSTER"
+_CLUSTER_FILES = ("etc", "swift.conf", ON_DRIVE)
 
 
 def allow_default_cluster(directory: argparse.Action, *, unless: Sequence[str] = ()) -> None:
@@ -61,4 +63,4 @@ def _names_cluster(word: str) -> bool:
     """Returns whether a word is an address or a path, as opposed to the name of a node, a user or a setting."""
     is_path = word.startswith((".", "~", "/", "http://", "https://")) or word.endswith((".conf", ".conf.d"))
     is_relative_path = "/" in word and not {"=", ":"} & set(word)
-    return is_path or is_relative_path or any(os.path.exists(Path(word, name)) for name in ("etc", "swift.conf"))
+    return is_path or is_relative_path or any(os.path.exists(Path(word, name)) for name in _CLUSTER_FILES)

@@ -76,7 +76,7 @@ def _login(arguments: argparse.Namespace, environ: Mapping[str, str]) -> tuple[L
     auth = arguments.auth
     directory = arguments.cluster or (Path(environ["OBJSTORE_CLUSTER"]) if environ.get("OBJSTORE_CLUSTER") else None)
     if auth is None and directory is not None:
-        return _directory_login(ClusterDirectory(directory.expanduser().resolve()), arguments)
+        return _directory_login(ClusterDirectory.named(directory), arguments)
     auth = auth or environ.get("ST_AUTH", "")
     if auth:
         user, key = arguments.user or environ.get("ST_USER", ""), arguments.key or environ.get("ST_KEY", "")

@@ -27,6 +27,7 @@ from objstore.core.text_files import TextEncodingError
 
 COMMANDS = {
     "up": "start the cluster in a directory, creating it if necessary, and run until Ctrl-C",
+    "server": "start a cluster from MinIO's command line and MINIO_* variables",
     "init": "create a cluster's directory without starting it",
     "join": "add this machine to a cluster as a node, using a join token",
     "status": "show the health, the capacity, the nodes and the drives of a running cluster",
@@ -154,6 +155,8 @@ def _module_of(command: str) -> str:
         return f"objstore.cli.objects.{command.replace(' ', '_')}"
     if command == "import":
         return "objstore.cli.importing.command"
+    if command == "server":
+        return "objstore.cli.minio.command"
     if command in ("doctor", "iam", "rescue"):
         return f"objstore.cli.{command}.command"
     return f"objstore.cli.{'objects' if command in _OBJECT_COMMANDS else 'cluster'}.{command.replace('-', '_')}"

@@ -19,12 +19,15 @@ A cluster exists if DIR/etc exists. Init writes everything to a draft directory 
 
 from __future__ import annotations
 
+import os
 from dataclasses import dataclass
 from pathlib import Path
 
 STORAGE_KINDS = ("object", "container", "account")
 DEVICE = "d1"
 MEMBERS_FILE = "cluster.json"
+ON_DRIVE = ".objstore"
+"""The name of the directory that `objstore server` keeps on a drive. No bucket can have this name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +35,15 @@ class ClusterDirectory:
     """The paths in one cluster directory. This class neither opens nor creates files."""
 
     root: Path
+
+    @classmethod
+    def named(cls, path: Path) -> ClusterDirectory:
+        """Returns the directory that a user means by a path, resolved so that all processes use the same name.
+
+        The path of a drive stands for the directory that `objstore server` keeps there.
+        """
+        root = path.expanduser().resolve()
+        return cls((root / ON_DRIVE).resolve() if os.path.isdir(root / ON_DRIVE / "etc") else root)
 
     @property
     def etc(self) -> Path:

@@ -132,7 +132,8 @@ class ConsoleApp:
         found = {"endpoint": self._storage_url(request), "version": __version__, "logins": logins}
         if self._forwarder is None:
             return _json(found)
-        return _json({**found, "forwards": True, "is_port_mapped": _is_port_mapped(request.environ)})
+        is_port_mapped = not self._endpoint.configured and _is_port_mapped(request.environ)
+        return _json({**found, "forwards": True, "is_port_mapped": is_port_mapped})
 
     def log_in(self, request: management.Request) -> management.Response:
         if self._keystone is None:
@@ -257,7 +258,7 @@ def app_factory(global_conf: Mapping[str, str], **local_conf: str) -> ConsoleApp
     settings = settings_for(ConsoleSettings, global_conf, local_conf)
     proxy = scan_server(_proxy_conf(settings, global_conf), "proxy-server", PROXY_NODE)
     scheme = "https" if proxy.settings.cert_file else "http"
-    endpoint = Endpoint(settings.storage_endpoint, scheme, proxy.address[1])
+    endpoint = Endpoint(settings.storage_endpoint or settings.public_endpoint, scheme, proxy.address[1])
     directory = ClusterDirectory(Path(settings.cluster_directory).resolve()) if settings.cluster_directory else None
     forwarder = None if settings.storage_endpoint else ProxyForwarder.to_proxy(proxy)
     callers, keystone = ConsoleAuthenticator(proxy.ini), KeystoneLogin.of_proxy(proxy.ini)

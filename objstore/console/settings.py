@@ -46,6 +46,12 @@ class ConsoleSettings(Settings):
         "The proxy's address as browsers reach it, such as https://storage.example.com. If empty, it is the page's "
         "own host with the port from proxy_conf.",
     )
+    public_endpoint: str = setting(
+        "",
+        url,
+        "The proxy's address in the shared links and the commands that the pages show. Unlike storage_endpoint, it "
+        "does not change where the pages send their own requests.",
+    )
     openid_client_id: str = setting(
         "",
         SettingType(_unquoted, "one line of text"),

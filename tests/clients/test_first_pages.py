@@ -13,11 +13,11 @@ import pytest
 from tests.clients import tools
 from tests.clients.machine import COMMANDS_S, MC
 from tests.support.cluster import until
+from tests.support.minio_start import MINIO
 from tests.support.packages import programs
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 ROOT = Path(__file__).parents[2]
-MINIO = "minio-server=2025.01.20.14.49.07"
 
 
 def command_blocks(page):

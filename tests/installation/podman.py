@@ -33,7 +33,7 @@ _HOST = "host"
 
 
 class Podman:
-    """A Podman with its own storage in `folder`, in which the image `objstore` is built from this checkout."""
+    """A Podman with its own storage in `folder`, in which the images are built from this checkout."""
 
     def __init__(self, folder: Path, stack: ExitStack) -> None:
         programs(_PACKAGES)
@@ -76,9 +76,11 @@ class Podman:
         """Builds in the machine's own network, because the build installs packages."""
         archive = installed("debian-base", _SUITE.encode(), _bootstrap) / "base.tar"
         options = ("--network", "host", "--format", "docker", "--build-arg", "BASE=localhost/debian-base")
+        build = ("build", *options, "--pull-never", "--file", "Containerfile")
         for words in (
             ("import", "--change", "ENV PIP_CERT=/etc/ssl/certs/ca-certificates.crt", archive, "localhost/debian-base"),
-            ("build", *options, "--pull-never", "--file", "Containerfile", "--tag", "docker.io/library/objstore", "."),
+            (*build, "--tag", "docker.io/library/objstore", "."),
+            (*build, "--target", "minio", "--tag", "docker.io/library/objstore:minio", "."),
         ):
             run("podman", *words, cwd=ROOT, timeout_s=BUILD_S, environ=self._environ)
 

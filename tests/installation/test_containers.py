@@ -16,6 +16,7 @@ pytestmark = pytest.mark.long
 SIGNER = Signer("admin", "a secret of the test")
 SETTINGS = {
     "OBJSTORE_SECRET_KEY": SIGNER.secret,
+    "MINIO_ROOT_PASSWORD": SIGNER.secret,
     "OBJSTORE_BUCKETS": "photos,site:public",
     "OBJSTORE_CLUSTER_SECRET": "0123456789abcdef" * 4,
 }
@@ -110,3 +111,35 @@ def test_three_nodes_form_a_cluster_survive_a_failure_and_are_recreated(podman):
         for port in (8080, 8082, 8083):
             assert request(podman, "GET", "/photos/a", port=port) == (200, BODY)
             assert request(podman, "GET", "/photos/b", port=port) == (200, b"written by two")
+
+
+def test_a_compose_file_of_minio_needs_only_another_image(podman):
+    with project(podman, "from-minio.yml") as compose:
+        compose("up", "--detach", "--no-build")
+        assert request(podman, "PUT", "/photos/a", BODY, port=9000)[0] == 200
+        assert b"objstore" in request(podman, "GET", "/", port=9001, is_signed=False)[1]
+        compose("down")
+        compose("up", "--detach", "--no-build")
+        assert request(podman, "GET", "/photos/a", port=9000) == (200, BODY)
+        container = compose("ps", "--quiet").strip()
+        podman.run("exec", container, "curl", "--fail", "http://localhost:9000/minio/health/live")
+        assert podman.run("exec", container, "objstore", "status").startswith("Health: OK")
+
+
+@pytest.mark.parametrize("image", ["objstore", "objstore:minio"])
+def test_both_images_run_minios_command_on_several_volumes(podman, image):
+    volumes = [word for number in range(1, 5) for word in ("--volume", f"drive{number}:/data{number}")]
+    keys = ("--env", f"MINIO_ROOT_USER={SIGNER.access}", "--env", f"MINIO_ROOT_PASSWORD={SIGNER.secret}")
+    options = ("--detach", "--name", "minio", "--publish", "127.0.0.1:9000:9000", *volumes, *keys)
+    try:
+        for method, body, expected in (("PUT", BODY, b""), ("GET", b"", BODY)):
+            podman.run(
+                "run", *options, "--env", "MINIO_DEFAULT_BUCKETS=photos", image, "minio", "server", "/data{1...4}"
+            )
+            until(lambda: is_healthy(podman, "minio"), "a healthy container", COMMAND_S, poll_s=1)
+            assert "is ready" in podman.run("exec", "minio", "mc", "ready", "local")
+            assert request(podman, method, "/photos/a", body, port=9000) == (200, expected)
+            podman.run("rm", "--force", "--volumes", "minio")
+    finally:
+        podman.run("rm", "--force", "--ignore", "--volumes", "minio")
+        podman.run("volume", "rm", "--all")

@@ -49,15 +49,15 @@ class Pod(Cluster):
         with open(os.open(self._files / "hosts", os.O_WRONLY | os.O_CREAT, 0o644), "w") as file:
             file.write("\n".join(lines).ljust(4095) + "\n")
 
-    def launch(self, variables: Mapping[str, str]) -> None:
-        """Runs `objstore up DIR` with these variables, without waiting for it."""
+    def launch(self, variables: Mapping[str, str], *command: object) -> None:
+        """Runs `objstore up DIR`, or another command, with these variables and without waiting for it."""
         assert self._process is None or self._process.poll() is not None, "running already"
         self._tokens.clear()
         with open(self.output_file, "wb") as output, warnings.catch_warnings():
             # eventlet warns at every fork of a process that has imported it, and preexec_fn implies a fork.
             warnings.simplefilter("ignore", DeprecationWarning)
             self._process = subprocess.Popen(
-                [*self.within, *TODAY, "up", self.directory.root],
+                [*self.within, *map(str, command or (*TODAY, "up", self.directory.root))],
                 env={"PATH": os.environ["PATH"], **variables},
                 stdin=subprocess.DEVNULL,
                 stdout=output,

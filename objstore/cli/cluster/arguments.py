@@ -118,7 +118,7 @@ def _cluster(text: str) -> Path | str:
 
 def directory_of(arguments: argparse.Namespace) -> ClusterDirectory:
     """Returns DIR with its resolved path, so that all processes of the cluster use the same name."""
-    return ClusterDirectory(arguments.directory.expanduser().resolve())
+    return ClusterDirectory.named(arguments.directory)
 
 
 def cluster_argument(arguments: argparse.Namespace) -> str:

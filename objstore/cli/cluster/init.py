@@ -6,10 +6,10 @@ import argparse
 import re
 from dataclasses import replace
 from functools import partial
-from pathlib import Path
 
 from objstore.cli.cluster.arguments import add_optional_directory, directory_or_default
 from objstore.cli.cluster.options import owner_key, tls_options, website_options
+from objstore.cli.drive_lists import DriveList
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.policies.definition import PolicyDefinition
@@ -68,9 +68,10 @@ def add_plan_arguments(parser: argparse.ArgumentParser) -> None:
     plan.add_argument(
         "--drives",
         nargs="+",
-        type=Path,
+        action=DriveList,
         metavar="PATH",
-        help="store the data on these drives instead of in DIR, with one replica on each of up to three",
+        help="store the data on these drives instead of in DIR, with one replica on each of up to three; a path may "
+        "have a range, as in /mnt/d{1...4}",
     )
     plan.add_argument(
         "--nodes",
@@ -86,7 +87,7 @@ def add_plan_arguments(parser: argparse.ArgumentParser) -> None:
     )
     plan.add_argument(
         "--bind",
-        type=_host,
+        type=host_address,
         default="",
         metavar="IP",
         help=f"address of the proxy (default: {_DEFAULT.ip}, or the node's address with --zone)",
@@ -96,6 +97,13 @@ def add_plan_arguments(parser: argparse.ArgumentParser) -> None:
         type=_port,
         default=_DEFAULT.port,
         help="port of the proxy, or 0 for any free port (default: %(default)s)",
+    )
+    plan.add_argument(
+        "--console-bind",
+        type=host_address,
+        default="",
+        metavar="IP",
+        help="address of the browser console (default: the proxy's)",
     )
     plan.add_argument(
         "--console-port",
@@ -165,8 +173,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     else:
         make(directory, arguments)
     owner_key.store(directory, pair, terminal.environ)
-    if arguments.console_port:
-        console_file.make(directory, Fs(), arguments.console_port)
+    if arguments.console_port or arguments.console_bind:
+        console_file.make(directory, Fs(), arguments.console_port, arguments.console_bind)
     tls_options.apply(directory, arguments)
     website_options.apply(directory, arguments)
     state_guarantees(directory, arguments, terminal)
@@ -282,7 +290,8 @@ def _plan(arguments: argparse.Namespace, proxy_ip: str) -> InitPlan:
     )
 
 
-def _host(text: str) -> str:
+def host_address(text: str) -> str:
+    """Parses the address of a server without a port, as an argparse type."""
     host = text.strip().removeprefix("[").removesuffix("]")
     if not re.fullmatch(r"[\w.:%-]{0,253}", host, re.ASCII) or host.count(":") == 1 or ".." in host:
         raise argparse.ArgumentTypeError("expected an IP address such as 0.0.0.0, without a port; --port sets the port")

@@ -51,10 +51,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     path = arguments.directory or value_of(terminal.environ, "OBJSTORE_CLUSTER")
-    directory = ClusterDirectory(Path(path).expanduser().resolve()) if path else None
     deadline = time.monotonic() + arguments.wait
     probe = _SERVING if arguments.readable else _READY
-    while problem := _directory_problem(directory, probe) if directory else _default_problem(terminal.environ, probe):
+    while problem := _directory_problem(Path(path), probe) if path else _default_problem(terminal.environ, probe):
         if time.monotonic() >= deadline:
             raise CommandError(f"not ready: {problem}", code=FAILED)
         time.sleep(_RETRY_S)
@@ -89,8 +88,9 @@ def _default_problem(environ: Mapping[str, str], probe: str) -> str:
     return problem
 
 
-def _directory_problem(directory: ClusterDirectory, probe: str) -> str:
+def _directory_problem(path: Path, probe: str) -> str:
     """Returns the reason why the directory's node is not ready, or ""."""
+    directory = ClusterDirectory.named(path)
     if not directory.exists:
         return f"{directory.root}: no cluster here; create one with: objstore up {directory.root}"
     if not directory.has_proxy:

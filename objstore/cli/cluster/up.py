@@ -17,7 +17,8 @@ from objstore.cli.cluster import init, recovery, traffic
 from objstore.cli.cluster.arguments import add_optional_directory, directory_or_default
 from objstore.cli.cluster.banner import banner
 from objstore.cli.cluster.options import initial_buckets, log_options, owner_key, peers, tls_options, website_options
-from objstore.cli.cluster.options.initial_buckets import BucketCreation, InitialBucket
+from objstore.cli.cluster.options.declared import Declaration
+from objstore.cli.cluster.options.initial_buckets import BucketCreation, InitialBucket, StartStep
 from objstore.cli.cluster.ring_changes import as_command_errors
 from objstore.cli.terminal import EX_CONFIG, OK, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
@@ -59,9 +60,10 @@ ignores the options that describe a new cluster. SIGHUP reloads the configuratio
 If DIR was lost, the same command restores it from the drives, in any order and at any mount points. This needs the
 owner's key, OBJSTORE_CLUSTER_SECRET or OBJSTORE_RECOVERY_KEY.
 
-Every option can also be set as a variable, such as OBJSTORE_PORT for --port. OBJSTORE_BIND, OBJSTORE_PORT and
---console-port also change an existing cluster. OBJSTORE_ACCESS_KEY and OBJSTORE_SECRET_KEY (or their _FILE forms, or
-MINIO_ROOT_USER and MINIO_ROOT_PASSWORD) set the key of the cluster's owner.
+Every option can also be set as a variable, such as OBJSTORE_PORT for --port. OBJSTORE_BIND, OBJSTORE_PORT,
+--console-bind and --console-port also change an existing cluster. OBJSTORE_ACCESS_KEY and OBJSTORE_SECRET_KEY (or their
+_FILE forms, or MINIO_ROOT_USER and MINIO_ROOT_PASSWORD) set the key of the cluster's owner. Only objstore server reads
+MinIO's other variables.
 """
 _GRACE_S = 1.3
 """The time for a process without requests to exit."""
@@ -72,6 +74,7 @@ _log = logging.getLogger("objstore.up")
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_optional_directory(parser)
     parser.add_argument("--detach", action="store_true", help="continue in the background once all servers are ready")
+    parser.add_argument("--quiet", action="store_true", help="do not print the endpoints and keys after the start")
     parser.add_argument("--show-key", action="store_true", help="print the user's key even if this is not a terminal")
     parser.add_argument(
         "--no-daemons", action="store_true", help="run only the servers, without replication or other background repair"
@@ -104,13 +107,18 @@ def _seconds(text: str) -> float:
     raise argparse.ArgumentTypeError(f"{text!r}: expected a number of seconds from 0 to {_GRACE_MAX_S}")
 
 
-def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
+def run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declaration | None = None) -> int:
+    """declaration: What `objstore server` has read from MinIO's variables, beyond the options."""
     tls_options.check(arguments)
+    if declaration is None and (unread := owner_key.other_minio_variables(terminal.environ)):
+        terminal.report_problem(
+            f"warning: up does not read {', '.join(unread)}; use objstore server for MinIO's variables"
+        )
     with log_options.applied(arguments, directory_or_default(arguments, terminal.environ)):
-        return _run(arguments, terminal)
+        return _run(arguments, terminal, declaration)
 
 
-def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
+def _run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declaration | None) -> int:
     directory = directory_or_default(arguments, terminal.environ)
     pair = owner_key.chosen_pair(terminal.environ)
     is_restored = False
@@ -139,13 +147,16 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     _check_drives(directory, arguments, terminal)
     has_daemons, has_console = not arguments.no_daemons, not arguments.no_console
     if has_console:
-        _make_console(directory, arguments.console_port, terminal)
+        _make_console(directory, arguments, terminal)
     tls_options.apply(directory, arguments)
     website_options.apply(directory, arguments)
-    shows_key = arguments.show_key or terminal.shows_secrets
+    start_steps = declaration.apply(directory, terminal.report_problem) if declaration else []
+    shows_key = arguments.show_key or (terminal.shows_secrets and not arguments.quiet)
     recovery.announce_recovery_key(directory, terminal, shows_key=shows_key)
 
     def greet() -> None:
+        if arguments.quiet:
+            return
         for line in banner(
             directory,
             terminal.environ,
@@ -162,6 +173,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         has_daemons=has_daemons,
         has_console=has_console,
         buckets=arguments.buckets,
+        start_steps=start_steps,
         grace_s=arguments.graceful_timeout,
     )
     if not arguments.detach:
@@ -224,6 +236,7 @@ def supervise(
     has_daemons: bool = True,
     has_console: bool = True,
     buckets: Sequence[InitialBucket] = (),
+    start_steps: Sequence[StartStep] = (),
     grace_s: float | None = None,
 ) -> int:
     """Runs all servers and daemons of a directory until they are stopped, and returns the exit code.
@@ -235,7 +248,7 @@ def supervise(
         return outcome.failed([f"{directory.root}: another supervisor has just started here"])
     current.set_title("supervisor", "-", str(directory.root))
     logs.log_to_file(directory.log_file("supervisor", "-"))
-    creation = BucketCreation(directory, buckets)
+    creation = BucketCreation(directory, buckets, start_steps)
     creation.begin()
     lease = config_follower.new_lease(directory)
 
@@ -301,7 +314,9 @@ def _move_addresses(directory: ClusterDirectory, arguments: argparse.Namespace) 
     ip = arguments.bind if "bind" in arguments.in_environment else ""
     port = arguments.port if "port" in arguments.in_environment else 0
     try:
-        addresses.move(directory, Fs(), ip=ip, port=port, console_port=arguments.console_port)
+        addresses.move(
+            directory, Fs(), ip=ip, port=port, console_ip=arguments.console_bind, console_port=arguments.console_port
+        )
     except InitError as error:
         raise CommandError(str(error)) from None
     except OSError as error:
@@ -320,12 +335,12 @@ def _check_drives(directory: ClusterDirectory, arguments: argparse.Namespace, te
             terminal.report_problem(f"{path} is not a drive of this cluster; add it with: {command}")
 
 
-def _make_console(directory: ClusterDirectory, port: int, terminal: Terminal) -> None:
+def _make_console(directory: ClusterDirectory, arguments: argparse.Namespace, terminal: Terminal) -> None:
     """Creates the console's configuration if it is missing, as in a cluster from an earlier release."""
     try:
         # Problems in other files are reported later, when the whole configuration is checked.
         with contextlib.suppress(ConfigError, MembersError):
-            console_file.make(directory, Fs(), port)
+            console_file.make(directory, Fs(), arguments.console_port, arguments.console_bind)
     except OSError as error:
         terminal.report_problem(
             f"{directory.console_conf}: cannot be written ({error.strerror}); the browser console is unavailable"

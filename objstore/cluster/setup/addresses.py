@@ -13,20 +13,22 @@ from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import Address, CannotListen, format_address, listen
 
 
-def move(directory: ClusterDirectory, fs: Fs, *, ip: str = "", port: int = 0, console_port: int = 0) -> None:
+def move(
+    directory: ClusterDirectory, fs: Fs, *, ip: str = "", port: int = 0, console_ip: str = "", console_port: int = 0
+) -> None:
     """Writes new addresses to the files of a stopped cluster. Empty and unchanged values change nothing.
 
     The console follows the proxy to a new IP address unless it was given an address of its own.
     Raises InitError if an address is unavailable, in which case nothing was changed. Raises ConfigError or OSError.
     """
-    if not (ip or port or console_port) or not directory.has_proxy:
+    if not (ip or port or console_ip or console_port) or not directory.has_proxy:
         return
     servers = scan_servers(directory)
     by_role = {server.role: server for server in servers if server.node == PROXY_NODE}
     proxy, console = by_role["proxy-server"], by_role.get("console")
     moves = [(proxy, (ip or proxy.address[0], port or proxy.address[1]))]
     if console is not None:
-        console_ip = ip if ip and console.address[0] == proxy.address[0] else console.address[0]
+        console_ip = console_ip or (ip if ip and console.address[0] == proxy.address[0] else console.address[0])
         # The console is written first, so that it still follows the proxy if the start is interrupted and repeated.
         moves.insert(0, (console, (console_ip, console_port or console.address[1])))
     ports = [server.address[1] for server in servers if server.node != PROXY_NODE] + [each[1] for _, each in moves]

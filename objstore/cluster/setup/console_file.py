@@ -18,16 +18,17 @@ _ABOVE_PROXY = 10
 _PORT_LAST = 65_535
 
 
-def make(directory: ClusterDirectory, fs: Fs, port: int = 0) -> None:
+def make(directory: ClusterDirectory, fs: Fs, port: int = 0, ip: str = "") -> None:
     """Writes a file for a console with the proxy's address and certificate, on `port` or a free one above the proxy's.
 
+    ip: Another address than the proxy's.
     Raises ConfigError or MembersError, and OSError if the file cannot be written.
     """
     if directory.console_conf.exists() or not directory.has_proxy:
         return
     servers = scan_servers(directory)
     proxy = next(server for server in servers if server.node == PROXY_NODE)
-    ip, proxy_port = proxy.address
+    ip, proxy_port = ip or proxy.address[0], proxy.address[1]
     taken = _ports(directory, servers)
     ports = range(proxy_port + _ABOVE_PROXY, _PORT_LAST + 1)
     port = port or next((each for each in ports if each not in taken and is_free((ip, each))), 0) or free_port(ip)

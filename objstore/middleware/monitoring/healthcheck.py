@@ -21,6 +21,8 @@ from objstore.http.wsgi.response import Response
 
 _PATH = "/healthcheck"
 _SERVING = "/health/serving"
+_MINIO_LIVE = "/minio/health/live"
+"""Compose files start their applications when this path responds, so it also waits for the initial buckets."""
 _MINIO_CLUSTER = "/minio/health/cluster"
 _MINIO_READ = "/minio/health/cluster/read"
 _QUESTIONS = {
@@ -28,7 +30,7 @@ _QUESTIONS = {
     "/health/ready": ReadinessQuestion.WRITE,
     "/health/readable": ReadinessQuestion.READ,
     _SERVING: ReadinessQuestion.READ,
-    "/minio/health/live": None,
+    _MINIO_LIVE: None,
     "/minio/health/ready": ReadinessQuestion.WRITE,
     _MINIO_CLUSTER: ReadinessQuestion.WRITE,
     _MINIO_READ: ReadinessQuestion.READ,
@@ -73,7 +75,7 @@ class Healthcheck:
 
     def _is_pending(self, path: str, readiness: Readiness) -> bool:
         """Returns whether the probe waits for buckets. None does while the cluster cannot create them."""
-        if path != _SERVING and _QUESTIONS[path] is not ReadinessQuestion.WRITE:
+        if path not in (_SERVING, _MINIO_LIVE) and _QUESTIONS[path] is not ReadinessQuestion.WRITE:
             return False
         is_listed = bool(self._pending_path) and os.path.exists(self._pending_path)
         return is_listed and readiness.is_ready(ReadinessQuestion.WRITE)
@@ -81,9 +83,10 @@ class Healthcheck:
     def _probe_response(self, environ: Environ) -> Response:
         path, headers = environ["PATH_INFO"], {"cache-control": "no-store"}
         question = _QUESTIONS[path]
-        if question is None:
-            return Response(HTTPStatus.OK, headers)
         readiness: Readiness = environ[READINESS]
+        if question is None:
+            is_pending = self._is_pending(path, readiness)
+            return Response(HTTPStatus.SERVICE_UNAVAILABLE if is_pending else HTTPStatus.OK, headers)
         if path in _QUORUM_HEADERS:
             headers[_QUORUM_HEADERS[path]] = str(readiness.quorum(question))
         if path == _MINIO_CLUSTER and "maintenance=true" in environ.get("QUERY_STRING", "").split("&"):

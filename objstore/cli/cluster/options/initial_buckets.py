@@ -1,5 +1,7 @@
 """The --buckets option of `objstore up`, and the process that creates those buckets through the local proxy.
 
+The process also runs the other steps of a start that need a running cluster (declared.py).
+
 The process is one of the supervisor's programs, so the cluster is reported ready only when the buckets exist. If too
 few servers respond for a while, the start completes anyway, and the process keeps trying. Until it succeeds, the file
 DIR/run/buckets.pending exists.
@@ -12,9 +14,10 @@ import logging
 import re
 import signal
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing
 from dataclasses import dataclass
+from functools import partial
 
 from objstore.admin.buckets import public_access
 from objstore.admin.buckets.s3_client import S3Client, S3Credentials, S3Refused
@@ -32,6 +35,7 @@ from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import PROXY_NODE, scan_server
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.events import EventQueueError
 from objstore.runtime.disk.errors import unless_full
 from objstore.runtime.process.supervisor import CannotStart
 from objstore.runtime.process.worker import Program, Worker
@@ -60,6 +64,19 @@ class InitialBucket:
     def level(self) -> str | None:
         """The level of `objstore bucket set --public` that the bucket must have."""
         return None if self.is_public is None else "list" if self.is_public else "no"
+
+
+@dataclass(frozen=True, slots=True)
+class StartStep:
+    """An idempotent change to a cluster that has just started.
+
+    what: Completes the sentence "cannot …".
+    run: Gets the owner's account. It is repeated if it raises ClientError or EventQueueError, and CannotStart ends the
+    start.
+    """
+
+    what: str
+    run: Callable[[ClusterDirectory, Account], None]
 
 
 def bucket_list(text: str) -> tuple[InitialBucket, ...]:
@@ -92,14 +109,20 @@ def check_possible(directory: ClusterDirectory, buckets: Sequence[InitialBucket]
 class BucketCreation:
     """The creation of buckets during one run of the supervisor."""
 
-    def __init__(self, directory: ClusterDirectory, buckets: Sequence[InitialBucket]) -> None:
+    def __init__(
+        self, directory: ClusterDirectory, buckets: Sequence[InitialBucket], steps: Sequence[StartStep] = ()
+    ) -> None:
         self._directory = directory
         self._buckets = buckets
+        self._steps = [
+            *(StartStep(f"create the bucket {each.name}", partial(_create, each)) for each in buckets),
+            *steps,
+        ]
         self._wait_s = 0.0
 
     def begin(self) -> None:
         """Records whether buckets are pending. The caller must hold the supervisor's lock."""
-        if self._buckets:
+        if self._steps:
             with unless_full():
                 self._directory.buckets_pending.touch()
             self._wait_s = _WAIT_FOR_PEERS_S if is_multi_node(self._directory) else _WAIT_S
@@ -117,12 +140,12 @@ class BucketCreation:
         # Every request is idempotent, so the process may end at any moment.
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
         deadline, pause_s, last_logged = time.monotonic() + wait_s, _PAUSE_FIRST_S, ""
-        left = list(self._buckets)
+        left = list(self._steps)
         if not wait_s:
             worker.ready()
         while problem := self._attempt(left):
             if problem != last_logged:
-                _log.warning("cannot create the bucket %s yet, and will retry: %s", left[0].name, problem)
+                _log.warning("cannot %s yet, and will retry: %s", left[0].what, problem)
                 last_logged = problem
             if time.monotonic() >= deadline or problem == _FULL:
                 worker.ready()
@@ -132,20 +155,18 @@ class BucketCreation:
         _log.info("buckets exist count=%d", len(self._buckets))
         worker.ready()
 
-    def _attempt(self, left: list[InitialBucket]) -> str:
-        """Creates buckets and removes them from `left`. Returns a temporary problem, or "". Raises CannotStart."""
-        pairs = _s3_pairs(self._directory)
+    def _attempt(self, left: list[StartStep]) -> str:
+        """Runs steps and removes them from `left`. Returns a temporary problem, or "". Raises CannotStart."""
         try:
             with closing(self._session()) as session:
                 while left:
-                    if pairs:
-                        _set_up(S3Client(Account(session), pairs), left[0])
-                    else:
-                        _set_up_without_s3(Account(session), left[0])
+                    left[0].run(self._directory, Account(session))
                     del left[0]
+        except EventQueueError as error:
+            return str(error)
         except ClientError as error:
             if isinstance(error, RequestRefused) and error.status in _PERMANENT:
-                raise CannotStart([f"--buckets: cannot set up {left[0].name}: {error}"]) from None
+                raise CannotStart([f"cannot {left[0].what}: {error}"]) from None
             is_full = isinstance(error, RequestRefused) and error.status == HTTPStatus.INSUFFICIENT_STORAGE
             return _FULL if is_full else str(error)
         return ""
@@ -159,7 +180,14 @@ class BucketCreation:
         return Session(PasswordV1(f"{url}/auth/v1.0", user.identity, user.key), TlsTrust(is_insecure=True), retries=0)
 
 
-def _s3_pairs(directory: ClusterDirectory) -> list[S3Credentials]:
+def _create(bucket: InitialBucket, directory: ClusterDirectory, account: Account) -> None:
+    if pairs := owners_credentials(directory):
+        _set_up(S3Client(account, pairs), bucket)
+    else:
+        _set_up_without_s3(account, bucket)
+
+
+def owners_credentials(directory: ClusterDirectory) -> list[S3Credentials]:
     """Returns the owner's keys that can sign a request. There are none if the proxy does not serve the S3 API."""
     user = main_user(directory)
     pairs = pairs_of(directory, user) if user and s3_settings(directory.proxy_conf).enabled else []

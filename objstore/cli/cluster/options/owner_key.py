@@ -9,6 +9,7 @@ from objstore.admin.users.access_key_file import AccessKeyFile
 from objstore.admin.users.owner import OWNER, add_owner, set_owner_key
 from objstore.admin.users.user_file import UserError
 from objstore.cli.environment import secret
+from objstore.cli.known_variables import minio_variables
 from objstore.cli.terminal import CommandError
 from objstore.cluster.directory import ClusterDirectory
 from objstore.core.errors import LockTimeout
@@ -38,6 +39,12 @@ def chosen_pair(environ: Mapping[str, str]) -> KeyPair | None:
                 raise CommandError(f"{name} {problem}")
         return KeyPair.chosen(key_id, OWNER, key)
     return None
+
+
+def other_minio_variables(environ: Mapping[str, str]) -> list[str]:
+    """Returns the names of the MINIO_* variables that are set, apart from the keys."""
+    keys = {name for pair in VARIABLES for name in pair}
+    return [name for name in minio_variables(environ) if name.removesuffix("_FILE") not in keys]
 
 
 def store(

@@ -1,0 +1,122 @@
+"""Settings and event targets that a start declares, as MinIO's variables do, and that last until a start omits them.
+
+DIR/etc/declared.json records what the previous declaration has changed:
+
+    {"settings": {"s3api.location": null}, "targets": ["PRIMARY"]}
+
+Each setting has the value that the node had before, or null if it had none. The settings are lines in this node's
+files, because a cluster that has not started cannot store a shared version. Every node gets the same variables.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any
+
+from objstore.admin.configuration.catalog import NodeCatalog
+from objstore.admin.configuration.ini_edits import IniDraft
+from objstore.admin.event_targets import EventTargets
+from objstore.cli.cluster.options.initial_buckets import StartStep
+from objstore.cli.terminal import CommandError
+from objstore.client.account import Account
+from objstore.cluster.configuration.record import read_record
+from objstore.cluster.directory import ClusterDirectory
+from objstore.container.passes.notify.addresses import TargetAddress
+from objstore.core.errors import DomainError
+from objstore.core.events.targets import EventTarget
+from objstore.runtime.disk.fs import Fs
+
+_FILE_NAME = "declared.json"
+
+
+@dataclass(slots=True)
+class Declaration:
+    """What one start declares.
+
+    settings: Values by full name. They take precedence over those of `objstore config set`.
+    defaults: The same for values over which `objstore config set` takes precedence.
+    secrets: The content of files in DIR/etc to which settings refer, by name.
+    steps: Further changes that need the running cluster.
+    """
+
+    settings: dict[str, str] = field(default_factory=dict)
+    defaults: dict[str, str] = field(default_factory=dict)
+    secrets: dict[str, str] = field(default_factory=dict, repr=False)
+    targets: list[tuple[EventTarget, TargetAddress]] = field(default_factory=list)
+    steps: list[StartStep] = field(default_factory=list)
+
+    def apply(self, directory: ClusterDirectory, warn: Callable[[str], None]) -> Sequence[StartStep]:
+        """Edits the files of a stopped node, and returns what is left to do once it runs. Raises CommandError."""
+        try:
+            record = _read(directory)
+            for name, text in self.secrets.items():
+                _write_if_changed(directory, name, text)
+            self._apply_settings(directory, record, warn)
+        except DomainError as error:
+            raise CommandError(str(error)) from None
+        except OSError as error:
+            raise CommandError(f"{directory.etc}: cannot store the settings ({error.strerror})") from None
+        has_targets = self.targets or record["targets"]
+        return [
+            *([StartStep("set up the event targets", partial(_set_targets, self))] if has_targets else []),
+            *self.steps,
+        ]
+
+    def _apply_settings(self, directory: ClusterDirectory, record: dict[str, Any], warn: Callable[[str], None]) -> None:
+        config, draft = read_record(directory).config, IniDraft()
+        node, earlier = NodeCatalog(directory, draft), record["settings"]
+        wanted = {name: value for name, value in self.defaults.items() if config.value(name) is None} | self.settings
+        values: dict[str, str | None] = {}
+        for name, previous in earlier.items():
+            values[name] = previous if config.value(name) is None else config.value(name)
+        before = {}
+        for name, value in wanted.items():
+            if config.value(name) not in (None, value):
+                warn(f"warning: a variable of this start overrides the value that objstore config has for {name}")
+            if places := node.places(name):
+                before[name] = earlier[name] if name in earlier else node.value(places[0].place)
+                values[name] = value
+        places_and_values = [(each.place, value) for name, value in values.items() for each in node.places(name)]
+        draft.put({place: draft.line_for(place, value) for place, value in places_and_values})
+        # The record names a setting before its line changes, and until the line is restored.
+        _write(directory, {**record, "settings": earlier | before})
+        draft.write()
+        _write(directory, {**record, "settings": before})
+
+
+def _set_targets(declaration: Declaration, directory: ClusterDirectory, account: Account) -> None:
+    record, names = _read(directory), [target.name for target, _ in declaration.targets]
+    _write(directory, {**record, "targets": sorted({*record["targets"], *names})})
+    targets = EventTargets(directory.etc)
+    live = targets.registry().live
+    for target, address in declaration.targets:
+        targets.put(target, address)
+    for name in record["targets"]:
+        if name in live and name not in names:
+            targets.remove(live[name])
+    _write(directory, {**record, "targets": sorted(names)})
+
+
+def _read(directory: ClusterDirectory) -> dict[str, Any]:
+    path = directory.etc / _FILE_NAME
+    try:
+        found = json.loads(path.read_bytes())
+        return {"settings": dict(found["settings"]), "targets": list(found["targets"])}
+    except FileNotFoundError:
+        return {"settings": {}, "targets": []}
+    except (ValueError, TypeError, KeyError):
+        raise CommandError(f"{path}: is damaged; remove it, and the settings that it recorded stay in effect") from None
+
+
+def _write(directory: ClusterDirectory, record: Mapping[str, Any]) -> None:
+    _write_if_changed(directory, _FILE_NAME, json.dumps(record, indent=1, sort_keys=True))
+
+
+def _write_if_changed(directory: ClusterDirectory, name: str, text: str) -> None:
+    """Writes a file in DIR/etc. An unchanged one is not written, so that a node with a full drive can start."""
+    path, content = directory.etc / name, f"{text}\n".encode()
+    if not path.exists() or path.read_bytes() != content:
+        Fs().replace_file(str(path), content, 0o600)

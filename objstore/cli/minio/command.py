@@ -1,0 +1,198 @@
+"""objstore server DRIVE...: starts a cluster from MinIO's command line and variables, by way of `objstore up`."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from pathlib import Path
+
+from objstore.cli.cluster import init, up
+from objstore.cli.cluster.options import owner_key
+from objstore.cli.cluster.options.initial_buckets import InitialBucket
+from objstore.cli.cluster.options.peers import SECRET_VARIABLE, given_secret
+from objstore.cli.environment import option_value, parse_with_variables
+from objstore.cli.minio import openid, settings, volumes
+from objstore.cli.minio.equivalents import warning_for
+from objstore.cli.minio.redundancy import scheme_for
+from objstore.cli.minio.variables import SECRETS, MinioVariables
+from objstore.cli.minio.volumes import MinioVolumes
+from objstore.cli.terminal import USAGE, CommandError, Terminal
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.policies.guarantees import scheme_text
+from objstore.config.server import ROLE_PORTS
+from objstore.core.policy import ErasureScheme
+from objstore.erasure.library import unavailable_reason
+
+EXAMPLE = """\
+example:
+  objstore server /data --console-address :9001
+  objstore server /mnt/d{1...4}                  erasure coding, with MinIO's parity for that many drives
+  objstore server http://node{1...4}/data        on each of four machines, with the same root keys
+
+The command runs objstore up in the foreground with MinIO's defaults, and keeps the cluster's directory in the folder
+.objstore of a drive. Other commands accept that drive as DIR. It reads MinIO's common variables and those of objstore
+up, and warns of every other MINIO_* variable. Each folder on a drive becomes a bucket.
+"""
+_PORT, _CONSOLE_PORT, _EVERYWHERE = 9000, 9001, "0.0.0.0"
+_DEFAULT_KEY = "minioadmin"
+_ACCESS_KEY, _SECRET_KEY = owner_key.VARIABLES[0]
+_REFUSED = {
+    "--ftp": "objstore has no FTP server",
+    "--sftp": "objstore has no SFTP server",
+    "--config": "give the drives and the addresses on the command line instead",
+}
+
+Warn = Callable[[str], None]
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.allow_abbrev = False
+    add = parser.add_argument
+    add("volumes", nargs="*", metavar="DRIVE", help="a path, or http://HOST/PATH (default: $MINIO_VOLUMES)")
+    add("--address", default="", metavar="[HOST]:PORT", help=f"address of the API (default: :{_PORT})")
+    add(
+        "--console-address",
+        default="",
+        metavar="[HOST]:PORT",
+        help=f"address of the console (default: :{_CONSOLE_PORT})",
+    )
+    add(
+        "--certs-dir",
+        "-S",
+        metavar="FOLDER",
+        help="serve HTTPS with public.crt and private.key (default: ~/.minio/certs)",
+    )
+    add("--quiet", action="store_true", help="do not print the endpoints and keys after the start")
+    add("--anonymous", action="store_true", help="as --quiet, and never log requests; errors may still name objects")
+    add("--json", action="store_true", help="log one JSON object per line")
+    add("--dir", type=Path, metavar="DIR", help="keep the cluster's directory, with its secrets, here instead")
+    for flag in (*_REFUSED, "--config-dir"):
+        add(flag, *["-C"] * (flag == "--config-dir"), help=argparse.SUPPRESS)
+
+
+def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
+    for flag, reason in _REFUSED.items():
+        if getattr(arguments, flag[2:]) is not None:
+            raise CommandError(f"{flag} is not supported: {reason}", code=USAGE)
+    variables, warn = MinioVariables.load(terminal.environ), terminal.report_problem
+    from_variable = variables.text("MINIO_VOLUMES").split()
+    given = volumes.parse_volumes(arguments.volumes or from_variable)
+    drives = given.own_drives(option_value(terminal.environ, "OBJSTORE_PEER_NAME"))
+    directory = ClusterDirectory.named(arguments.dir) if arguments.dir else volumes.directory_on(drives)
+
+    # The translation of each option of `up` is its variable, which also applies to an existing cluster.
+    environ = {"OBJSTORE_LOG": "stdout", **{name: value for name, value in terminal.environ.items() if value}}
+    environ |= _keys(variables, environ, warn, has_peers=bool(given.peers))
+    environ |= _addresses(arguments, variables, environ, given.port)
+    environ |= _certificates(arguments, environ, warn)
+    environ |= _cluster(variables, given, environ, warn)
+    environ |= {"OBJSTORE_QUIET": "true"} if arguments.quiet or arguments.anonymous else {}
+    environ |= {"OBJSTORE_LOG_FORMAT": "json"} if arguments.json else {}
+    environ |= {} if variables.is_on("MINIO_BROWSER", True) else {"OBJSTORE_NO_CONSOLE": "true"}
+    parser = argparse.ArgumentParser(prog="objstore up")
+    up.add_arguments(parser)
+    options = parse_with_variables(parser, [str(directory.root), "--drives", *map(str, drives)], environ)
+
+    declaration = settings.declaration_of(variables)
+    openid.declare(variables, declaration, warn)
+    folders = map(InitialBucket, volumes.folder_buckets(drives, warn, has_peers=bool(given.peers)))
+    buckets = [*folders, *settings.default_buckets(variables, declaration), *options.buckets]
+    options.buckets = tuple({each.name: each for each in buckets}.values())
+    # MinIO logs no requests, so its users have no rotation for a container's log.
+    levels = declaration.settings if arguments.anonymous else declaration.defaults
+    levels |= {f"{role}.log_level": "warning" for role in ROLE_PORTS}
+    for name in variables.unread():
+        warn(warning_for(name))
+    if default := option_value(terminal.environ, "OBJSTORE_CLUSTER"):
+        volumes.publish(directory, Path(default))
+    return up.run(options, replace(terminal, environ=environ), declaration)
+
+
+def _keys(variables: MinioVariables, environ: Mapping[str, str], warn: Warn, *, has_peers: bool) -> dict[str, str]:
+    """Returns the variables for the owner's keys, and for the secret that the peers derive from them."""
+    given = {name: variables.exact(name) for names in owner_key.VARIABLES[1:] for name in names}
+    own = {name: value for name, value in environ.items() if name.startswith("OBJSTORE_")}
+    pair = owner_key.chosen_pair(own | given)
+    # MinIO's image reads these two secrets of Docker without any variable.
+    files = {f"{_ACCESS_KEY}_FILE": str(SECRETS / "access_key"), f"{_SECRET_KEY}_FILE": str(SECRETS / "secret_key")}
+    if pair is None and all(map(os.path.exists, files.values())):
+        pair = owner_key.chosen_pair(files)
+    key_id, key = (_DEFAULT_KEY, _DEFAULT_KEY) if pair is None else (pair.id, pair.secret)
+    if key == _DEFAULT_KEY:
+        warn("warning: the root keys are the well-known defaults; set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD")
+    found = {_ACCESS_KEY: key_id, _SECRET_KEY: key} | dict.fromkeys(files, "")
+    if has_peers and not given_secret(environ):
+        found[SECRET_VARIABLE] = f"the root keys\n{key_id}\n{key}\n."
+    return found
+
+
+def _addresses(
+    arguments: argparse.Namespace, variables: MinioVariables, environ: Mapping[str, str], url_port: int
+) -> dict[str, str]:
+    found = {
+        name: option_value(environ, f"OBJSTORE_{name}") for name in ("BIND", "PORT", "CONSOLE_BIND", "CONSOLE_PORT")
+    }
+    for prefix, flag, value in (
+        ("", "--address", arguments.address),
+        ("CONSOLE_", "--console-address", arguments.console_address),
+    ):
+        variable = f"MINIO_{prefix}ADDRESS"
+        fallback = variables.text(variable)
+        if value or fallback:
+            found[f"{prefix}BIND"], found[f"{prefix}PORT"] = _address(flag if value else variable, value or fallback)
+    found["BIND"] = found["BIND"] or _EVERYWHERE
+    found["PORT"] = found["PORT"] or str(url_port or _PORT)
+    # Beside another port of the API, 9001 may belong to a second server.
+    found["CONSOLE_PORT"] = found["CONSOLE_PORT"] or (str(_CONSOLE_PORT) if found["PORT"] == str(_PORT) else "")
+    return {f"OBJSTORE_{name}": value for name, value in found.items()}
+
+
+def _address(source: str, text: str) -> tuple[str, str]:
+    """Returns the host and the port of [HOST]:PORT. Raises CommandError."""
+    # The string form of a compose file's command may leave quotation marks.
+    host, has_colon, port = text.strip("\"' ").rpartition(":")
+    try:
+        if has_colon and re.fullmatch("[0-9]{1,5}", port) and int(port) < 1 << 16:
+            return init.host_address(host) or _EVERYWHERE, port
+    except argparse.ArgumentTypeError:
+        pass
+    raise CommandError(f"{source} {text!r:.200}: expected HOST:PORT or :PORT, such as :{_PORT}", code=USAGE)
+
+
+def _certificates(arguments: argparse.Namespace, environ: Mapping[str, str], warn: Warn) -> dict[str, str]:
+    if any(name.startswith("OBJSTORE_TLS_") for name in environ) and not arguments.certs_dir:
+        return {}
+    folder = Path(arguments.certs_dir or Path(arguments.config_dir or "~/.minio", "certs")).expanduser()
+    certificate, key = folder / "public.crt", folder / "private.key"
+    if any(folder.glob("CAs/*")) or any(folder.glob("*/public.crt")):
+        warn(f"warning: the folders in {folder} are not read; put the authorities to trust in $SSL_CERT_FILE")
+    if os.path.lexists(certificate) or os.path.lexists(key):
+        return {"OBJSTORE_TLS_CERT": str(certificate), "OBJSTORE_TLS_KEY": str(key)}
+    if arguments.certs_dir:
+        warn(f"warning: {folder} has no readable public.crt, so the servers use plain HTTP")
+    return {"OBJSTORE_NO_TLS": "true"}
+
+
+def _cluster(variables: MinioVariables, given: MinioVolumes, environ: Mapping[str, str], warn: Warn) -> dict[str, str]:
+    """Returns the variables for the peers and for the policy of a new cluster."""
+    if ignored := environ.keys() & {"OBJSTORE_PEERS", "OBJSTORE_DRIVES"}:
+        warn(f"warning: the drives and the hosts of objstore server take the place of {' and '.join(sorted(ignored))}")
+    found = {"OBJSTORE_PEERS": ",".join(given.peers)}
+    if given.is_https:
+        found["OBJSTORE_ENCRYPT_TRAFFIC"] = "true"
+    if environ.keys() & {"OBJSTORE_POLICY", "OBJSTORE_REPLICAS", "OBJSTORE_DEV"}:
+        return found
+    text = variables.text("MINIO_STORAGE_CLASS_STANDARD")
+    try:
+        if text and not re.fullmatch("EC:[0-9]{1,2}", text):
+            raise ValueError("expected EC: and a parity, such as EC:2")
+        scheme = scheme_for([len(each) for each in given.drives.values()], int(text[3:]) if text else None)
+    except ValueError as error:
+        raise CommandError(f"MINIO_STORAGE_CLASS_STANDARD={text!r:.80}: {error}", code=USAGE) from None
+    if isinstance(scheme, ErasureScheme) and (reason := unavailable_reason(scheme)):
+        warn(f"warning: a new cluster gets replicas instead of erasure coding: {reason}")
+        return found
+    return found | {"OBJSTORE_POLICY": f"default:{scheme_text(scheme)}"}

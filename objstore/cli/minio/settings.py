@@ -1,0 +1,126 @@
+"""The MINIO_* variables that become settings, event targets and buckets."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import re
+from collections.abc import Iterator, Sequence
+from functools import partial
+
+from objstore.admin.buckets.s3_client import S3Client
+from objstore.admin.configuration.catalog import field_of
+from objstore.cli.cluster.options.declared import Declaration
+from objstore.cli.cluster.options.initial_buckets import InitialBucket, StartStep, bucket_list, owners_credentials
+from objstore.cli.minio.variables import MinioVariables
+from objstore.cli.terminal import USAGE, CommandError
+from objstore.client.account import Account
+from objstore.cluster.directory import ClusterDirectory
+from objstore.container.passes.notify.addresses import TargetAddress
+from objstore.core.events.targets import DROP, EventTarget, is_target_name
+from objstore.s3.access.public_level import NO_POLICY
+
+_SETTINGS = {
+    "s3api.location": ("MINIO_SITE_REGION", "MINIO_REGION_NAME", "MINIO_REGION"),
+    "s3api.storage_domain": ("MINIO_DOMAIN",),
+    "s3api.default_cors_origins": ("MINIO_API_CORS_ALLOW_ORIGIN",),
+    "console.public_endpoint": ("MINIO_SERVER_URL",),
+}
+"""The variables for each setting. The first that is set applies."""
+_QUEUE_LIMIT = 100_000
+"""MinIO's default."""
+_DOWNLOAD = ("s3:GetBucketLocation", "s3:ListBucket", "s3:GetObject")
+_UPLOAD = (
+    "s3:GetBucketLocation", "s3:ListBucketMultipartUploads", "s3:AbortMultipartUpload", "s3:DeleteObject",
+    "s3:ListMultipartUploadParts", "s3:PutObject",
+)  # fmt: skip
+_ANONYMOUS_ACTIONS = {
+    **dict.fromkeys(("", "none", "private"), ()),
+    "download": _DOWNLOAD,
+    "upload": _UPLOAD,
+    "public": (*_DOWNLOAD, *_UPLOAD[1:]),
+}
+"""What `mc anonymous set` allows for each word that may follow a name in MINIO_DEFAULT_BUCKETS."""
+
+
+def declaration_of(variables: MinioVariables) -> Declaration:
+    """Returns the settings and the targets. Raises CommandError."""
+    declaration = Declaration(defaults={"s3api.minio_defaults": "yes"})
+    for setting, names in _SETTINGS.items():
+        if given := [(name, value) for name in names if (value := variables.text(name))]:
+            declaration.settings[setting] = checked(setting, *given[0])
+    if variables.is_on("MINIO_KMS_AUTO_ENCRYPTION"):
+        declaration.settings["encryption.encrypt"] = "all"
+    declaration.targets += _webhooks(variables, "MINIO_NOTIFY_WEBHOOK", "QUEUE_LIMIT", "")
+    return declaration
+
+
+def checked(setting: str, variable: str, value: str) -> str:
+    """Returns a value if the setting accepts it. Raises CommandError, which names the variable."""
+    definition = field_of(setting)
+    assert definition is not None
+    kind = definition.metadata["kind"]
+    try:
+        # In an ini file, "%(" would copy the value of another key.
+        if not value.isprintable() or "%(" in value:
+            raise ValueError
+        kind.parse(value)
+    except ValueError:
+        raise CommandError(f"{variable}={value!r:.200}: expected {kind.expected}, on one line", code=USAGE) from None
+    return value
+
+
+def _webhooks(
+    variables: MinioVariables, family: str, limit_key: str, prefix: str
+) -> Iterator[tuple[EventTarget, TargetAddress]]:
+    """Yields the enabled targets of a family of variables. A target's name is `prefix` and its ID in MinIO."""
+    for suffix in variables.suffixes(f"{family}_ENABLE"):
+        enable, endpoint, token, limit = (
+            f"{family}_{key}{suffix}" for key in ("ENABLE", "ENDPOINT", "AUTH_TOKEN", limit_key)
+        )
+        address, count = TargetAddress(variables.text(endpoint), variables.text(token)), variables.text(limit) or "0"
+        if not variables.is_on(enable):
+            continue
+        name = prefix + (suffix[1:] or "_")
+        if not is_target_name(name):
+            raise CommandError(f"{enable}: expected a short ID of letters, digits, _ and -", code=USAGE)
+        if not re.fullmatch("[0-9]{1,12}", count):
+            raise CommandError(f"{limit}={count!r:.80}: expected a number of events", code=USAGE)
+        try:
+            if address.kind != "webhook":
+                raise ValueError("expected an http:// or https:// URL")
+            address.check()
+        except ValueError as error:
+            raise CommandError(f"{endpoint}: {error}".replace("--secret-file", token), code=USAGE) from None
+        # MinIO never refuses a write because of a target that is down.
+        yield EventTarget(name, address.kind, "", int(count) or _QUEUE_LIMIT, DROP), address
+
+
+def default_buckets(variables: MinioVariables, declaration: Declaration) -> Iterator[InitialBucket]:
+    """Yields the buckets of MINIO_DEFAULT_BUCKETS, and declares their policies. Raises CommandError."""
+    for item in filter(None, re.split(r"[,;\s]+", variables.text("MINIO_DEFAULT_BUCKETS"))):
+        name, _, access = item.partition(":")
+        try:
+            if not bucket_list(name) or access not in _ANONYMOUS_ACTIONS:
+                raise argparse.ArgumentTypeError(f"{item!r:.80}: expected NAME, or NAME:none|download|upload|public")
+        except argparse.ArgumentTypeError as error:
+            raise CommandError(f"MINIO_DEFAULT_BUCKETS: {error}", code=USAGE) from None
+        if actions := _ANONYMOUS_ACTIONS[access]:
+            declaration.steps.append(StartStep(f"set the policy of the bucket {name}", partial(_allow, name, actions)))
+        yield InitialBucket(name)
+
+
+def _allow(bucket: str, actions: Sequence[str], directory: ClusterDirectory, account: Account) -> None:
+    """Allows these actions to everyone, unless the bucket has a policy already. Raises ClientError."""
+    s3 = S3Client(account, owners_credentials(directory))
+    if s3.read(bucket, "policy", absent=NO_POLICY) is None:
+        statements = [
+            {"Effect": "Allow", "Principal": {"AWS": ["*"]}, "Action": own, "Resource": [f"arn:aws:s3:::{resource}"]}
+            for resource, own in (
+                (bucket, [each for each in actions if "Bucket" in each]),
+                (f"{bucket}/*", [each for each in actions if "Bucket" not in each]),
+            )
+        ]
+        s3.request(
+            "PUT", bucket, {"policy": ""}, json.dumps({"Version": "2012-10-17", "Statement": statements}).encode()
+        )

@@ -1,0 +1,169 @@
+"""The drives and the peers that MinIO's arguments name, and the place of the cluster's directory among those drives.
+
+Only the drives outlast a container, so the directory is the folder .objstore on one of them. It does not depend on the
+root keys, which may therefore change between starts. If that drive is lost, `objstore up` restores the directory onto
+another one, from the copies that all drives carry (doc/decisions/0056-configuration-on-drives.md).
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import socket
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from objstore.cli.terminal import USAGE, CommandError
+from objstore.cluster.directory import ON_DRIVE, ClusterDirectory
+from objstore.cluster.formation import peer_list
+from objstore.cluster.recovery.drive_copies import read_record
+from objstore.core.ellipses import NAMES_MAX, expanded
+from objstore.core.errors import DomainError
+from objstore.ring.identity.drive_label import COPY_PATH
+from objstore.runtime.disk.devices import LINKED_DATA
+from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.minio_drives import minio_refusal
+from objstore.runtime.process import expendable
+from objstore.s3.protocol.target import is_bucket_name, is_reserved
+
+_is_of_peers_drive = re.compile(
+    r"(objects|tmp)(-[0-9]+)?|accounts|containers|quarantined|identity|configuration|votes|untold"
+).fullmatch
+"""The folders of a drive (doc/formats/names.md) that could be buckets. A node with peers has them at the top."""
+
+
+@dataclass(frozen=True, slots=True)
+class MinioVolumes:
+    """The drives of each host. The host is "" for plain paths.
+
+    port: The port in the URLs, or 0 if they have none.
+    is_https: Whether the URLs ask for TLS between the nodes.
+    """
+
+    drives: Mapping[str, Sequence[Path]]
+    port: int = 0
+    is_https: bool = False
+
+    @property
+    def peers(self) -> list[str]:
+        return list(self.drives) if len(self.drives) > 1 else []
+
+    def own_drives(self, peer_name: str) -> Sequence[Path]:
+        """Returns this machine's drives. `peer_name` is its host, or "" to search for that. Raises CommandError."""
+        first, *others = self.drives.values()
+        if all(each == first for each in others):
+            return first
+        try:
+            # The search needs threads, which the supervisor must not have when it forks.
+            host = peer_name or expendable.result_of(
+                lambda: peer_list.own_entry(peer_list.resolve(self.peers), socket.gethostname())
+            )
+            return self.drives[host.lower()]
+        except (DomainError, KeyError):
+            raise CommandError(
+                f"the hosts have different drives; set OBJSTORE_PEER_NAME to this one of {', '.join(self.peers)}"
+            ) from None
+
+
+def parse_volumes(words: Sequence[str]) -> MinioVolumes:
+    """Parses paths or URLs with ranges. Raises CommandError."""
+    drives: dict[str, list[Path]] = {}
+    kinds: set[tuple[str, int]] = set()
+    for word in words:
+        try:
+            for text in expanded(word):
+                scheme, host, port, path = _parts(text)
+                if path in drives.setdefault(host, []):
+                    raise ValueError(f"{path} is named twice" + (", and one host runs one node" if port else ""))
+                drives[host].append(path)
+                kinds.add((scheme, port))
+            if len(kinds) > 1:
+                raise ValueError("expected only paths, or only URLs with the same scheme and port")
+            if sum(map(len, drives.values())) > NAMES_MAX:
+                raise ValueError(f"expected at most {NAMES_MAX} drives")
+        except (ValueError, DomainError) as error:
+            raise CommandError(f"{word!r:.200}: {error}", code=USAGE) from None
+    if not kinds:
+        raise CommandError("expected a drive, as in objstore server /data, or MINIO_VOLUMES", code=USAGE)
+    ((scheme, port),) = kinds
+    return MinioVolumes(drives, port, scheme == "https")
+
+
+def _parts(text: str) -> tuple[str, str, int, Path]:
+    """Returns the scheme, the host, the port and the path of one drive. Raises ValueError or PeerListError."""
+    if "://" not in text:
+        if not text.strip() or Path(text) == Path("/"):
+            raise ValueError("expected the path of a drive")
+        return "", "", 0, Path(os.path.abspath(os.path.expanduser(text)))
+    url = urlsplit(text)
+    if url.scheme not in ("http", "https") or not url.path.strip("/") or url.query or url.fragment or url.username:
+        raise ValueError("expected http://HOST[:PORT]/PATH")
+    return url.scheme, peer_list.parse_peer(url.hostname or ""), url.port or 0, Path(os.path.normpath(url.path))
+
+
+def directory_on(drives: Sequence[Path]) -> ClusterDirectory:
+    """Returns the newest directory on the drives, or else the place for one. Raises CommandError."""
+    candidates = [ClusterDirectory(Path(os.path.realpath(drive)) / ON_DRIVE) for drive in drives]
+    existing = [each for each in candidates if not os.path.islink(each.root) and os.path.isdir(each.etc)]
+    if existing:
+        return max(existing, key=_generation)
+    for drive in drives:
+        if refusal := minio_refusal(drive):
+            raise CommandError(refusal)
+        if os.path.isfile(ClusterDirectory(drive).swift_conf):
+            raise CommandError(f"{drive}: is the directory of a cluster; start that with: objstore up {drive}")
+    # A path without a copy of the configuration may be the empty mount point of a failed drive.
+    used = [each for each in candidates if _has_copy(each.root.parent)]
+    found = next((each for each in used if os.access(each.root.parent, os.W_OK)), candidates[0])
+    if os.path.isdir(found.root.parent) and not os.access(found.root.parent, os.W_OK):
+        raise CommandError(
+            f"{found.root.parent}: user {os.getuid()} cannot write to it; change its owner, or run the container as "
+            "root like MinIO's, with the image objstore:minio"
+        )
+    if os.path.islink(found.root):  # This is the link of publish().
+        found.root.unlink()
+    return found
+
+
+def _has_copy(drive: Path) -> bool:
+    return any(os.path.isfile(data / COPY_PATH) for data in (drive, drive / LINKED_DATA))
+
+
+def _generation(directory: ClusterDirectory) -> int:
+    with suppress(OSError):
+        if record := read_record(directory):
+            return record.generation
+    return 0
+
+
+def publish(directory: ClusterDirectory, default: Path) -> None:
+    """Makes the folder that OBJSTORE_CLUSTER names lead to the directory, for health checks and other commands.
+
+    The folder is left alone if it is missing, unwritable, or in use by MinIO or another cluster.
+    """
+    link = Path(os.path.realpath(default)) / ON_DRIVE
+    with suppress(OSError):
+        is_free = link.is_symlink() or not (link.exists() or ClusterDirectory(default).exists or minio_refusal(default))
+        if is_free and directory.root not in (link, link.parent) and link.resolve() != directory.root:
+            Fs().replace_symlink(str(directory.root), str(link))
+
+
+def folder_buckets(drives: Sequence[Path], warn: Callable[[str], None], *, has_peers: bool) -> Iterator[str]:
+    """Yields the names of the folders on the drives, which MinIO regards as buckets. No folder is changed."""
+    for drive in drives:
+        if minio_refusal(drive):
+            continue
+        with suppress(OSError):  # The start reports a drive that is missing or unreadable.
+            for folder in sorted(each for each in drive.iterdir() if each.is_dir()):
+                name = folder.name
+                if not is_bucket_name(name) or name == LINKED_DATA or (has_peers and _is_of_peers_drive(name)):
+                    continue
+                if is_reserved(name):
+                    warn(f"warning: {folder} does not become a bucket, because that name is reserved")
+                    continue
+                yield name
+                if next(folder.iterdir(), None):
+                    warn(f"warning: the files in {folder} are not objects; upload them with objstore cp")

@@ -1,0 +1,250 @@
+"""MinIO's command line and variables. A test with the parameter `minio` runs against MinIO too, and states where the
+two differ on purpose."""
+
+import base64
+import email.utils
+import hmac
+import http.client
+import json
+import shutil
+import socket
+import ssl
+import subprocess
+from contextlib import closing
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from tests.clients import tools
+from tests.clients.machine import MC
+from tests.support.certificates import make_authority
+from tests.support.cluster import objstore, until
+from tests.support.events import Webhook, notification, queue_rule, summary
+from tests.support.minio_start import BOTH, DEFAULT_KEYS, Container
+
+pytestmark = pytest.mark.cluster
+KEYS = ("root", "a root's password")
+ROOT = dict(zip(("MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD"), KEYS, strict=True))
+ORIGIN = "https://app.example"
+ARN = "arn:minio:sqs::PRIMARY:webhook"
+
+
+@pytest.fixture(params=BOTH)
+def container(request, tmp_path):
+    with Container(request.param, tmp_path) as found:
+        yield found
+
+
+@pytest.fixture
+def ours(tmp_path):
+    with Container("objstore", tmp_path) as found:
+        yield found
+
+
+@pytest.fixture(scope="module", params=BOTH)
+def plain(request, tmp_path_factory):
+    """A server without any variable, on a drive with the folder `photos`."""
+    folder = tmp_path_factory.mktemp("plain")
+    (folder / "data/photos").mkdir(parents=True)
+    with Container(request.param, folder) as found, found.running("server", folder / "data"):
+        yield found
+
+
+def preflight(container, target, origin=ORIGIN):
+    asked = {"Origin": origin, "Access-Control-Request-Method": "PUT", "Access-Control-Request-Headers": "content-type"}
+    return container.client().ask("OPTIONS", target, headers=asked).headers
+
+
+def test_the_default_keys_work_with_a_warning_and_a_folder_is_a_bucket(plain):
+    assert plain.client(*DEFAULT_KEYS).get("/").texts("Buckets/Bucket/Name") == ["photos"]
+    until(lambda: "MINIO_ROOT_PASSWORD" in plain.output, "the warning")
+    assert plain.client().get("/minio/health/live").status == 200
+    assert replace(plain.client(), address=("127.0.0.1", plain.console_port)).get("/").status == 200
+
+
+@pytest.mark.parametrize("target", ["/photos/a", "/missing", "/"])
+def test_every_origin_may_send_requests(plain, target):
+    headers = preflight(plain, target)
+    assert "PUT" in headers["access-control-allow-methods"]
+    assert headers["access-control-allow-headers"].lower() == "content-type"
+    # MinIO lets every page send cookies. Here, only an origin that the operator has named may.
+    expected = (ORIGIN, "true") if plain.store == "minio" else ("*", None)
+    assert (headers["access-control-allow-origin"], headers.get("access-control-allow-credentials")) == expected
+    for client in plain.client(*DEFAULT_KEYS), plain.client("minioadmin", "a wrong secret"), plain.client():
+        headers = client.get(target, {"Origin": ORIGIN}).headers
+        assert headers["access-control-allow-origin"] == expected[0]
+        assert "etag" in headers["access-control-expose-headers"].lower()
+
+
+def test_other_defaults_are_minios(plain):
+    root = plain.client(*DEFAULT_KEYS)
+    assert root.put("/photos").code == "BucketAlreadyOwnedByYou"
+    assert replace(root, host="minio.localhost").get("/").texts("Buckets/Bucket/Name") == ["photos"]
+    assert root.send("GET", "/photos/", headers=header_v2(root, "/photos/")).status == 200
+
+
+def header_v2(client, path):
+    date = email.utils.formatdate(usegmt=True)
+    digest = hmac.digest(client.signer.secret.encode(), f"GET\n\n\n{date}\n{path}".encode(), "sha1")
+    return {"Date": date, "Authorization": f"AWS {client.signer.access}:{base64.b64encode(digest).decode()}"}
+
+
+@pytest.mark.long
+def test_mc_ready_succeeds(plain):
+    environ = plain.environ | {"MC_HOST_local": plain.url, "MC_UPDATE": "off"}
+    command = [tools.from_conda_forge("mc", MC), "ready", "local"]
+    assert "is ready" in subprocess.run(command, env=environ, capture_output=True, text=True, timeout=60).stdout
+
+
+@pytest.mark.long
+def test_the_rules_of_a_bucket_replace_the_default_origins(ours):
+    rule = "<CORSRule><AllowedOrigin>https://own.example</AllowedOrigin><AllowedMethod>GET</AllowedMethod></CORSRule>"
+    with ours.running("server", ours.folder / "data", MINIO_DEFAULT_BUCKETS="photos"):
+        root = ours.client(*DEFAULT_KEYS)
+        assert root.put("/photos?cors", f"<CORSConfiguration>{rule}</CORSConfiguration>".encode()).status == 200
+        assert "access-control-allow-origin" not in preflight(ours, "/photos/a")
+        assert "access-control-allow-origin" not in root.get("/photos", {"Origin": ORIGIN}).headers
+        assert root.delete("/photos?cors").status == 204
+        assert preflight(ours, "/photos/a")["access-control-allow-origin"] == "*"
+
+
+def test_variables_apply_until_a_start_omits_them(container, tmp_path):
+    (tmp_path / "password").write_text(f"{KEYS[1]}\n")
+    (tmp_path / "env").write_text('# The site\nexport MINIO_DOMAIN="s3.test"\n')
+    with Webhook() as hook:
+        variables = {
+            "MINIO_VOLUMES": tmp_path / "data",
+            "MINIO_ROOT_USER": KEYS[0],
+            "MINIO_ROOT_PASSWORD_FILE": tmp_path / "password",
+            "MINIO_CONFIG_ENV_FILE": tmp_path / "env",
+            "MINIO_SITE_REGION": "eu-test-1",
+            "MINIO_API_CORS_ALLOW_ORIGIN": "https://*.example",
+            "MINIO_BROWSER": "off",
+            "MINIO_NOTIFY_WEBHOOK_ENABLE_PRIMARY": "on",
+            "MINIO_NOTIFY_WEBHOOK_ENDPOINT_PRIMARY": f"{hook.url}/events",
+            "MINIO_NOTIFY_WEBHOOK_AUTH_TOKEN_PRIMARY": "planted-token",
+        }
+        with container.running("server", **variables):
+            root = container.client(*KEYS, region="eu-test-1")
+            assert root.put("/photos").status == 200
+            assert root.get("/photos?location").xml.text == "eu-test-1"
+            rule = notification(queue_rule(ARN, ["s3:ObjectCreated:*"]))
+            assert root.put("/photos?notification", rule).status == 200
+            assert replace(root, host="photos.s3.test").put("/a", b"content").status == 200
+            until(lambda: summary(hook.records) == [("s3:ObjectCreated:Put", "a")], "the event")
+            assert (hook.requests[-1][0], hook.requests[-1][1]["Authorization"]) == ("/events", "Bearer planted-token")
+            headers = preflight(container, "/photos/a")
+            assert (headers["access-control-allow-origin"], headers["access-control-allow-credentials"]) == (
+                ORIGIN,
+                "true",
+            )
+            assert "access-control-allow-origin" not in preflight(container, "/photos/a", "https://other.test")
+            with pytest.raises(ConnectionRefusedError):
+                socket.create_connection(("127.0.0.1", container.console_port))
+        assert "planted-token" not in container.output and KEYS[1] not in container.output
+
+    with container.running("server", tmp_path / "data", MINIO_ROOT_USER="other", MINIO_ROOT_PASSWORD="new password"):
+        root = container.client("other", "new password")
+        assert root.get("/photos/a").body == b"content"
+        assert container.client(*KEYS).get("/photos/a").status == 403
+        assert not root.get("/photos?location").xml.text
+        assert "access-control-allow-origin" in preflight(container, "/photos/a", "https://other.test")
+        assert root.put("/photos?notification", rule).status == 400
+
+
+@pytest.mark.long
+def test_four_drives_survive_the_loss_of_the_first_and_its_return(container, tmp_path):
+    words, body = ("server", tmp_path / "d{1...4}"), bytes(range(256)) * 16384
+    root = container.client(*KEYS)
+    with container.running(*words, **ROOT):
+        assert root.put("/photos").status == 200
+        assert root.put("/photos/a", body).status == 200
+    sizes = [sum(file.stat().st_blocks * 512 for file in (tmp_path / f"d{n}").rglob("*")) for n in (2, 3, 4)]
+    assert all(len(body) / 2 <= size < len(body) for size in sizes)
+
+    (tmp_path / "d1").rename(tmp_path / "unplugged")
+    (tmp_path / "d1").mkdir()
+    with container.running(*words, **ROOT):
+        assert root.get("/photos/a").body == body
+        assert root.put("/photos/b", b"second").status == 200
+        if container.store == "objstore":
+            assert objstore("config", "set", tmp_path / "d2", "location=eu-test-1")[0] == 0
+
+    shutil.rmtree(tmp_path / "d1")
+    (tmp_path / "unplugged").rename(tmp_path / "d1")
+    with container.running(*words, **ROOT | {"MINIO_ROOT_PASSWORD": "new password"}):
+        root = container.client(KEYS[0], "new password")
+        assert (root.get("/photos/a").body, root.get("/photos/b").body) == (body, b"second")
+        assert container.store == "minio" or root.get("/photos?location").xml.text == "eu-test-1"
+
+
+@pytest.mark.long
+def test_a_certs_dir_turns_on_https_and_the_logs_can_be_json(container, tmp_path):
+    authority, certs = make_authority(tmp_path), tmp_path / "certs"
+    certs.mkdir()
+    certificate, mark, key = Path(authority.issue("127.0.0.1")).read_text().partition("-----BEGIN PRIVATE")
+    (certs / "public.crt").write_text(certificate)
+    (certs / "private.key").write_text(mark + key)
+
+    def is_ready():
+        context = ssl.create_default_context(cafile=authority.ca_file)
+        with closing(http.client.HTTPSConnection(*container.address, context=context, timeout=60)) as connection:
+            connection.request("GET", "/minio/health/cluster")
+            return connection.getresponse().status == 200
+
+    words = ("--certs-dir", certs, "server", "--json", "--quiet", tmp_path / "data")
+    with container.running(*words, is_ready=is_ready, **ROOT):
+        pass
+    assert all(json.loads(line) for line in container.output.splitlines())
+    assert str(container.address[1]) not in container.output
+    with container.running("server", tmp_path / "data", **ROOT):
+        assert container.client(*KEYS).get("/").status == 200
+
+
+@pytest.mark.long
+def test_the_images_commands_find_the_directory_and_default_buckets_get_their_policies(ours, tmp_path):
+    (tmp_path / "data").mkdir()
+    image = {"OBJSTORE_CLUSTER": str(tmp_path / "data")}
+    variables = {
+        "MINIO_DEFAULT_BUCKETS": "own,site:download,inbox:upload,open:public",
+        "MINIO_SERVER_URL": "https://s3.example",
+        "MINIO_COMPRESSION_ENABLE": "on",
+    }
+    with ours.running("minio", "server", tmp_path / "data{1...2}", **image, **variables):
+        assert objstore("ready", "--readable", environ=image)[0] == 0
+        assert objstore("ls", environ=image)[1].split() == ["inbox", "open", "own", "site"]
+        found = {}
+        for name in ("own", "site", "inbox", "open"):
+            assert ours.client(*DEFAULT_KEYS).put(f"/{name}/a").status == 200
+            found[name] = ours.client().get(f"/{name}/a").status, ours.client().put(f"/{name}/b").status
+        assert found == {"own": (403, 403), "site": (200, 403), "inbox": (403, 200), "open": (200, 200)}
+        console = replace(ours.client(), address=("127.0.0.1", ours.console_port))
+        storage = json.loads(console.get("/api/storage").body)
+        assert (storage["endpoint"], storage["forwards"], storage["is_port_mapped"]) == (
+            "https://s3.example",
+            True,
+            False,
+        )
+    assert ours.output.count("MINIO_COMPRESSION_ENABLE") == 1
+    assert "/own/a" not in ours.output
+
+
+@pytest.mark.long
+def test_a_drive_that_minio_has_written_is_refused_and_stays_usable_for_it(tmp_path):
+    def snapshot():
+        return {path: path.lstat().st_ctime_ns for path in (drive, *drive.rglob("*"))}
+
+    drive = tmp_path / "data"
+    with Container("minio", tmp_path) as minio, Container("objstore", tmp_path) as new:
+        root = minio.client(*DEFAULT_KEYS)
+        with minio.running("server", drive):
+            assert (root.put("/photos").status, root.put("/photos/a", b"content").status) == (200, 200)
+        before = snapshot()
+        with pytest.raises(AssertionError, match="objstore import mc:old"), new.running("server", drive):
+            pass
+        with new.running("server", tmp_path / "new", OBJSTORE_CLUSTER=drive):
+            pass
+        assert snapshot() == before
+        with minio.running("server", drive):
+            assert root.get("/photos/a").body == b"content"

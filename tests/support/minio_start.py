@@ -1,0 +1,88 @@
+"""Runs MinIO's command line on loopback, with the entry point of our image or with MinIO itself."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from contextlib import contextmanager
+from http.client import HTTPException
+from pathlib import Path
+
+import pytest
+
+from tests.clients import tools
+from tests.s3.client import Client
+from tests.s3.signing import Signer
+from tests.support.cluster import PATIENCE_S, until
+from tests.support.ports import PortBlock
+
+IMAGE = Path(__file__).parents[2] / "deploy/image"
+MINIO = "minio-server=2025.01.20.14.49.07"
+BOTH = ["objstore", pytest.param("minio", marks=pytest.mark.long)]
+"""The parameters of a test that MinIO must pass too."""
+DEFAULT_KEYS = ("minioadmin", "minioadmin")
+
+
+def image_environ(home):
+    """Returns the variables under which the image's scripts run here."""
+    path = os.pathsep.join([str(IMAGE), str(Path(sys.executable).parent), "/usr/bin", "/bin"])
+    return {"HOME": str(home), "PATH": path, "PYTHONPYCACHEPREFIX": sys.pycache_prefix or ""}
+
+
+class Container:
+    """Stands for a series of containers with the same ports. `store` is objstore or minio."""
+
+    def __init__(self, store, folder):
+        self.store, self.folder, self.ports = store, folder, PortBlock()
+        self.address, self.console_port = ("127.0.0.1", self.ports.first), self.ports.first + 1
+        self.url = "http://{}:{}".format(*self.address)
+        self.environ = image_environ(folder)
+        if store == "minio":
+            self._program = tools.from_conda_forge("minio", MINIO)
+            self.environ |= {"MINIO_UPDATE": "off", "MINIO_CI_CD": "1"}
+        else:
+            self._program = IMAGE / "docker-entrypoint.sh"
+            self.environ |= {"OBJSTORE_NODE_PORT": str(self.ports.first + 10), "OBJSTORE_PART_POWER": "4"}
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.ports.release()
+
+    @property
+    def output(self):
+        return (self.folder / "output").read_text()
+
+    def client(self, *keys, region="us-east-1"):
+        return Client(self.address, Signer(*keys, region) if keys else None)
+
+    @contextmanager
+    def running(self, *words, is_ready=None, **variables):
+        """Runs `WORDS --address … --console-address …` until it responds, and stops it afterwards."""
+        addresses = ["--address", "{}:{}".format(*self.address), "--console-address", f"127.0.0.1:{self.console_port}"]
+        command = [self._program, *map(str, words), *addresses]
+        environ = self.environ | {name: str(value) for name, value in variables.items()}
+        with (
+            (self.folder / "output").open("wb") as output,
+            subprocess.Popen(command, env=environ, stdin=subprocess.DEVNULL, stdout=output, stderr=output) as process,
+        ):
+            try:
+                until(lambda: process.poll() is not None or _quietly(is_ready or self._is_ready), "a start", poll_s=0.1)
+                assert process.poll() is None, self.output
+                yield self
+            finally:
+                process.terminate()
+                process.wait(PATIENCE_S)
+        assert "Traceback" not in self.output, self.output
+
+    def _is_ready(self):
+        return self.client().get("/minio/health/cluster").status == 200
+
+
+def _quietly(condition):
+    try:
+        return condition()
+    except (OSError, HTTPException):
+        return False

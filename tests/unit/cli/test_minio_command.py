@@ -1,0 +1,138 @@
+"""The parts of `objstore server` that need no running cluster, ranges in --drives and --peers, and MinIO's drives."""
+
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from objstore.cli.minio import equivalents, volumes
+from objstore.cli.minio.redundancy import scheme_for
+from objstore.cli.minio.variables import MinioVariables
+from objstore.cluster.formation.peer_list import PeerListError, parse_peers
+from objstore.cluster.policies.guarantees import scheme_text
+from objstore.core.ellipses import expanded
+from objstore.s3.protocol.cors_rules import default_headers
+from objstore.s3.settings import S3Settings
+from tests.support.minio_start import IMAGE
+
+
+@pytest.mark.parametrize(
+    ("text", "names"),
+    [
+        ("/d{1...3}", "/d1 /d2 /d3"),
+        ("/d{1..2}", "/d1 /d2"),
+        ("d{08...10}", "d08 d09 d10"),
+        ("d{9...b}", "d9 da db"),
+        ("n{1...2}/d{0...1}", "n1/d0 n1/d1 n2/d0 n2/d1"),
+        ("../{x}", "../{x}"),
+    ],
+)
+def test_ranges_expand(text, names):
+    assert expanded(text) == names.split()
+
+
+@pytest.mark.parametrize("text", ["{4...1}", "{1....4}", "{x...z}", "{1...4", "{1...999999999}", "{1...999}" * 3])
+def test_a_malformed_or_huge_range_is_refused(text):
+    with pytest.raises(ValueError, match="expected"):
+        expanded(text)
+    with pytest.raises(PeerListError, match="expected"):
+        parse_peers(f"node{text}")
+
+
+def test_peers_may_have_ranges():
+    assert parse_peers("n{9...10}.test,m") == ("m", "n9.test", "n10.test")
+
+
+@pytest.mark.parametrize(
+    ("drives", "parity", "scheme"),
+    [
+        *(([count], None, scheme) for count, scheme in enumerate("1 2 3 2+2 3+2 3+3 4+3 4+4 5+4".split(), 1)),
+        ([16], None, "12+4"),
+        ([64], None, "12+4"),
+        ([8], 2, "6+2"),
+        ([4], 0, "1"),
+        ([2], 1, "2"),
+        ([1] * 2, None, "2"),
+        ([1] * 3, None, "3"),
+        ([1] * 4, None, "2+2"),
+        ([2] * 2, None, "2+2"),
+        ([2] * 4, None, "4+4"),
+        ([4] * 4, None, "8+4"),  # MinIO has 12+4, with which writes would stop here when a node fails.
+    ],
+)
+def test_the_scheme_has_minios_parity(drives, parity, scheme):
+    assert scheme_text(scheme_for(drives, parity)) == scheme
+
+
+def test_urls_name_the_peers_and_their_drives():
+    found = volumes.parse_volumes(["https://a{1...2}:9100/d{1...2}", "https://b:9100/big"])
+    assert (found.peers, found.port, found.is_https) == (["a1", "a2", "b"], 9100, True)
+    assert (found.own_drives("a2"), found.own_drives("b")) == ([Path("/d1"), Path("/d2")], [Path("/big")])
+    assert volumes.parse_volumes(["http://localhost/d{1...4}"]).peers == []
+
+
+def test_only_folders_that_can_be_buckets_become_buckets(tmp_path):
+    for name in ("photos", "seeded/inner", "objects", "objstore-data", "lost+found", ".objstore"):
+        (tmp_path / name).mkdir(parents=True)
+    (tmp_path / "file").touch()
+    warnings = []
+    assert list(volumes.folder_buckets([tmp_path], warnings.append, has_peers=True)) == ["photos", "seeded"]
+    assert len(warnings) == 1 and "seeded" in warnings[0]
+    assert "objects" in volumes.folder_buckets([tmp_path], warnings.append, has_peers=False)
+
+
+def test_variables_that_nothing_has_read_are_reported_without_those_of_kubernetes():
+    names = "MINIO_REGION MINIO_KMS_SECRET_KEY MINIO_SERVICE_HOST MINIO_API_PORT_9000_TCP_ADDR MINIO_NEW"
+    variables = MinioVariables(dict.fromkeys(names.split(), "x") | {"MINIO_PORT": "tcp://10.0.0.1:9000"})
+    assert variables.text("MINIO_SITE_REGION", "MINIO_REGION") == "x"
+    assert variables.unread() == ["MINIO_KMS_SECRET_KEY", "MINIO_NEW"]
+    assert "encryption.md" in equivalents.warning_for("MINIO_KMS_SECRET_KEY")
+
+
+def test_the_pages_that_warnings_name_exist():
+    text = Path(equivalents.__file__).read_text()
+    pages = re.findall(r"doc/[\w/-]+\.md", text)
+    assert pages and all((IMAGE.parents[1] / page).exists() for page in pages)
+
+
+def test_minio_defaults_yield_to_keys_that_are_set():
+    settings, problems = S3Settings.from_pairs({"minio_defaults": "yes", "allow_signature_v2": "urls"})
+    assert (settings.default_cors_origins, settings.allow_signature_v2, problems) == (("*",), "urls", [])
+    assert S3Settings.from_pairs({})[0].default_cors_origins == ()
+
+
+@pytest.mark.parametrize(
+    ("origins", "origin", "allowed", "credentials"),
+    [
+        ((), "https://a.test", None, None),
+        (("*",), "https://a.test", "*", None),
+        (("*", "https://a.test"), "https://a.test", "https://a.test", "true"),
+        (("https://*.test",), "https://a.test.evil", None, None),
+        (("https://*",), "https://a\r\nSet-Cookie: a", None, None),
+    ],
+)
+def test_only_a_named_origin_is_reflected_with_credentials(origins, origin, allowed, credentials):
+    headers = default_headers(origins, origin, "PUT")
+    assert headers.get("access-control-allow-origin") == allowed
+    assert headers.get("access-control-allow-credentials") == credentials
+
+
+@pytest.mark.parametrize(
+    ("words", "passed"),
+    [
+        ("up /data", "up /data"),
+        ("--version", "--version"),
+        ("server /data", "server /data"),
+        ("minio server server", "server server"),
+        ("--certs-dir /certs server /data", "server --certs-dir /certs /data"),
+        ("minio --version", "--version"),
+        ("minio gateway s3", None),
+    ],
+)
+def test_the_entry_point_passes_both_command_lines_to_objstore(tmp_path, words, passed):
+    (tmp_path / "objstore").write_text('#!/bin/sh\necho "$@"\n')
+    (tmp_path / "objstore").chmod(0o755)
+    command = [IMAGE / "docker-entrypoint.sh", *words.split()]
+    done = subprocess.run(command, env={"PATH": f"{tmp_path}:{IMAGE}"}, capture_output=True, text=True, timeout=60)
+    assert (done.returncode, done.stdout.strip()) == ((0, passed) if passed else (2, ""))
