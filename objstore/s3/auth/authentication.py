@@ -19,6 +19,7 @@ from objstore.authz.access_keys import AccessKey, AccessKeys, UserDirectoryUnava
 from objstore.core.errors import InvalidName
 from objstore.core.names import quoted, text_of, wsgi_of
 from objstore.http.wsgi.environ import RAW_TARGET, Environ
+from objstore.http.wsgi.request_notes import notes_of
 from objstore.s3.auth import sessions, signature_v2, signature_v4
 from objstore.s3.auth.payload import (
     CHUNKED,
@@ -105,7 +106,14 @@ class Authentication:
     def signed_for_query(self, environ: Environ, body: bytes, now_s: float, service: str) -> AccessKey:
         """Like signed_for_sts(), for any service of AWS's query protocol."""
         claim = signature_v4.claim_of_header(environ.get("HTTP_AUTHORIZATION", ""), environ, service=service)
-        return self._version_4(environ, claim, now_s, content=hashlib.sha256(body).hexdigest()).key
+        # IAM has no regions, and its clients always sign for us-east-1.
+        content = hashlib.sha256(body).hexdigest()
+        return self._version_4(environ, claim, now_s, content=content, has_region=service != "iam").key
+
+    def signed_for_admin(self, environ: Environ, body: bytes, now_s: float) -> AccessKey:
+        """Like signed_for_sts(), for MinIO's admin API. Its clients sign for the service s3, and for no region."""
+        claim = signature_v4.claim_of_header(environ.get("HTTP_AUTHORIZATION", ""), environ)
+        return self._version_4(environ, claim, now_s, content=hashlib.sha256(body).hexdigest(), has_region=False).key
 
     def role_session(self, bearer: str, now_s: float) -> AccessKey:
         """Returns the key of a role's session, given as a token of the Swift API. Raises S3Error."""
@@ -146,15 +154,15 @@ class Authentication:
         return None if key is None else key.account
 
     def _version_4(
-        self, environ: Environ, claim: signature_v4.ClaimV4, now_s: float, *, content: str = ""
+        self, environ: Environ, claim: signature_v4.ClaimV4, now_s: float, *, content: str = "", has_region: bool = True
     ) -> VerifiedSignature:
         """Verifies a signature of version 4. content is the SHA-256 of the body if the body has already been read."""
         self._check_time(claim, now_s)
-        # IAM has no regions, and its clients always sign for us-east-1.
-        if self._checks_region and claim.region != self._region and claim.service != "iam":
+        if self._checks_region and claim.region != self._region and has_region:
             message = f"The region {claim.region!r} is wrong; expecting {self._region!r}."
             raise S3Error("AuthorizationHeaderMalformed", message, {"Region": self._region})
         key = self._key(claim.key_id, environ.get(_TOKEN), now_s)
+        notes_of(environ).access_key = key.id
         content = content or _content(environ, is_required=claim.lifetime_s is None)
         canonical = signature_v4.canonical_request(claim, environ, content)
         text = signature_v4.string_to_sign(claim, canonical)
@@ -200,6 +208,7 @@ class Authentication:
             if now_s >= until_s:
                 raise _expired(until_s, now_s, {})
         key = self._key(claim.key_id, environ.get(_TOKEN), now_s)
+        notes_of(environ).access_key = key.id
         path = environ.get(RAW_TARGET, "").partition("?")[0] or quoted(environ["PATH_INFO"])
         if bucket_of_host:
             path = f"/{bucket_of_host}{path}"
