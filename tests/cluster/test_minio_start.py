@@ -154,6 +154,18 @@ def test_variables_apply_until_a_start_omits_them(container, tmp_path):
 
 
 @pytest.mark.long
+def test_an_audit_webhook_receives_the_requests(container, tmp_path):
+    with Webhook() as hook:
+        variables = {"MINIO_AUDIT_WEBHOOK_ENABLE": "on", "MINIO_AUDIT_WEBHOOK_ENDPOINT": hook.url}
+        with container.running("server", tmp_path / "data", MINIO_AUDIT_WEBHOOK_AUTH_TOKEN="Bearer t", **variables):
+            assert container.client(*DEFAULT_KEYS).put("/audited").status == 200
+            # The records have objstore's fields instead of MinIO's.
+            until(lambda: "audited" in json.dumps(hook.messages), "the record")
+            assert hook.requests[-1][1]["Authorization"] == "Bearer t"
+            assert "no effect" not in container.output
+
+
+@pytest.mark.long
 def test_four_drives_survive_the_loss_of_the_first_and_its_return(container, tmp_path):
     words, body = ("server", tmp_path / "d{1...4}"), bytes(range(256)) * 16384
     root = container.client(*KEYS)

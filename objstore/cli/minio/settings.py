@@ -52,6 +52,9 @@ def declaration_of(variables: MinioVariables) -> Declaration:
     if variables.is_on("MINIO_KMS_AUTO_ENCRYPTION"):
         declaration.settings["encryption.encrypt"] = "all"
     declaration.targets += _webhooks(variables, "MINIO_NOTIFY_WEBHOOK", "QUEUE_LIMIT", "")
+    if audit := list(_webhooks(variables, "MINIO_AUDIT_WEBHOOK", "QUEUE_SIZE", "audit-")):
+        declaration.targets += audit
+        declaration.settings["objstore.audit_target"] = ", ".join(target.name for target, _ in audit)
     return declaration
 
 
