@@ -30,6 +30,7 @@ from objstore.s3.operations import (
     tagging,
     unconfigured,
     versions,
+    watching,
 )
 from objstore.s3.operations.multipart import completion, parts, uploads
 from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implemented
@@ -52,6 +53,7 @@ TABLES: tuple[Mapping[Route, Operation], ...] = (
     cors.OPERATIONS,
     lifecycle.OPERATIONS,
     notifications.OPERATIONS,
+    watching.OPERATIONS,
     bucket_encryption.OPERATIONS,
     bucket_logging.OPERATIONS,
     versions.OPERATIONS,
