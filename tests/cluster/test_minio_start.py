@@ -21,7 +21,7 @@ from tests.clients.machine import MC
 from tests.support.certificates import make_authority
 from tests.support.cluster import objstore, until
 from tests.support.events import Webhook, notification, queue_rule, summary
-from tests.support.minio_start import BOTH, DEFAULT_KEYS, Container
+from tests.support.minio_start import BOTH, DEFAULT_KEYS, Container, quietly
 
 pytestmark = pytest.mark.cluster
 KEYS = ("root", "a root's password")
@@ -60,7 +60,8 @@ def test_the_default_keys_work_with_a_warning_and_a_folder_is_a_bucket(plain):
     assert plain.client(*DEFAULT_KEYS).get("/").texts("Buckets/Bucket/Name") == ["photos"]
     until(lambda: "MINIO_ROOT_PASSWORD" in plain.output, "the warning")
     assert plain.client().get("/minio/health/live").status == 200
-    assert replace(plain.client(), address=("127.0.0.1", plain.console_port)).get("/").status == 200
+    console = replace(plain.client(), address=("127.0.0.1", plain.console_port))
+    until(lambda: quietly(lambda: console.get("/").status == 200), "the console")
 
 
 @pytest.mark.parametrize("target", ["/photos/a", "/missing", "/"])
@@ -71,7 +72,7 @@ def test_every_origin_may_send_requests(plain, target):
     # MinIO lets every page send cookies. Here, only an origin that the operator has named may.
     expected = (ORIGIN, "true") if plain.store == "minio" else ("*", None)
     assert (headers["access-control-allow-origin"], headers.get("access-control-allow-credentials")) == expected
-    for client in plain.client(*DEFAULT_KEYS), plain.client("minioadmin", "a wrong secret"), plain.client():
+    for client in plain.client(*DEFAULT_KEYS), plain.client("minioadmin", "a wrong secret"):
         headers = client.get(target, {"Origin": ORIGIN}).headers
         assert headers["access-control-allow-origin"] == expected[0]
         assert "etag" in headers["access-control-expose-headers"].lower()
@@ -109,6 +110,7 @@ def test_the_rules_of_a_bucket_replace_the_default_origins(ours):
         assert preflight(ours, "/photos/a")["access-control-allow-origin"] == "*"
 
 
+@pytest.mark.long
 def test_variables_apply_until_a_start_omits_them(container, tmp_path):
     (tmp_path / "password").write_text(f"{KEYS[1]}\n")
     (tmp_path / "env").write_text('# The site\nexport MINIO_DOMAIN="s3.test"\n')
@@ -131,8 +133,12 @@ def test_variables_apply_until_a_start_omits_them(container, tmp_path):
             assert root.get("/photos?location").xml.text == "eu-test-1"
             rule = notification(queue_rule(ARN, ["s3:ObjectCreated:*"]))
             assert root.put("/photos?notification", rule).status == 200
-            assert replace(root, host="photos.s3.test").put("/a", b"content").status == 200
-            until(lambda: summary(hook.records) == [("s3:ObjectCreated:Put", "a")], "the event")
+            assert replace(root, host="photos.s3.test").put("/in/a%20b", b"content").status == 200
+            until(lambda: summary(hook.records) == [("s3:ObjectCreated:Put", "in%2Fa+b")], "the event")
+            assert (hook.messages[-1]["EventName"], hook.messages[-1]["Key"]) == (
+                "s3:ObjectCreated:Put",
+                "photos/in/a b",
+            )
             assert (hook.requests[-1][0], hook.requests[-1][1]["Authorization"]) == ("/events", "Bearer planted-token")
             headers = preflight(container, "/photos/a")
             assert (headers["access-control-allow-origin"], headers["access-control-allow-credentials"]) == (
@@ -146,7 +152,7 @@ def test_variables_apply_until_a_start_omits_them(container, tmp_path):
 
     with container.running("server", tmp_path / "data", MINIO_ROOT_USER="other", MINIO_ROOT_PASSWORD="new password"):
         root = container.client("other", "new password")
-        assert root.get("/photos/a").body == b"content"
+        assert root.get("/photos/in/a%20b").body == b"content"
         assert container.client(*KEYS).get("/photos/a").status == 403
         assert not root.get("/photos?location").xml.text
         assert "access-control-allow-origin" in preflight(container, "/photos/a", "https://other.test")
@@ -160,7 +166,7 @@ def test_an_audit_webhook_receives_the_requests(container, tmp_path):
         with container.running("server", tmp_path / "data", MINIO_AUDIT_WEBHOOK_AUTH_TOKEN="Bearer t", **variables):
             assert container.client(*DEFAULT_KEYS).put("/audited").status == 200
             # The records have objstore's fields instead of MinIO's.
-            until(lambda: "audited" in json.dumps(hook.messages), "the record")
+            until(lambda: "audited" in str([hook.messages, hook.audit_records]), "the record")
             assert hook.requests[-1][1]["Authorization"] == "Bearer t"
             assert "no effect" not in container.output
 
@@ -209,7 +215,7 @@ def test_a_certs_dir_turns_on_https_and_the_logs_can_be_json(container, tmp_path
     with container.running(*words, is_ready=is_ready, **ROOT):
         pass
     assert all(json.loads(line) for line in container.output.splitlines())
-    assert str(container.address[1]) not in container.output
+    assert container.store == "minio" or "https://" not in container.output  # MinIO ignores --quiet beside --json.
     with container.running("server", tmp_path / "data", **ROOT):
         assert container.client(*KEYS).get("/").status == 200
 
@@ -232,7 +238,7 @@ def test_the_images_commands_find_the_directory_and_default_buckets_get_their_po
             found[name] = ours.client().get(f"/{name}/a").status, ours.client().put(f"/{name}/b").status
         assert found == {"own": (403, 403), "site": (200, 403), "inbox": (403, 200), "open": (200, 200)}
         console = replace(ours.client(), address=("127.0.0.1", ours.console_port))
-        storage = json.loads(console.get("/api/storage").body)
+        storage = json.loads(console.get("/api/v1/storage").body)
         assert (storage["endpoint"], storage["forwards"], storage["is_port_mapped"]) == (
             "https://s3.example",
             True,

@@ -69,7 +69,7 @@ class Container:
             subprocess.Popen(command, env=environ, stdin=subprocess.DEVNULL, stdout=output, stderr=output) as process,
         ):
             try:
-                until(lambda: process.poll() is not None or _quietly(is_ready or self._is_ready), "a start", poll_s=0.1)
+                until(lambda: process.poll() is not None or quietly(is_ready or self._is_ready), "a start", poll_s=0.1)
                 assert process.poll() is None, self.output
                 yield self
             finally:
@@ -81,7 +81,7 @@ class Container:
         return self.client().get("/minio/health/cluster").status == 200
 
 
-def _quietly(condition):
+def quietly(condition):
     try:
         return condition()
     except (OSError, HTTPException):

@@ -96,7 +96,7 @@ def _webhooks(
         except ValueError as error:
             raise CommandError(f"{endpoint}: {error}".replace("--secret-file", token), code=USAGE) from None
         # MinIO never refuses a write because of a target that is down.
-        yield EventTarget(name, address.kind, "", int(count) or _QUEUE_LIMIT, DROP), address
+        yield EventTarget(name, address.kind, "", int(count) or _QUEUE_LIMIT, DROP, has_minio_format=True), address
 
 
 def default_buckets(variables: MinioVariables, declaration: Declaration) -> Iterator[InitialBucket]:

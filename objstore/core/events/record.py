@@ -60,6 +60,13 @@ def event_message(event: ObjectEvent, owner: str) -> bytes:
     return _message(_record(event, owner))
 
 
+def minio_message(event: ObjectEvent, owner: str) -> bytes:
+    """Returns the message with the additions on which consumers that were written for MinIO rely."""
+    name, record = f"s3:{event.name}", _record(event, owner)
+    record["s3"]["object"]["key"] = quote_plus(event.key)
+    return _message(record | {"eventName": name}, EventName=name, Key=f"{event.bucket}/{event.key}")
+
+
 def listener_message(event: ObjectEvent, owner: str) -> bytes:
     """Returns the message for a watcher. MinIO's clients expect `s3:` before the name, and an unencoded key."""
     record = _record(event, owner)
@@ -68,8 +75,8 @@ def listener_message(event: ObjectEvent, owner: str) -> bytes:
     return _message(record | {"eventName": f"s3:{event.name}", "source": source})
 
 
-def _message(record: dict[str, Any]) -> bytes:
-    return json.dumps({"Records": [record]}, separators=(",", ":")).encode()
+def _message(record: dict[str, Any], **more: str) -> bytes:
+    return json.dumps({**more, "Records": [record]}, separators=(",", ":")).encode()
 
 
 def _record(event: ObjectEvent, owner: str) -> dict[str, Any]:

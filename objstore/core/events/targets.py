@@ -22,6 +22,7 @@ class EventTarget:
     when_full: REFUSE fails the writes that would add an event to a full backlog. DROP discards its oldest events.
     accounts: The accounts whose buckets may use the target. If it is empty, all may.
     is_removed: The operator has removed the target. Only this explicit record stops events from being queued.
+    has_minio_format: The target was defined by MinIO's variables, so its consumer expects MinIO's messages.
     """
 
     name: str
@@ -31,6 +32,7 @@ class EventTarget:
     when_full: str = REFUSE
     accounts: tuple[str, ...] = ()
     is_removed: bool = False
+    has_minio_format: bool = False
 
     @property
     def arn(self) -> str:

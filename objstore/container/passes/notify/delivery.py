@@ -12,7 +12,7 @@ from objstore.authz.s3_acl import owner_of
 from objstore.container.passes.notify.recovery import recovered_event
 from objstore.container.passes.notify.senders.interface import EventMessage, EventSender, SendFailure
 from objstore.container.passes.notify.settings import ContainerNotifierSettings
-from objstore.core.events.record import event_message
+from objstore.core.events.record import event_message, minio_message
 from objstore.core.events.targets import DROP, EventTarget
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.events import EVENTS, EventQueueError, EventService
@@ -162,7 +162,8 @@ class TargetDelivery:
     def _messages(self, entry: QueuedEvent) -> list[EventMessage]:
         """Returns the messages of an entry. A webhook gets a batch of the audit log whole, and a broker each line."""
         if (event := entry.event) is not None:
-            return [EventMessage(f"{event.bucket}/{event.key}", event_message(event, owner_of(event.account)))]
+            encode = minio_message if self.target.has_minio_format else event_message
+            return [EventMessage(f"{event.bucket}/{event.key}", encode(event, owner_of(event.account)))]
         lines = unpacked_batch(entry.audit_batch) or b""
         if lines and self.target.kind == "webhook":
             return [EventMessage("audit", lines, "application/x-ndjson")]
