@@ -40,7 +40,7 @@ def test_four_nodes_keep_their_data_through_a_new_password_and_a_lost_volume(sto
         def attempt():
             assert pod.exit_code is None, pod.output()
             client = Client(("127.0.0.1", 9000), Signer("root", password))
-            with suppress(OSError):
+            with suppress(OSError, AssertionError):
                 response = network.call(pod.plug, client.ask, method, target, body)
                 return response if response.status == 200 else None
 

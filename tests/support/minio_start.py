@@ -84,5 +84,5 @@ class Container:
 def quietly(condition):
     try:
         return condition()
-    except (OSError, HTTPException):
+    except (OSError, HTTPException, AssertionError):  # The last is a connection that ended without a response.
         return False
