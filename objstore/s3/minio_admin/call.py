@@ -15,6 +15,7 @@ from objstore.authz.policy.identity_policy import S3_ARN
 from objstore.http.wsgi.environ import RESELLER, Environ, WSGIApp
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
+from objstore.runtime.minio_bodies import BodyAlgorithm, algorithm_of
 from objstore.s3.iam.caller import IamCaller
 from objstore.s3.minio_admin.messages import AdminFields, decrypted, denied, encrypted_response, invalid
 from objstore.s3.protocol.query import Query
@@ -43,6 +44,7 @@ class AdminCall:
     environ: The request, which has been identified as the caller's.
     key: The access key that signed the request and its body.
     authenticate: Verifies that signature again, with the key as it is now.
+    algorithm: That of an encrypted response. It is the request's if that was encrypted.
     """
 
     app: WSGIApp
@@ -57,6 +59,7 @@ class AdminCall:
     now_s: int
     authenticate: Callable[[], AccessKey]
     is_authorized: bool = False
+    algorithm: BodyAlgorithm = BodyAlgorithm.ARGON2_AES
 
     # Authorization
 
@@ -150,7 +153,9 @@ class AdminCall:
     def encrypted_fields(self) -> AdminFields:
         """Decrypts the body. That is expensive, so the caller must have been authorized."""
         assert self.is_authorized
-        return self.fields(decrypted(self.key.user, self.key.secret, self.body))
+        data = decrypted(self.key.user, self.key.secret, self.body)
+        self.algorithm = algorithm_of(self.body)
+        return self.fields(data)
 
     def fields(self, data: bytes) -> AdminFields:
         """Parses a JSON body, and notes the names in it for the request's record."""
@@ -159,4 +164,4 @@ class AdminCall:
         return fields
 
     def encrypted(self, value: object) -> Response:
-        return encrypted_response(self.key.user, self.key.secret, value)
+        return encrypted_response(self.key.user, self.key.secret, value, self.algorithm)
