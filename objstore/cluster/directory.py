@@ -28,7 +28,7 @@ STORAGE_KINDS = ("object", "container", "account")
 DEVICE = "d1"
 MEMBERS_FILE = "cluster.json"
 ON_DRIVE = ".objstore"
-"""The name of the directory that `objstore server` keeps on a drive. No bucket can have this name."""
+"""The name of the directory that `objstore server` keeps on a drive, or of a link to it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +41,7 @@ class ClusterDirectory:
     def named(cls, path: Path) -> ClusterDirectory:
         """Returns the directory that a user means by a path, resolved so that all processes use the same name.
 
-        The path of a drive stands for the directory that `objstore server` keeps there.
+        The path of a drive stands for the directory that `objstore server` uses for it.
         """
         root = path.expanduser().resolve()
         return cls((root / ON_DRIVE).resolve() if os.path.isdir(root / ON_DRIVE / "etc") else root)

@@ -1,10 +1,13 @@
 """MinIO's distributed mode: four machines with one command line, which share only the root keys."""
 
 import shutil
+import tempfile
 from contextlib import ExitStack, suppress
+from pathlib import Path
 
 import pytest
 
+from objstore.core.ellipses import expanded
 from tests.clients import tools
 from tests.s3.client import Client
 from tests.s3.signing import Signer
@@ -18,8 +21,9 @@ NAMES = ["node1", "node2", "node3", "node4"]
 BODY = bytes(range(256)) * 8192
 
 
+@pytest.mark.parametrize("drives", ["", "/d{1...2}"], ids=["one drive", "two drives"])
 @pytest.mark.parametrize("store", ["objstore", "minio"])
-def test_four_nodes_keep_their_data_through_a_new_password_and_a_lost_volume(store, tmp_path):
+def test_four_nodes_keep_their_data_through_a_new_password_and_a_lost_volume(store, drives, tmp_path):
     if reason := why_not():
         pytest.skip(reason)
     program = IMAGE / "minio" if store == "objstore" else tools.from_conda_forge("minio", MINIO)
@@ -30,11 +34,12 @@ def test_four_nodes_keep_their_data_through_a_new_password_and_a_lost_volume(sto
 
     def launch(pod, password):
         volume = tmp_path / pod.hostname / "volume"
-        (volume / "photos").mkdir(parents=True, exist_ok=True)
+        for drive in expanded(f"{volume}{drives}"):
+            Path(drive, "photos").mkdir(parents=True, exist_ok=True)
+        # Only the volume outlasts a container.
+        own = {"MINIO_ROOT_PASSWORD": password, "HOME": tempfile.mkdtemp(dir=tmp_path)}
         mount = ("sh", "-c", 'mount --bind "$0" "$1" && shift && exec "$@"', volume, data)
-        pod.launch(
-            environ | {"MINIO_ROOT_PASSWORD": password}, *mount, program, "server", f"http://node{{1...4}}{data}"
-        )
+        pod.launch(environ | own, *mount, program, "server", f"http://node{{1...4}}{data}{drives}")
 
     def succeeds(pod, password, method, target, body=b""):
         def attempt():

@@ -172,7 +172,7 @@ def test_an_audit_webhook_receives_the_requests(container, tmp_path):
 
 
 @pytest.mark.long
-def test_four_drives_survive_the_loss_of_the_first_and_its_return(container, tmp_path):
+def test_four_drives_survive_a_failed_one_new_containers_and_a_new_password(container, tmp_path):
     words, body = ("server", tmp_path / "d{1...4}"), bytes(range(256)) * 16384
     root = container.client(*KEYS)
     with container.running(*words, **ROOT):
@@ -181,20 +181,31 @@ def test_four_drives_survive_the_loss_of_the_first_and_its_return(container, tmp
     sizes = [sum(file.stat().st_blocks * 512 for file in (tmp_path / f"d{n}").rglob("*")) for n in (2, 3, 4)]
     assert all(len(body) / 2 <= size < len(body) for size in sizes)
 
-    (tmp_path / "d1").rename(tmp_path / "unplugged")
-    (tmp_path / "d1").mkdir()
+    new_container(tmp_path)
     with container.running(*words, **ROOT):
+        (tmp_path / "d1").rename(tmp_path / "unplugged")
         assert root.get("/photos/a").body == body
         assert root.put("/photos/b", b"second").status == 200
         if container.store == "objstore":
             assert objstore("config", "set", tmp_path / "d2", "location=eu-test-1")[0] == 0
 
-    shutil.rmtree(tmp_path / "d1")
+    new_container(tmp_path)
+    shutil.rmtree(tmp_path / "d1", ignore_errors=True)
     (tmp_path / "unplugged").rename(tmp_path / "d1")
     with container.running(*words, **ROOT | {"MINIO_ROOT_PASSWORD": "new password"}):
         root = container.client(KEYS[0], "new password")
         assert (root.get("/photos/a").body, root.get("/photos/b").body) == (body, b"second")
         assert container.store == "minio" or root.get("/photos?location").xml.text == "eu-test-1"
+
+    for number in range(1, 5):
+        shutil.rmtree(tmp_path / f"d{number}")
+    with container.running(*words, **ROOT):
+        assert container.client(*KEYS).get("/photos").code == "NoSuchBucket"
+
+
+def new_container(home):
+    """Removes what the server has stored outside its drives."""
+    shutil.rmtree(home / ".local", ignore_errors=True)
 
 
 @pytest.mark.long

@@ -1,10 +1,11 @@
 """objstore server: translates MinIO's command line and variables into a start of `objstore up`.
 
-variables      reads the MINIO_* variables, and remembers which were read
-equivalents    the warning for each variable that nothing reads
-volumes        the drives and the peers that MinIO's arguments name, and the place of the cluster's directory
-redundancy     the storage policy for a number of drives
-settings       the variables that become settings, event targets and buckets
-openid         the variables of single sign-on
-command        the options, and the call of `up`
+variables          reads the MINIO_* variables, and remembers which were read
+equivalents        the warning for each variable that nothing reads
+volumes            the drives and the peers that MinIO's arguments name
+directory_place    the place of the cluster's directory
+redundancy         the storage policy for a number of drives
+settings           the variables that become settings, event targets and buckets
+openid             the variables of single sign-on
+command            the options, and the call of `up`
 """

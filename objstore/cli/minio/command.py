@@ -13,8 +13,9 @@ from objstore.cli.cluster import init, up
 from objstore.cli.cluster.options import owner_key
 from objstore.cli.cluster.options.initial_buckets import InitialBucket
 from objstore.cli.cluster.options.peers import SECRET_VARIABLE, given_secret
-from objstore.cli.environment import option_value, parse_with_variables
-from objstore.cli.minio import openid, settings, volumes
+from objstore.cli.cluster.recovery import RECOVERY_VARIABLE
+from objstore.cli.environment import option_value, parse_with_variables, secret
+from objstore.cli.minio import directory_place, openid, settings, volumes
 from objstore.cli.minio.equivalents import warning_for
 from objstore.cli.minio.redundancy import scheme_for
 from objstore.cli.minio.variables import SECRETS, MinioVariables
@@ -32,9 +33,10 @@ example:
   objstore server /mnt/d{1...4}                  erasure coding, with MinIO's parity for that many drives
   objstore server http://node{1...4}/data        on each of four machines, with the same root keys
 
-The command runs objstore up in the foreground with MinIO's defaults, and keeps the cluster's directory in the folder
-.objstore of a drive. Other commands accept that drive as DIR. It reads MinIO's common variables and those of objstore
-up, and warns of every other MINIO_* variable. Each folder on a drive becomes a bucket.
+The command runs objstore up in the foreground with MinIO's defaults. The drives alone are enough for the next start,
+so they hold the cluster's secrets unless --dir is given. Other commands accept a drive as DIR. The command reads
+MinIO's common variables and those of objstore up, and warns of every other MINIO_* variable. Each folder on a drive
+becomes a bucket.
 """
 _PORT, _CONSOLE_PORT, _EVERYWHERE = 9000, 9001, "0.0.0.0"
 _DEFAULT_KEY = "minioadmin"
@@ -68,7 +70,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add("--quiet", action="store_true", help="do not print the endpoints and keys after the start")
     add("--anonymous", action="store_true", help="as --quiet, and never log requests; errors may still name objects")
     add("--json", action="store_true", help="log one JSON object per line")
-    add("--dir", type=Path, metavar="DIR", help="keep the cluster's directory, with its secrets, here instead")
+    add("--dir", type=Path, metavar="DIR", help="keep the cluster's directory, and so its secrets, only here")
     for flag in (*_REFUSED, "--config-dir"):
         add(flag, *["-C"] * (flag == "--config-dir"), help=argparse.SUPPRESS)
 
@@ -81,11 +83,14 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     from_variable = variables.text("MINIO_VOLUMES").split()
     given = volumes.parse_volumes(arguments.volumes or from_variable)
     drives = given.own_drives(option_value(terminal.environ, "OBJSTORE_PEER_NAME"))
-    directory = ClusterDirectory.named(arguments.dir) if arguments.dir else volumes.directory_on(drives)
+    place = None if arguments.dir else directory_place.place_for(drives, terminal.environ)
+    directory = place.directory if place else ClusterDirectory.named(arguments.dir)
 
     # The translation of each option of `up` is its variable, which also applies to an existing cluster.
     environ = {"OBJSTORE_LOG": "stdout", **{name: value for name, value in terminal.environ.items() if value}}
     environ |= _keys(variables, environ, warn, has_peers=bool(given.peers))
+    if place and place.recovery_key and not secret(environ, RECOVERY_VARIABLE):
+        environ[RECOVERY_VARIABLE] = place.recovery_key
     environ |= _addresses(arguments, variables, environ, given.port)
     environ |= _certificates(arguments, environ, warn)
     environ |= _cluster(variables, given, environ, warn)
@@ -97,6 +102,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     options = parse_with_variables(parser, [str(directory.root), "--drives", *map(str, drives)], environ)
 
     declaration = settings.declaration_of(variables)
+    declaration.prepare = place.record if place else None
     openid.declare(variables, declaration, warn)
     folders = map(InitialBucket, volumes.folder_buckets(drives, warn, has_peers=bool(given.peers)))
     buckets = [*folders, *settings.default_buckets(variables, declaration), *options.buckets]
@@ -107,7 +113,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     for name in variables.unread():
         warn(warning_for(name))
     if default := option_value(terminal.environ, "OBJSTORE_CLUSTER"):
-        volumes.publish(directory, Path(default))
+        directory_place.publish(directory, Path(default))
     return up.run(options, replace(terminal, environ=environ), declaration)
 
 
@@ -163,7 +169,7 @@ def _address(source: str, text: str) -> tuple[str, str]:
 
 
 def _certificates(arguments: argparse.Namespace, environ: Mapping[str, str], warn: Warn) -> dict[str, str]:
-    if any(name.startswith("OBJSTORE_TLS_") for name in environ) and not arguments.certs_dir:
+    if environ.keys() & {"OBJSTORE_TLS_CERT", "OBJSTORE_TLS_SELF_SIGNED"} and not arguments.certs_dir:
         return {}
     folder = Path(arguments.certs_dir or Path(arguments.config_dir or "~/.minio", "certs")).expanduser()
     certificate, key = folder / "public.crt", folder / "private.key"

@@ -1,9 +1,4 @@
-"""The drives and the peers that MinIO's arguments name, and the place of the cluster's directory among those drives.
-
-Only the drives outlast a container, so the directory is the folder .objstore on one of them. It does not depend on the
-root keys, which may therefore change between starts. If that drive is lost, `objstore up` restores the directory onto
-another one, from the copies that all drives carry (doc/decisions/0056-configuration-on-drives.md).
-"""
+"""The drives and the peers that MinIO's arguments name, and the folders on those drives that stand for buckets."""
 
 from __future__ import annotations
 
@@ -17,14 +12,10 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from objstore.cli.terminal import USAGE, CommandError
-from objstore.cluster.directory import ON_DRIVE, ClusterDirectory
 from objstore.cluster.formation import peer_list
-from objstore.cluster.recovery.drive_copies import read_record
 from objstore.core.ellipses import NAMES_MAX, expanded
 from objstore.core.errors import DomainError
-from objstore.ring.identity.drive_label import COPY_PATH
 from objstore.runtime.disk.devices import LINKED_DATA
-from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.minio_drives import minio_refusal
 from objstore.runtime.process import expendable
 from objstore.s3.protocol.target import is_bucket_name, is_reserved
@@ -102,53 +93,6 @@ def _parts(text: str) -> tuple[str, str, int, Path]:
     if url.scheme not in ("http", "https") or not url.path.strip("/") or url.query or url.fragment or url.username:
         raise ValueError("expected http://HOST[:PORT]/PATH")
     return url.scheme, peer_list.parse_peer(url.hostname or ""), url.port or 0, Path(os.path.normpath(url.path))
-
-
-def directory_on(drives: Sequence[Path]) -> ClusterDirectory:
-    """Returns the newest directory on the drives, or else the place for one. Raises CommandError."""
-    candidates = [ClusterDirectory(Path(os.path.realpath(drive)) / ON_DRIVE) for drive in drives]
-    existing = [each for each in candidates if not os.path.islink(each.root) and os.path.isdir(each.etc)]
-    if existing:
-        return max(existing, key=_generation)
-    for drive in drives:
-        if refusal := minio_refusal(drive):
-            raise CommandError(refusal)
-        if os.path.isfile(ClusterDirectory(drive).swift_conf):
-            raise CommandError(f"{drive}: is the directory of a cluster; start that with: objstore up {drive}")
-    # A path without a copy of the configuration may be the empty mount point of a failed drive.
-    used = [each for each in candidates if _has_copy(each.root.parent)]
-    found = next((each for each in used if os.access(each.root.parent, os.W_OK)), candidates[0])
-    if os.path.isdir(found.root.parent) and not os.access(found.root.parent, os.W_OK):
-        raise CommandError(
-            f"{found.root.parent}: user {os.getuid()} cannot write to it; change its owner, or run the container as "
-            "root like MinIO's, with the image objstore:minio"
-        )
-    if os.path.islink(found.root):  # This is the link of publish().
-        found.root.unlink()
-    return found
-
-
-def _has_copy(drive: Path) -> bool:
-    return any(os.path.isfile(data / COPY_PATH) for data in (drive, drive / LINKED_DATA))
-
-
-def _generation(directory: ClusterDirectory) -> int:
-    with suppress(OSError):
-        if record := read_record(directory):
-            return record.generation
-    return 0
-
-
-def publish(directory: ClusterDirectory, default: Path) -> None:
-    """Makes the folder that OBJSTORE_CLUSTER names lead to the directory, for health checks and other commands.
-
-    The folder is left alone if it is missing, unwritable, or in use by MinIO or another cluster.
-    """
-    link = Path(os.path.realpath(default)) / ON_DRIVE
-    with suppress(OSError):
-        is_free = link.is_symlink() or not (link.exists() or ClusterDirectory(default).exists or minio_refusal(default))
-        if is_free and directory.root not in (link, link.parent) and link.resolve() != directory.root:
-            Fs().replace_symlink(str(directory.root), str(link))
 
 
 def folder_buckets(drives: Sequence[Path], warn: Callable[[str], None], *, has_peers: bool) -> Iterator[str]:

@@ -40,6 +40,7 @@ class Declaration:
     defaults: The same for values over which `objstore config set` takes precedence.
     secrets: The content of files in DIR/etc to which settings refer, by name.
     steps: Further changes that need the running cluster.
+    prepare: A further change that needs only the directory.
     """
 
     settings: dict[str, str] = field(default_factory=dict)
@@ -47,10 +48,13 @@ class Declaration:
     secrets: dict[str, str] = field(default_factory=dict, repr=False)
     targets: list[tuple[EventTarget, TargetAddress]] = field(default_factory=list)
     steps: list[StartStep] = field(default_factory=list)
+    prepare: Callable[[], None] | None = None
 
     def apply(self, directory: ClusterDirectory, warn: Callable[[str], None]) -> Sequence[StartStep]:
         """Edits the files of a stopped node, and returns what is left to do once it runs. Raises CommandError."""
         try:
+            if self.prepare is not None:
+                self.prepare()
             record = _read(directory)
             for name, text in self.secrets.items():
                 _write_if_changed(directory, name, text)

@@ -1,0 +1,134 @@
+"""The place of the cluster's directory, when only the drives outlast a container and the root keys may change.
+
+A node with one drive keeps the directory on it. A node with several must survive the failure of any one, so its
+directory is elsewhere, and `objstore up` restores it from the drives whenever it is gone:
+
+    DRIVE/.objstore         the directory, or a link to it
+    DRIVE/.objstore-key     the name of that directory, and the recovery key that opens the drive's copy of it
+
+Drives that have been erased lack the name, so they never meet the directory of their former cluster.
+See doc/decisions/0058-minio-start.md.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import secrets
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from objstore.cli.environment import option_value
+from objstore.cli.terminal import CommandError
+from objstore.cluster.directory import ON_DRIVE, ClusterDirectory
+from objstore.cluster.recovery.drive_places import node_places
+from objstore.cluster.recovery.recovery_key import create_recovery_key, read_recovery_key
+from objstore.cluster.recovery.sealed_copy import read_copy
+from objstore.config.cluster import load_cluster
+from objstore.core.errors import DomainError
+from objstore.runtime.disk.devices import LINKED_DATA, is_mounted
+from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.minio_drives import minio_refusal
+from objstore.wire.identity import cluster_id
+
+_KEY_FILE = f"{ON_DRIVE}-key"
+_KEY_LINE = re.compile(rf"({re.escape(ON_DRIVE)}-[0-9a-f]{{16}}) (\S{{1,100}})\n")
+
+
+@dataclass(frozen=True, slots=True)
+class DirectoryPlace:
+    """The directory for some drives. `recovery_key` is the one that they carry, or ""."""
+
+    directory: ClusterDirectory
+    recovery_key: str = field(default="", repr=False)
+
+    def record(self) -> None:
+        """Leaves the key and the link on the drives, once the directory exists. Raises ConfigError or OSError."""
+        directory = self.directory
+        key = read_recovery_key(directory.etc) or create_recovery_key(directory.etc, Fs())
+        if directory.root.name == ON_DRIVE:
+            return
+        for drive in _drives_in_use(directory):
+            with suppress(OSError):  # A failed or full drive must not prevent the start.
+                if _read_key(drive) != (directory.root.name, key):
+                    Fs().replace_file(str(drive / _KEY_FILE), f"{directory.root.name} {key}\n".encode(), 0o600)
+                publish(directory, drive)
+
+
+def place_for(drives: Sequence[Path], environ: Mapping[str, str]) -> DirectoryPlace:
+    """Returns the place of the drives' directory, which need not exist. Raises CommandError."""
+    on_drives = [ClusterDirectory(Path(os.path.realpath(drive)) / ON_DRIVE) for drive in drives]
+    for each in on_drives:
+        if not os.path.islink(each.root) and os.path.isdir(each.etc):
+            return DirectoryPlace(each)
+    if keys := Counter(filter(None, map(_read_key, drives))):
+        name, key = keys.most_common(1)[0][0]
+        linked = (ClusterDirectory.named(drive) for drive in drives)
+        known = next((each for each in linked if each.root.name == name), None)
+        return DirectoryPlace(known or ClusterDirectory(_off_drives(drives, environ) / name), key)
+    for drive in drives:
+        _check_new(drive)
+    if len(drives) > 1:
+        return DirectoryPlace(ClusterDirectory(_off_drives(drives, environ) / f"{ON_DRIVE}-{secrets.token_hex(8)}"))
+    if os.path.islink(on_drives[0].root):  # publish() has left it for other drives.
+        on_drives[0].root.unlink()
+    return DirectoryPlace(on_drives[0])
+
+
+def publish(directory: ClusterDirectory, folder: Path) -> None:
+    """Makes a folder stand for the directory in other commands, such as the health check of the image.
+
+    The folder is left alone if it is missing, unwritable, or in use by MinIO or as the directory of a cluster.
+    """
+    link = Path(os.path.realpath(folder)) / ON_DRIVE
+    with suppress(OSError):
+        is_free = link.is_symlink() or not (link.exists() or ClusterDirectory(folder).swift_conf.exists())
+        if is_free and not minio_refusal(folder) and directory.root not in (link.resolve(), link.parent):
+            Fs().replace_symlink(str(directory.root), str(link))
+
+
+def _check_new(drive: Path) -> None:
+    if refusal := minio_refusal(drive):
+        raise CommandError(refusal)
+    if os.path.isfile(ClusterDirectory(drive).swift_conf):
+        raise CommandError(f"{drive}: is the directory of a cluster; start that with: objstore up {drive}")
+    if os.path.isdir(drive) and not os.access(drive, os.W_OK):
+        raise CommandError(
+            f"{drive}: user {os.getuid()} cannot write to it; change its owner, or run the container as root like "
+            "MinIO's, with the image objstore:minio"
+        )
+
+
+def _off_drives(drives: Sequence[Path], environ: Mapping[str, str]) -> Path:
+    """Returns a folder that is on none of the drives: that of OBJSTORE_CLUSTER, or else the user's folder for state."""
+    state = environ.get("XDG_STATE_HOME") or (environ.get("HOME") and f"{environ['HOME']}/.local/state")
+    for text in filter(None, (option_value(environ, "OBJSTORE_CLUSTER"), state and f"{state}/objstore")):
+        folder = Path(os.path.realpath(os.path.expanduser(text)))
+        is_writable = os.access(next(each for each in (folder, *folder.parents) if os.path.exists(each)), os.W_OK)
+        is_on_drive = any(folder.is_relative_to(os.path.realpath(drive)) for drive in drives)
+        if is_writable and not is_on_drive and not minio_refusal(folder):
+            return folder
+    raise CommandError("several drives need a writable folder that is on none of them; set XDG_STATE_HOME to one")
+
+
+def _read_key(drive: Path) -> tuple[str, str] | None:
+    with suppress(OSError), open(drive / _KEY_FILE, encoding="ascii", errors="replace") as file:
+        if found := _KEY_LINE.fullmatch(file.read(200)):
+            return found[1], found[2]
+    return None
+
+
+def _drives_in_use(directory: ClusterDirectory) -> Iterator[Path]:
+    """Yields the node's drives as their operator names them, unless they are absent or belong to somebody else."""
+    own_id = cluster_id(load_cluster(directory.etc).secrets)
+    for node in node_places(directory):
+        mount_check = any(server.settings.mount_check for server in node.servers)
+        for path in node.paths:
+            with suppress(OSError, DomainError):
+                data = path.resolve()
+                if (is_mounted(data) if mount_check else data.is_dir()) and not minio_refusal(data):
+                    if (copy := read_copy(data)) is None or copy.header.cluster == own_id:
+                        yield data.parent if data.name == LINKED_DATA else data
