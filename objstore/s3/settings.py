@@ -27,6 +27,7 @@ MINIO_DEFAULTS = {
     "allow_signature_v2": "yes",
     "storage_domain": "",
     "refuse_existing_bucket": "yes",
+    "ignore_public_acls": "yes",
 }
 """The defaults that minio_defaults selects."""
 
@@ -112,6 +113,12 @@ class S3Settings(Settings):
         SettingType(_origins, "origins such as https://*.example.com, separated by commas", is_plain=True),
         "The origins whose pages may send any S3 request, except to a bucket that has CORS rules; * for all. Requests "
         "still need their signatures. Browsers may send cookies only from origins that match another entry than *.",
+    )
+    ignore_public_acls: bool = setting(
+        "no",
+        boolean,
+        "Whether new buckets get IgnorePublicAcls in their public access block, so that only a bucket policy makes "
+        "their objects public.",
     )
     refuse_existing_bucket: bool = setting(
         "no",

@@ -81,6 +81,8 @@ def test_every_origin_may_send_requests(plain, target):
 def test_other_defaults_are_minios(plain):
     root = plain.client(*DEFAULT_KEYS)
     assert root.put("/photos").code == "BucketAlreadyOwnedByYou"
+    assert root.put("/photos/own", headers={"x-amz-acl": "public-read"}).status == 200
+    assert plain.client().get("/photos/own").status == 403
     assert replace(root, host="minio.localhost").get("/").texts("Buckets/Bucket/Name") == ["photos"]
     assert root.send("GET", "/photos/", headers=header_v2(root, "/photos/")).status == 200
 
@@ -236,17 +238,19 @@ def test_the_images_commands_find_the_directory_and_default_buckets_get_their_po
     (tmp_path / "data").mkdir()
     image = {"OBJSTORE_CLUSTER": str(tmp_path / "data")}
     variables = {
-        "MINIO_DEFAULT_BUCKETS": "own,site:download,inbox:upload,open:public",
+        "MINIO_DEFAULT_BUCKETS": "own,site,inbox:upload,open:public,pages:download",
+        "OBJSTORE_BUCKETS": "site:public",
         "MINIO_SERVER_URL": "https://s3.example",
         "MINIO_COMPRESSION_ENABLE": "on",
     }
     with ours.running("minio", "server", tmp_path / "data{1...2}", **image, **variables):
         assert objstore("ready", "--readable", environ=image)[0] == 0
-        assert objstore("ls", environ=image)[1].split() == ["inbox", "open", "own", "site"]
+        assert objstore("ls", environ=image)[1].split() == ["inbox", "open", "own", "pages", "site"]
         found = {}
-        for name in ("own", "site", "inbox", "open"):
+        for name in ("own", "site", "inbox", "open", "pages"):
             assert ours.client(*DEFAULT_KEYS).put(f"/{name}/a").status == 200
             found[name] = ours.client().get(f"/{name}/a").status, ours.client().put(f"/{name}/b").status
+        assert found.pop("pages") == found["site"]
         assert found == {"own": (403, 403), "site": (200, 403), "inbox": (403, 200), "open": (200, 200)}
         console = replace(ours.client(), address=("127.0.0.1", ours.console_port))
         storage = json.loads(console.get("/api/v1/storage").body)

@@ -8,6 +8,7 @@ from objstore.authz.bucket_access import (
     BLOCK,
     BLOCKS,
     ENFORCED,
+    IGNORE_PUBLIC_ACLS,
     OBJECT_ACL,
     OWNERSHIP,
     OWNERSHIPS,
@@ -42,6 +43,8 @@ def new_bucket_headers(call: S3Call, sysmeta: Mapping[str, str]) -> dict[str, st
     if call.settings.aws_bucket_defaults:
         ownership = ownership or ENFORCED
         values[BLOCK] = ",".join(BLOCKS)
+    elif call.settings.ignore_public_acls:
+        values[BLOCK] = IGNORE_PUBLIC_ACLS
     if ownership:
         values[OWNERSHIP] = ownership
     grants = of_headers(call, owner, owner, CANNED_OF_BUCKETS)
@@ -49,7 +52,7 @@ def new_bucket_headers(call: S3Call, sysmeta: Mapping[str, str]) -> dict[str, st
     if grants is not None and not grants.is_private:
         if ownership == ENFORCED:
             raise S3Error("InvalidBucketAclWithObjectOwnership")
-        if grants.is_public and BLOCK in values:
+        if grants.is_public and call.settings.aws_bucket_defaults:
             raise S3Error("AccessDenied", "Public ACLs are blocked in new buckets.")
         acl, headers = stored_acl(grants)
         values |= acl
