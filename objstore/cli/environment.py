@@ -14,6 +14,8 @@ from objstore.core.text_files import TextEncodingError, decoded
 
 _SECRET_FILE_BYTES_MAX = 64 * 1024
 _TRUTH = dict.fromkeys(("1", "true", "yes", "on"), True) | dict.fromkeys(("0", "false", "no", "off"), False)
+OF_SERVICE = r"(.*_)?(SERVICE_(HOST|PORT).*|PORT_\d+_(TCP|UDP|SCTP).*)"
+"""The rest of the name of a variable that Kubernetes sets for a service."""
 _SERVICE_LINK = re.compile(r"(tcp|udp|sctp)://\S+:\d+")
 """Kubernetes and Docker set NAME_PORT to such a value for every service, and a service may well be named objstore."""
 
@@ -94,6 +96,20 @@ def option_value(environ: Mapping[str, str], name: str) -> str:
     """Returns the variable of an option as value_of() does, or "" if it holds the address of a Kubernetes service."""
     text = value_of(environ, name)
     return "" if _SERVICE_LINK.fullmatch(text) else text
+
+
+def minio_variables(environ: Mapping[str, str]) -> list[str]:
+    """Returns the names of the MINIO_* variables that ask for something.
+
+    That excludes those that Kubernetes sets for a service named minio, and the one that turns off the check for
+    updates, because objstore has none.
+    """
+    return [
+        name
+        for name, value in sorted(environ.items())
+        if name.startswith("MINIO_") and value.strip() and (name, value) != ("MINIO_UPDATE", "off")
+        if not re.fullmatch(f"MINIO_{OF_SERVICE}", name) and not (name.endswith("_PORT") and "://" in value)
+    ]
 
 
 def _given_as_flags(parser: argparse.ArgumentParser, options: list[argparse.Action], argv: Sequence[str]) -> set[str]:

@@ -7,6 +7,8 @@ import difflib
 import re
 from collections.abc import Iterator, Mapping
 
+from objstore.cli.environment import OF_SERVICE
+
 _PREFIX = "OBJSTORE_"
 _NAMES = """
     CLUSTER CLUSTER_SECRET ACCESS_KEY SECRET_KEY RECOVERY_KEY JOIN_TOKEN KEY COMMAND MODULE REQUIREMENTS
@@ -14,8 +16,7 @@ _NAMES = """
 """
 _KNOWN = frozenset(_PREFIX + name for name in _NAMES.split())
 """The variables that are no options, and the options that containers set, which saves their probes an import."""
-_OF_SERVICE = r"(.*_)?(SERVICE_(HOST|PORT).*|PORT_\d+_(TCP|UDP|SCTP).*)"
-_OF_OTHERS = re.compile(rf"OBJSTORE_(SOURCE_.*|TEST_.*|{_OF_SERVICE})")
+_OF_OTHERS = re.compile(rf"OBJSTORE_(SOURCE_.*|TEST_.*|{OF_SERVICE})")
 """The variables of the import's source and of tests, and those that Kubernetes sets for a service named objstore."""
 
 
@@ -33,20 +34,6 @@ def unknown_variables(environ: Mapping[str, str]) -> Iterator[str]:
         yield f"warning: the variable {name} is unknown and has no effect" + "".join(
             f"; did you mean {_PREFIX}{each}?" for each in near
         )
-
-
-def minio_variables(environ: Mapping[str, str]) -> list[str]:
-    """Returns the names of the MINIO_* variables that ask for something.
-
-    That excludes those that Kubernetes sets for a service named minio, and the one that turns off the check for
-    updates, because objstore has none.
-    """
-    return [
-        name
-        for name, value in sorted(environ.items())
-        if name.startswith("MINIO_") and value.strip() and (name, value) != ("MINIO_UPDATE", "off")
-        if not re.fullmatch(f"MINIO_{_OF_SERVICE}", name) and not (name.endswith("_PORT") and "://" in value)
-    ]
 
 
 def _of_options() -> set[str]:

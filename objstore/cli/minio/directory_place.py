@@ -7,7 +7,7 @@ directory is elsewhere, and `objstore up` restores it from the drives whenever i
     DRIVE/.objstore-key     the name of that directory, and the recovery key that opens the drive's copy of it
 
 Drives that have been erased lack the name, so they never meet the directory of their former cluster.
-See doc/decisions/0058-minio-start.md.
+See doc/decisions/0065-minio-start.md.
 """
 
 from __future__ import annotations

@@ -6,8 +6,7 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
-from objstore.cli.environment import secret, value_of
-from objstore.cli.known_variables import minio_variables
+from objstore.cli.environment import minio_variables, secret, value_of
 from objstore.cli.terminal import USAGE, CommandError
 
 SECRETS = Path("/run/secrets")

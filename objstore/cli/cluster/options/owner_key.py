@@ -8,8 +8,7 @@ from objstore.admin.journal import current_author
 from objstore.admin.users.access_key_file import AccessKeyFile
 from objstore.admin.users.owner import OWNER, add_owner, set_owner_key
 from objstore.admin.users.user_file import UserError
-from objstore.cli.environment import secret
-from objstore.cli.known_variables import minio_variables
+from objstore.cli.environment import minio_variables, secret
 from objstore.cli.terminal import CommandError
 from objstore.cluster.directory import ClusterDirectory
 from objstore.core.errors import LockTimeout
