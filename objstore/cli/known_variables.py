@@ -7,6 +7,8 @@ import difflib
 import re
 from collections.abc import Iterator, Mapping
 
+from objstore.cli.environment import OF_SERVICE
+
 _PREFIX = "OBJSTORE_"
 _NAMES = """
     CLUSTER CLUSTER_SECRET ACCESS_KEY SECRET_KEY RECOVERY_KEY JOIN_TOKEN KEY COMMAND MODULE REQUIREMENTS
@@ -14,7 +16,7 @@ _NAMES = """
 """
 _KNOWN = frozenset(_PREFIX + name for name in _NAMES.split())
 """The variables that are no options, and the options that containers set, which saves their probes an import."""
-_OF_OTHERS = re.compile(r"OBJSTORE_(SOURCE_.*|TEST_.*|(.*_)?(SERVICE_(HOST|PORT).*|PORT_\d+_(TCP|UDP|SCTP).*))")
+_OF_OTHERS = re.compile(rf"OBJSTORE_(SOURCE_.*|TEST_.*|{OF_SERVICE})")
 """The variables of the import's source and of tests, and those that Kubernetes sets for a service named objstore."""
 
 

@@ -21,12 +21,15 @@ A cluster exists if DIR/etc exists. Init writes everything to a draft directory 
 
 from __future__ import annotations
 
+import os
 from dataclasses import dataclass
 from pathlib import Path
 
 STORAGE_KINDS = ("object", "container", "account")
 DEVICE = "d1"
 MEMBERS_FILE = "cluster.json"
+ON_DRIVE = ".objstore"
+"""The name of the directory that `objstore server` keeps on a drive, or of a link to it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +37,15 @@ class ClusterDirectory:
     """The paths in one cluster directory. This class neither opens nor creates files."""
 
     root: Path
+
+    @classmethod
+    def named(cls, path: Path) -> ClusterDirectory:
+        """Returns the directory that a user means by a path, resolved so that all processes use the same name.
+
+        The path of a drive stands for the directory that `objstore server` uses for it.
+        """
+        root = path.expanduser().resolve()
+        return cls((root / ON_DRIVE).resolve() if os.path.isdir(root / ON_DRIVE / "etc") else root)
 
     @property
     def etc(self) -> Path:

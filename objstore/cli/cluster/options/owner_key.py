@@ -8,7 +8,7 @@ from objstore.admin.journal import current_author
 from objstore.admin.users.access_key_file import AccessKeyFile
 from objstore.admin.users.owner import OWNER, add_owner, set_owner_key
 from objstore.admin.users.user_file import UserError
-from objstore.cli.environment import secret
+from objstore.cli.environment import minio_variables, secret
 from objstore.cli.terminal import CommandError
 from objstore.cluster.directory import ClusterDirectory
 from objstore.core.errors import LockTimeout
@@ -38,6 +38,12 @@ def chosen_pair(environ: Mapping[str, str]) -> KeyPair | None:
                 raise CommandError(f"{name} {problem}")
         return KeyPair.chosen(key_id, OWNER, key)
     return None
+
+
+def other_minio_variables(environ: Mapping[str, str]) -> list[str]:
+    """Returns the names of the MINIO_* variables that are set, apart from the keys."""
+    keys = {name for pair in VARIABLES for name in pair}
+    return [name for name in minio_variables(environ) if name.removesuffix("_FILE") not in keys]
 
 
 def store(
