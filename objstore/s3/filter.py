@@ -242,5 +242,7 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
         allow_multipart_uploads=True,
         min_segment_size=settings.min_segment_size,
         s3_acl=True,
+        aws_bucket_defaults=settings.aws_bucket_defaults,
+        websites=bool(settings.website_domain),
     )
     return lambda app: S3(app, settings)

@@ -70,6 +70,13 @@ class Importer:
         reasons = [f"{each['key']}: {each['reason']}" for each in events if each["type"] == "problem"]
         return totals | ({"reasons": sorted(reasons)} if reasons else {})
 
+    def rehearsed(self, *arguments, code=0):
+        """Works like a call with --final, and asserts that a dry run before it reports the same."""
+        predicted = self(*arguments, "--dry-run", "--recheck", code=code)
+        result = self(*arguments, "--final", code=code)
+        assert predicted == result | {"dry_run": True}, (predicted, result)
+        return result
+
 
 def s3_client(address, user):
     return Client(address, Signer(user, KEY))

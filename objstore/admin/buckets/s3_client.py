@@ -198,5 +198,10 @@ def _refusal(path: str, response: ApiResponse | StreamingResponse) -> S3Refused:
         text = f"{path}: status {response.status} without an S3 error; check that the cluster serves the S3 API"
         return S3Refused(text, response.status, "")
     code, message, region = (text_in(error, name) or "" for name in ("Code", "Message", "Region"))
+    return refusal_of(path, response.status, code, message, region)
+
+
+def refusal_of(path: str, status: int, code: str, message: str, region: str = "") -> S3Refused:
+    """Returns the exception for the fields of an error document."""
     where = "" if repr(path) in message else f"{path}: "
-    return S3Refused(f"{where}{message} ({code})", response.status, code, region)
+    return S3Refused(f"{where}{message} ({code})", status, code, region)

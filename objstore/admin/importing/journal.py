@@ -12,12 +12,13 @@ import os
 import sqlite3
 import threading
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import closing
 from dataclasses import replace
 from itertools import islice
 from pathlib import Path
 from typing import Any
 
-from objstore.admin.importing.model import ImportRecord, ListedObject, ObjectContent
+from objstore.admin.importing.model import REHEARSED, ImportRecord, ListedObject, ObjectContent
 
 SOURCE, DESTINATION = 0, 1
 _FORMAT = 1
@@ -55,13 +56,16 @@ class ImportJournal:
         self._lock = threading.Lock()
 
     @classmethod
-    def open(cls, path: Path) -> ImportJournal:
-        """Opens the file, and creates it if necessary. Also raises OSError."""
-        path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-        if not path.exists():
+    def open(cls, path: Path, *, is_dry: bool = False) -> ImportJournal:
+        """Opens the file, and creates it if necessary. A dry run gets a temporary copy. Also raises OSError."""
+        if not (is_dry or path.exists()):
+            path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
             os.close(os.open(path, os.O_CREAT | os.O_WRONLY, 0o600))
-        connection = sqlite3.connect(path, timeout=0, isolation_level=None, check_same_thread=False)
+        connection = sqlite3.connect("" if is_dry else path, timeout=0, isolation_level=None, check_same_thread=False)
         try:
+            if is_dry and path.exists():
+                with closing(cls.open(path)) as original:
+                    original._connection.backup(connection)
             version = connection.execute("PRAGMA user_version").fetchone()[0]
             tables = {name for (name,) in connection.execute("SELECT name FROM sqlite_master WHERE type = 'table'")}
             if version not in (0, _FORMAT) or tables - _TABLES:
@@ -107,8 +111,9 @@ class ImportJournal:
     def version_ids(self) -> Iterator[tuple[str, str, str, str]]:
         """Yields the bucket, the key and both ids of each imported version. No other thread may use the journal."""
         yield from self._connection.execute(
-            "SELECT bucket, key, source_id, destination_id FROM records WHERE destination_id NOT IN ('', 'null') "
-            "ORDER BY bucket, key, number"
+            "SELECT bucket, key, source_id, destination_id FROM records WHERE destination_id NOT IN ('', 'null', ?) "
+            "ORDER BY bucket, key, number",
+            (REHEARSED,),
         )
 
     # Named values of a bucket

@@ -34,11 +34,11 @@ class KeyImport:
     has_given_up: All attempts have ended with a transient failure.
     """
 
-    def __init__(self, pair: BucketPair, journal: ImportJournal, key: str, *, rechecks: bool) -> None:
+    def __init__(self, pair: BucketPair, journal: ImportJournal, key: str, *, rechecks: bool, is_dry: bool) -> None:
         self._pair = pair
         self._journal = journal
         self._key = key
-        self._rechecks = rechecks
+        self._rechecks, self._is_dry = rechecks, is_dry
         self.counts = ImportCounts()
         self.problems: list[ImportProblem] = []
         self.is_waiting = False
@@ -51,6 +51,8 @@ class KeyImport:
         """
         for attempt in range(len(_PAUSES_S) + 1):
             self.problems, self.counts.failed = [], 0
+            if self._is_dry:
+                self.counts = ImportCounts()  # The new plan has the work of the failed attempt again.
             try:
                 self._execute(self._new_plan() if attempt else plan)
                 return

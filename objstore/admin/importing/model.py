@@ -14,6 +14,8 @@ from objstore.http.status import RATE_LIMITED, HTTPStatus
 
 MARKER = "delete marker"
 """Takes the place of the ETag of a delete marker."""
+REHEARSED = "rehearsed"
+"""The id of a version that a dry run would have written."""
 _TRANSIENT = frozenset({
     HTTPStatus.NOT_FOUND, HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED,
     HTTPStatus.TOO_MANY_REQUESTS, RATE_LIMITED,
@@ -97,13 +99,14 @@ class MissingDependency(NotImportable):
 class BucketPair(Protocol):
     """A bucket in the source and its counterpart in the destination. All methods raise ClientError.
 
-    No method retries a write whose outcome is unknown. The caller lists the key again instead.
+    No method retries a write whose outcome is unknown. The caller lists the key again instead. In a dry run, the
+    methods check their writes instead of sending them, and report the same refusals.
     """
 
     source_name: str
     name: str
 
-    def prepare(self, *, is_dry: bool) -> list[str]:
+    def prepare(self) -> list[str]:
         """Creates the bucket and copies the settings that must precede the objects. Returns what it could not copy."""
 
     def finish(self, *, is_final: bool, has_foreign: bool) -> list[str]:

@@ -10,7 +10,7 @@ from queue import SimpleQueue
 from typing import Protocol
 
 from objstore.admin.importing.journal import DESTINATION, SOURCE, ImportJournal
-from objstore.admin.importing.keys import FOREIGN, KeyImport
+from objstore.admin.importing.keys import KeyImport
 from objstore.admin.importing.model import BucketPair, ListedObject, NotImportable, RestrictingPair
 from objstore.admin.importing.plan import KeyPlan, plan_key
 from objstore.admin.importing.report import ImportCounts, ImportProblem
@@ -53,6 +53,7 @@ class ImportPass:
     pause: Waits for a number of seconds, or until the import is interrupted.
     rechecks: Also compares the attributes that listings do not show, with a request for each version.
     is_final: Verifies that the source no longer changes, and copies the settings that act on objects.
+    is_dry: The pairs only rehearse their writes, and the journal is a copy. The pass includes the final settings.
     """
 
     journal: ImportJournal
@@ -87,12 +88,11 @@ class ImportPass:
             self._check_source(pair)
             reasons: list[str] = []
             if not is_finished:
-                reasons = pair.prepare(is_dry=self.is_dry)
+                reasons = pair.prepare()
                 if not self._objects(pair, counts, reasons, rechecks=self.rechecks or self.is_final, may_wait=may_wait):
                     return False
-                if not self.is_dry:
-                    is_finished = self._finish(pair, counts, reasons)
-            elif self.is_final:
+                is_finished = self._finish(pair, counts, reasons)
+            elif self.is_final or self.is_dry:
                 reasons = pair.finish(is_final=True, has_foreign=bool(self.journal.fact(pair.name, _HAS_FOREIGN)))
             for reason in dict.fromkeys(reasons):
                 self._report(ImportProblem(pair.name, "", "", reason), counts)
@@ -112,6 +112,9 @@ class ImportPass:
 
     def _finish(self, pair: BucketPair, counts: ImportCounts, reasons: list[str]) -> bool:
         """Copies the remaining settings, and adds to `reasons`. Returns whether the bucket's import has ended."""
+        if self.is_dry:
+            reasons += pair.finish(is_final=True, has_foreign=counts.foreign_keys > 0)
+            return False
         is_stable = self.is_final and self._settle(pair, counts, reasons)
         if self.is_final and not is_stable:
             reasons.append(_STILL_CHANGING)
@@ -155,8 +158,6 @@ class ImportPass:
         counts.unchanged, counts.foreign_keys = 0, 0
         journal.add_work(self._keys_with_work(pair, counts, progress, rechecks=rechecks))
         counts.unchanged = max(counts.unchanged - earlier_copies, 0)
-        if self.is_dry:
-            return True
         journal.set_fact(pair.name, _SOURCE_NAME, pair.source_name)
         if isinstance(pair, RestrictingPair):
             reasons += pair.restrict(has_foreign=counts.foreign_keys > 0)
@@ -189,27 +190,18 @@ class ImportPass:
         for key in self.journal.keys(pair.name):
             plan = self._plan(pair, key)
             missing = plan.missing
-            size_bytes = sum(version.size_bytes for version in missing)
             counts.unchanged += len(plan.versions) - len(missing)
             counts.foreign_keys += plan.has_foreign
-            if not self.is_dry:
-                if plan.has_work(rechecks=rechecks):
-                    progress.files += 1
-                    progress.size_bytes += size_bytes
-                    yield key
-            elif plan.has_foreign and missing:
-                counts.failed += 1
-                self._report(ImportProblem(pair.name, key, "", FOREIGN), counts)
-            else:
-                listed = {each.version.id for each in plan.versions}
-                gone = [record for record in plan.surplus if record.source_id not in listed]
-                counts.add(ImportCounts(len(missing), size_bytes, removed=len(gone)))
+            if plan.has_work(rechecks=rechecks):
+                progress.files += 1
+                progress.size_bytes += sum(version.size_bytes for version in missing)
+                yield key
 
     def _plan(self, pair: BucketPair, key: str) -> KeyPlan:
         return plan_key(*self.journal.listed(key), self.journal.records(pair.name, key))
 
     def _job(self, pair: BucketPair, key: str, done: SimpleQueue[KeyImport], *, rechecks: bool) -> TransferJob:
-        plan, work = self._plan(pair, key), KeyImport(pair, self.journal, key, rechecks=rechecks)
+        plan, work = self._plan(pair, key), KeyImport(pair, self.journal, key, rechecks=rechecks, is_dry=self.is_dry)
 
         def run() -> JobResult:
             work.run(plan, self.pause)

@@ -7,15 +7,18 @@ keeps its name, and a manifest waits until the container with its segments has b
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterator, Mapping
-from dataclasses import replace
-from functools import partial
+import sys
+from collections.abc import Callable, Collection, Iterator, Mapping
+from dataclasses import fields, replace
+from functools import cached_property, partial
 from typing import Any
+from urllib.parse import unquote
 
 from objstore.admin.importing.bodies import RelayedBody, md5_of
 from objstore.admin.importing.journal import ImportJournal
 from objstore.admin.importing.model import (
     MARKER,
+    REHEARSED,
     ImportRecord,
     ImportWrite,
     ListedObject,
@@ -30,7 +33,11 @@ from objstore.client.account import Account
 from objstore.client.errors import ClientError, RequestRefused
 from objstore.client.exchange import BytesBody, ReplayableBody, StreamingResponse
 from objstore.client.transfer.workers import Workers
+from objstore.core.constraints import check_metadata, check_name
+from objstore.core.errors import BadRequest
 from objstore.core.http.headers import is_true
+from objstore.core.limits import Limits
+from objstore.core.names import wsgi_of
 from objstore.core.version_names import NULL, is_deleted
 from objstore.http.status import HTTPStatus
 
@@ -48,6 +55,7 @@ _IN_FINAL_PASS = (
 """These settings would archive or refuse the import's own writes."""
 _GRANT_ACCESS = (*_ACLS, "x-container-meta-temp-url-key", "x-container-meta-temp-url-key-2")
 _NOT_OWNER = "the source shows them only to an owner of the account; import as one"
+_ALSO_IMPORT = "import the container with its {} too"
 _VERSIONING, _VERSION_ID = "x-versions-enabled", "x-object-version-id"
 _HIDDEN = "hidden"
 """The id of the delete marker that stands for an object which has versions but no current one, as after its expiry."""
@@ -58,6 +66,7 @@ class SwiftContainerPair:
     """See BucketPair and RestrictingPair.
 
     s3_protections: Returns the names of the container's S3 settings that protect its objects. Raises ClientError.
+    rehearsed: In a dry run, the names of all containers that are being imported. Otherwise None.
     """
 
     def __init__(
@@ -70,25 +79,27 @@ class SwiftContainerPair:
         *,
         keeps_times: bool,
         s3_protections: Callable[[str], list[str]] = lambda _: [],
+        rehearsed: Collection[str] | None = None,
     ) -> None:
         self.source_name = self.name = name
         self._source, self._destination = source, destination
         self._workers, self._keeps_times = workers, keeps_times
         self._s3_protections = s3_protections
+        self._rehearsed, self._is_dry = rehearsed or (), rehearsed is not None
+        self._unsent: dict[str, str] = {}
+        """The settings that a dry run would have written."""
         self._ledger = SettingsLedger(journal, name)
         self._exists = self._is_source_versioned = self._is_versioned = False
 
-    def prepare(self, *, is_dry: bool) -> list[str]:
+    def prepare(self) -> list[str]:
         found, own = self._settings(self._source), self._destination.head(f"/{self.name}")
-        self._exists = own is not None or not is_dry
+        self._exists = own is not None or not self._is_dry
         self._is_source_versioned = _VERSIONING in found
-        self._is_versioned = _VERSIONING in (own or {}) or (self._is_source_versioned and not is_dry)
+        self._is_versioned = _VERSIONING in (own or {}) or self._is_source_versioned
         reasons = []
         if found.get("x-container-sync-to"):
             reasons.append("setting x-container-sync-to: set up container sync again after the switch")
-        if is_dry:
-            return reasons
-        if own is None:
+        if own is None and not self._is_dry:
             policy = found.get("x-storage-policy", "")
             policies = self._destination.info.get("swift", {}).get("policies", ())
             is_known = any(policy.lower() == each.get("name", "").lower() for each in policies)
@@ -154,6 +165,8 @@ class SwiftContainerPair:
     def copy(self, version: ListedObject, write: ImportWrite) -> str:
         path = f"/{self.name}/{version.key}"
         headers = {ORIGINAL_TIME: write.time.normal} if self._keeps_times else {}
+        if self._is_dry:
+            return self._rehearse(version, write)
         if version.is_marker:
             write.announce(ObjectContent(MARKER))
             also = (HTTPStatus.NOT_FOUND,)  # The marker is stored even if the object has no current version.
@@ -164,7 +177,7 @@ class SwiftContainerPair:
             headers |= {"if-none-match": "*"} if old is None else {"if-match": old.content.etag}
         with self._source.session.reading(path, query=self._source_query(version.id) | _MANIFEST) as response:
             found = response.headers
-            attributes = _attributes(found)
+            attributes = self._checked(version, found)
             body, query, etag = self._body(version, response, headers)
             write.announce(ObjectContent(etag, attributes))
             try:
@@ -176,10 +189,47 @@ class SwiftContainerPair:
                     raise NotImportable("the body does not match the source's ETag, so it may be damaged") from None
                 is_link = "x-symlink-target-etag" in found
                 if error.status == (HTTPStatus.BAD_REQUEST if query else HTTPStatus.CONFLICT if is_link else 0):
-                    text = f"{error}; import the container with its {'segments' if query else 'target'} too"
+                    text = f"{error}; {_ALSO_IMPORT.format('segments' if query else 'target')}"
                     raise MissingDependency(text) from None
                 raise
         return stored.headers.get(_VERSION_ID, NULL)
+
+    def _rehearse(self, version: ListedObject, write: ImportWrite) -> str:
+        attributes: Mapping[str, str] = {}
+        if not version.is_marker:
+            path, query = f"/{self.name}/{version.key}", self._source_query(version.id)
+            found = self._source.session.request("HEAD", path, query=query).headers
+            attributes = self._checked(version, found)
+            if "x-symlink-target-etag" in found:
+                self._require(f"/{unquote(found['x-symlink-target'])}", "target")
+            elif is_true(found.get("x-static-large-object")):
+                for segment in _segments(self._source.get(path, query | _MANIFEST).body):
+                    self._require(segment, "segments")
+        write.announce(ObjectContent(version.etag, attributes))
+        return REHEARSED if self._is_versioned else NULL
+
+    def _require(self, path: str, role: str) -> None:
+        """Raises NotImportable unless the destination has an object, or will have it after the import."""
+        is_imported = path.split("/")[1] in self._rehearsed and self._source.head(path) is not None
+        if not is_imported and self._destination.head(path) is None:
+            raise NotImportable(f"the destination lacks {path}; {_ALSO_IMPORT.format(role)}")
+
+    def _checked(self, version: ListedObject, found: Mapping[str, str]) -> dict[str, str]:
+        """Returns a version's attributes. Raises NotImportable if the destination's limits do not allow the copy."""
+        attributes, limits = _attributes(found), self._limits
+        try:
+            check_name(version.key, "Object", limits.max_object_name_length)
+            check_metadata([(wsgi_of(name), wsgi_of(value)) for name, value in attributes.items()], "object", limits)
+        except BadRequest as error:
+            raise NotImportable(error.reason) from None
+        return attributes
+
+    @cached_property
+    def _limits(self) -> Limits:
+        """The limits that the destination publishes. Any other is left to the destination itself."""
+        names = [each.name for each in fields(Limits) if each.name.startswith("max_")]
+        published: dict[str, Any] = {name: self._destination.limit("swift", name, sys.maxsize) for name in names}
+        return Limits(**published)
 
     def _body(
         self, version: ListedObject, response: StreamingResponse, headers: dict[str, str]
@@ -206,7 +256,9 @@ class SwiftContainerPair:
             return  # Only the metadata of the current version can change.
         wanted = _attributes(self._source.session.request("HEAD", path, query=self._source_query(version.id)).headers)
         if wanted != record.content.attributes:
-            self._destination.session.request("POST", path, headers=wanted, also=(HTTPStatus.TEMPORARY_REDIRECT,))
+            self._checked(version, wanted)
+            if not self._is_dry:
+                self._destination.session.request("POST", path, headers=wanted, also=(HTTPStatus.TEMPORARY_REDIRECT,))
             save(replace(record.content, attributes=wanted))
 
     def is_in_source(self, record: ImportRecord) -> bool:
@@ -219,6 +271,8 @@ class SwiftContainerPair:
 
     def remove(self, record: ImportRecord) -> None:
         path, session = f"/{self.name}/{record.key}", self._destination.session
+        if self._is_dry:
+            return
         if not self._is_versioned:
             session.request("DELETE", path, headers={"if-match": record.content.etag})
             return
@@ -239,16 +293,33 @@ class SwiftContainerPair:
         return found
 
     def _copy_setting(self, name: str, wanted: str) -> None:
-        self._ledger.copy(
-            name, wanted, lambda: self._settings(self._destination).get(name, ""), partial(self._set, name)
-        )
+        self._ledger.copy(name, wanted, partial(self._current, name), partial(self._set, name))
+
+    def _current(self, name: str) -> str:
+        stored = (self._destination.head(f"/{self.name}") or {}) if self._is_dry else self._settings(self._destination)
+        return {**stored, **self._unsent}.get(name, "")
 
     def _set(self, name: str, value: str) -> None:
-        self._destination.post(f"/{self.name}", {name: value})
+        try:
+            check_metadata([(wsgi_of(name), wsgi_of(value))], "container", self._limits)
+        except BadRequest as error:
+            raise NotImportable(error.reason) from None
+        if self._is_dry:
+            self._unsent[name] = value
+        else:
+            self._destination.post(f"/{self.name}", {name: value})
 
 
 def _attributes(found: Mapping[str, str]) -> dict[str, str]:
     return {name: value for name, value in found.items() if name in _CHANGEABLE or name.startswith("x-object-meta-")}
+
+
+def _segments(manifest: bytes) -> list[str]:
+    """Returns the paths in a raw manifest. Raises ClientError."""
+    try:
+        return list({f"/{each['path'].lstrip('/')}": None for each in json.loads(manifest) if "path" in each})
+    except (ValueError, TypeError, AttributeError, RecursionError):
+        raise NotImportable("the manifest cannot be parsed") from None
 
 
 def _hiding_marker(newest: ListedObject | None, has_current: bool) -> Iterator[ListedObject]:

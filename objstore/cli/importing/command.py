@@ -42,7 +42,7 @@ sources:
   swift:             a Swift account, with Keystone's variables as OBJSTORE_SOURCE_OS_AUTH_URL and so on
 
 example:
-  objstore import mc:old --dry-run        show how much there is to copy
+  objstore import mc:old --dry-run        show how much there is to copy, and what would be refused
   objstore import mc:old                  copy all buckets; run it again to resume or to copy what has changed
   objstore import mc:old photos --follow  keep copying the changes of one bucket until Ctrl-C
   objstore import mc:old --final          after the source's clients have stopped: copy the rest and end the import
@@ -61,7 +61,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add("source", metavar="SOURCE", help="the store to copy from; see below")
     add("buckets", nargs="*", type=_names, metavar="BUCKET[=NEW]", help="the buckets to copy (default: all)")
     mode = parser.add_mutually_exclusive_group().add_argument
-    mode("--dry-run", action="store_true", help="count what would be copied and removed, and change nothing")
+    mode("--dry-run", action="store_true", help="report what would be copied and refused, and change nothing")
     mode("--follow", action="store_true", help="repeat the pass until Ctrl-C")
     mode("--final", action="store_true", help="recheck everything, copy the lifecycle rules, and end the import")
     add("--interval", type=partial(_number, 86_400), default=30, metavar="SECONDS", help="the pause of --follow (30)")
@@ -103,7 +103,7 @@ class _Import:
         stores = f"{self._from_source(lambda: self._old.session.storage_url)} to {new.session.storage_url}"
         path = self._arguments.state or _default_state(stores, self._terminal.environ)
         try:
-            with closing(ImportJournal.open(path.expanduser())) as journal:
+            with closing(ImportJournal.open(path.expanduser(), is_dry=self._arguments.dry_run)) as journal:
                 # The address of a store may change, but the copies of one account must not be compared with another.
                 accounts = f"{'S3' if new_s3 else self._old.name} to {new.name}"
                 if journal.fact("", "accounts") not in ("", accounts):
@@ -145,8 +145,11 @@ class _Import:
                     workers,
                     keeps_times=keeps_times,
                     s3_protections=self._s3_protections,
+                    rehearsed={name for name, _ in buckets} if arguments.dry_run else None,
                 )
-            return S3BucketPair(self._old_s3, new_s3, names, journal, workers, keeps_times=keeps_times)
+            return S3BucketPair(
+                self._old_s3, new_s3, names, journal, workers, keeps_times=keeps_times, is_dry=arguments.dry_run
+            )
 
         buckets = self._from_source(self._buckets)
         while True:

@@ -20,6 +20,7 @@ from objstore.config.cluster import load_cluster
 from objstore.config.settings import Settings, boolean, choice, reads, setting
 from objstore.core.encryption import (
     BUCKET_KEY,
+    CHECK_ENCRYPTION,
     ENCRYPTION,
     ENCRYPTION_KEY,
     ENCRYPTS_ALL,
@@ -29,9 +30,10 @@ from objstore.core.encryption import (
     EncryptionProblem,
     EncryptionRefused,
     ObjectEncryption,
+    is_key_id,
 )
 from objstore.core.errors import BadRequest
-from objstore.core.http.headers import title
+from objstore.core.http.headers import environ_key, title
 from objstore.core.limits import Limits
 from objstore.core.names import ClientPath
 from objstore.http.status import HTTPStatus
@@ -63,6 +65,7 @@ _log = logging.getLogger("objstore.encryption")
 _WHY = "This object is encrypted and cannot be decrypted at the moment. See the server log for the reason."
 _IN_PART = (HTTPStatus.PARTIAL_CONTENT, HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE)
 _ENCRYPTION = title(ENCRYPTION)
+_CHECK_KEY = environ_key(CHECK_ENCRYPTION)
 _WITH_ROOT_SECRET = ObjectEncryption(SSE_S3)
 
 
@@ -97,6 +100,8 @@ class Encryption:
         method = environ["REQUEST_METHOD"]
         path = client_path_of(environ)
         if path is None or path.container is None:
+            if method == "HEAD" and _CHECK_KEY in environ and KEYRING in environ:
+                return self._check(environ, start_response)
             return self._app(environ, start_response)
         keyring = environ.get(KEYRING)
         if keyring is None:
@@ -143,6 +148,20 @@ class Encryption:
             except EncryptionRefused as error:
                 return _refusal(error)(environ, start_response)
         return self._app(environ, start_response)
+
+    def _check(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        """Tells a client that may read the account whether a write with an encryption would be refused."""
+        mode, _, key = environ[_CHECK_KEY].partition(" ")
+        result = "all" if self._encrypts_all else "requested"
+        try:
+            self._check_enabled(environ)
+            check_available(ObjectEncryption(mode if not key or is_key_id(key) else "", key), environ[KEYRING])
+        except EncryptionRefused as error:
+            result = f"{error.problem.value} {error.reason}"
+        response = call(self._app, environ)
+        shown = [(title(CHECK_ENCRYPTION), result)] if response.is_success else []
+        start_response(response.status_line, [*response.header_list, *shown])
+        return response.body
 
     # Writing
 

@@ -57,7 +57,6 @@ class S3BucketFacts:
     may_have_locks: The source has object lock, or does not show whether it has.
     """
 
-    exists: bool = False
     is_source_versioned: bool = False
     is_versioned: bool = False
     owner: str = ""
@@ -89,24 +88,19 @@ class S3BucketSettings:
         acl = response_document(self._destination.request("GET", self._name, {"acl": ""}).body, "AccessControlPolicy")
         return acl.findtext("Owner/ID") or ""
 
-    def prepare(self, reasons: list[str], *, is_dry: bool) -> S3BucketFacts:
+    def prepare(self, reasons: list[str]) -> S3BucketFacts:
         """Creates the bucket if necessary. Adds the settings that cannot be copied to `reasons`."""
         listing = self._source.request("GET", self._source_name, {"max-keys": "1"})
         is_minio = listing.headers.get("server", "").startswith("MinIO")
         is_source_versioned = bool(_versioning(self._source, self._source_name))
         self._report_unsupported(reasons)
         if self._destination.account.head(f"/{self._name}") is None:
-            if is_dry:
-                return S3BucketFacts(is_source_versioned=is_source_versioned)
             self._destination.request("PUT", self._name)
         state = _versioning(self._destination, self._name)
-        if _read(self._destination, self._name, "lifecycle") and not (is_dry and "lifecycle" in self._ledger.names):
-            if not is_dry:
-                self._write("lifecycle", "")  # An earlier final pass that did not end the import has set them.
+        if _read(self._destination, self._name, "lifecycle"):
+            self._write("lifecycle", "")  # An earlier final pass that did not end the import has set them.
             if _read(self._destination, self._name, "lifecycle"):
                 raise NotImportable(_HAS_RULES.format(self._name))
-        if is_dry:
-            return S3BucketFacts(True, is_source_versioned, bool(state))
         is_versioned = is_source_versioned or bool(state)
         if is_versioned and state != "Enabled":
             self._set_versioning("Enabled")
@@ -121,7 +115,7 @@ class S3BucketSettings:
             has_acls = has_acls and NO_ACLS not in self._wanted(OWNERSHIP)
         with reporting("acl", self._name, reasons):
             has_acls = has_acls and bool(self._wanted("acl"))
-        return S3BucketFacts(True, is_source_versioned, is_versioned, self._owner, has_acls, is_minio, may_have_locks)
+        return S3BucketFacts(is_source_versioned, is_versioned, self._owner, has_acls, is_minio, may_have_locks)
 
     def restrict(self, *, has_foreign: bool) -> list[str]:
         """See RestrictingPair."""

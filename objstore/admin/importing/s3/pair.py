@@ -9,6 +9,7 @@ from objstore.admin.buckets.s3_client import S3Client, S3Refused
 from objstore.admin.importing.journal import ImportJournal
 from objstore.admin.importing.model import (
     MARKER,
+    REHEARSED,
     ImportRecord,
     ImportWrite,
     ListedObject,
@@ -31,6 +32,7 @@ from objstore.admin.importing.s3.attributes import (
 )
 from objstore.admin.importing.s3.bucket import S3BucketFacts, S3BucketSettings, withheld
 from objstore.admin.importing.s3.listing import versions_of
+from objstore.admin.importing.s3.rehearsal import RehearsedS3
 from objstore.admin.importing.s3.transfer import ENCRYPTION, BodyTransfer, abort_leftover_uploads
 from objstore.authz.original_time import ORIGINAL_TIME
 from objstore.client.errors import ClientError
@@ -76,8 +78,11 @@ class S3BucketPair:
         workers: Workers,
         *,
         keeps_times: bool,
+        is_dry: bool = False,
     ) -> None:
         self.source_name, self.name = names
+        self._is_dry = is_dry
+        destination = RehearsedS3(destination, self.name) if is_dry else destination
         self._source, self._destination = source, destination
         self._journal, self._workers, self._keeps_times = journal, workers, keeps_times
         self._settings = S3BucketSettings(source, destination, *names, journal)
@@ -87,11 +92,10 @@ class S3BucketPair:
         self._unprotected: set[int] = set()
         """The numbers of the records whose copies may lack a lock or tags."""
 
-    def prepare(self, *, is_dry: bool) -> list[str]:
+    def prepare(self) -> list[str]:
         reasons: list[str] = []
-        self._facts = self._settings.prepare(reasons, is_dry=is_dry)
-        if not is_dry:
-            abort_leftover_uploads(self._destination, self._journal, self.name)
+        self._facts = self._settings.prepare(reasons)
+        abort_leftover_uploads(self._destination, self._journal, self.name)
         return reasons
 
     def restrict(self, *, has_foreign: bool) -> list[str]:
@@ -106,14 +110,14 @@ class S3BucketPair:
         return versions_of(self._source, self.source_name, key, is_versioned=self._facts.is_source_versioned)
 
     def destination_versions(self, key: str | None = None) -> Iterator[ListedObject]:
-        if not self._facts.exists:
-            return iter(())
         return versions_of(self._destination, self.name, key, is_versioned=self._facts.is_versioned)
 
     def copy(self, version: ListedObject, write: ImportWrite) -> str:
         conditions = {ORIGINAL_TIME: write.time.normal} if self._keeps_times else {}
         if version.is_marker:
             write.announce(ObjectContent(MARKER))
+            if self._is_dry:
+                return REHEARSED
             response = self._destination.stream("DELETE", f"{self.name}/{version.key}", headers=conditions)
             response.load()
             return response.headers.get("x-amz-version-id", "")
@@ -121,7 +125,7 @@ class S3BucketPair:
             old = write.replaces
             conditions |= {"if-none-match": "*"} if old is None else {"if-match": f'"{old.content.etag}"'}
         transfer = self._transfer(version, conditions)
-        with transfer.open("HEAD" if transfer.is_multipart else "GET") as response:
+        with transfer.peek() if transfer.is_multipart or self._is_dry else transfer.open() as response:
             source = self._attributes(version, response.headers)
             if TAGS in source.unknown and self._settings.tags_restrict:
                 raise NotImportable(f"the policy depends on its {TAGS}, but {source.unknown[TAGS]}")
@@ -136,7 +140,10 @@ class S3BucketPair:
                 write.announce(ObjectContent(etag, stored, "; ".join([*lost, *source.lost]), is_complete))
 
             try:
-                if transfer.is_multipart:
+                if self._is_dry:
+                    transfer.rehearse(headers, announce)
+                    version_id = REHEARSED if self._facts.is_versioned else NULL
+                elif transfer.is_multipart:
                     version_id = transfer.upload(response.headers, headers, announce)
                 else:
                     version_id = transfer.put(response, headers, announce)

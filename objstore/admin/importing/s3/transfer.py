@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import base64
 import hashlib
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import closing, suppress
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 
@@ -75,6 +75,19 @@ class BodyTransfer:
             response.close()
             raise ClientError("the object changed in the source while it was copied")
         return closing(response)
+
+    @contextmanager
+    def peek(self) -> Iterator[StreamingResponse]:
+        """Requests the version's headers. Unlike a HEAD, this gets the reason why a body cannot be read."""
+        with self.open(headers={"range": "bytes=0-0"} if self.version.size_bytes else {}) as response:
+            if response.size in (0, 1):
+                md5_of(response)  # The connection is reused only after the body has been read.
+        yield response
+
+    def rehearse(self, headers: Mapping[str, str], announce: Callable[[str], None]) -> None:
+        """Lets the destination of a dry run check the headers. CreateMultipartUpload has the checks of PutObject."""
+        self.destination.request("POST", self._path, {"uploads": ""}, headers=headers)
+        announce(self.version.etag)
 
     def put(self, response: StreamingResponse, headers: Mapping[str, str], announce: Callable[[str], None]) -> str:
         """Stores the body of `response` with one request, and returns the version id. The destination verifies it."""

@@ -22,7 +22,7 @@ class MemoryPair:
         self.writes, self.finals = [], []
         self.after_write = lambda key: None
 
-    def prepare(self, *, is_dry):
+    def prepare(self):
         return []
 
     def finish(self, *, is_final, has_foreign):
