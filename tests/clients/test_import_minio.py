@@ -22,6 +22,7 @@ from tests.support.importing import (
     KEY,
     LIFECYCLE,
     NEW,
+    OLD,
     RETENTION,
     VERSIONING,
     Importer,
@@ -132,7 +133,7 @@ def test_versions_and_delete_markers_keep_their_order_and_follow_changes(old, ne
 
 def test_settings_are_copied_and_lifecycle_rules_wait_for_the_final_pass(old, new, run, bucket, stores):
     statement = {"Effect": "Allow", "Principal": {"AWS": ["*"]}, "Action": ["s3:GetObject"]}
-    public = {"Version": "2012-10-17", "Statement": [statement | {"Resource": [f"arn:aws:s3:::{bucket}/*"]}]}
+    public = {"ID": "public", "Version": "2012-10-17", "Statement": [statement | {"Resource": [f"arn:aws:s3:::{bucket}/*"]}]}
     encryption = (
         "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault><SSEAlgorithm>AES256"
         "</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>"
@@ -168,6 +169,100 @@ def test_an_unknown_kms_key_is_reported_and_the_object_stays_encrypted(old, new,
     got = new.get(f"/{bucket}/single")
     assert (got.body, got.headers["x-amz-server-side-encryption"]) == (b"secret", "AES256")
     assert new.get(f"/{bucket}/parts").body == b"x" * 5 * MIB + b"end"
+
+
+ODD_PARTS = {
+    "empty-end": {1: 5 * MIB, 2: 5 * MIB + 1, 3: 0},
+    "gaps": {2: 5 * MIB, 5: 5 * MIB + 1, 9: 3},
+    "one-gap": {1: 5 * MIB, 3: 5 * MIB + 1, 4: 3},
+    "gap-and-empty-end": {1: 5 * MIB, 7: 0},
+    "tens": {10: 5 * MIB, 20: 5 * MIB, 30: 5 * MIB, 40: 1},
+    "only-empty": {4: 0},
+}
+
+
+@pytest.mark.parametrize("user", ["root", "restricted"], ids=["by attributes", "by part numbers"])
+def test_multipart_objects_with_gaps_or_an_empty_last_part_keep_their_etags(
+    old, new, run, bucket, user, restricted_user
+):
+    for key, sizes in ODD_PARTS.items():
+        put_parts(old, f"/{bucket}/{key}", {number: os.urandom(size) for number, size in sizes.items()})
+    run.user = user
+    result = run(bucket, code=0 if user == "root" else 3)
+    assert result["copied"] == len(ODD_PARTS) and "failed" not in result
+    assert history(new, bucket) == history(old, bucket)
+
+
+def test_encrypted_objects_with_gaps_and_an_empty_last_part_are_copied(old, new, run, bucket):
+    parts = {2: os.urandom(5 * MIB), 5: os.urandom(6 * MIB), 9: b""}
+    put_parts(old, f"/{bucket}/key", parts, {"x-amz-server-side-encryption": "AES256"})
+    assert run(bucket) == {"copied": 1}
+    assert new.get(f"/{bucket}/key").body == b"".join(parts.values())
+
+
+@pytest.mark.parametrize("is_versioned", [False, True])
+def test_keys_that_an_object_hides_are_copied_if_their_names_are_known(old, new, run, bucket, stores, is_versioned):
+    if is_versioned:
+        put_setting(old, f"/{bucket}?versioning", VERSIONING.format("Enabled"))
+    for key in ("a", "a/b", "a/c/d", "a/c/e/", "x/changed", "x/deleted", "x/same"):
+        ok(old.put(f"/{bucket}/{key}", b"" if key.endswith("/") else b"1"))
+    assert old.keys(f"/{bucket}") == ["a", "x/changed", "x/deleted", "x/same"]
+    assert ok(old.get(f"/{bucket}", prefix="a/")).texts("Contents") == []
+    assert run(bucket) == {"copied": 4} and "--hidden-keys" in run.notices
+
+    ok(old.put(f"/{bucket}/x", b"hides"))
+    ok(old.put(f"/{bucket}/x/changed", b"2"))
+    ok(old.delete(f"/{bucket}/x/deleted"))
+    run(bucket)
+    assert "the object x hides keys" in run.notices and new.get(f"/{bucket}/x/changed").body == b"2"
+
+    found = subprocess.run(["find", ".", "-name", "xl.meta"], cwd=stores[2] / "drive", capture_output=True, check=True)
+    (run.home / "keys").write_bytes(found.stdout)
+    assert run.rehearsed(bucket, "--hidden-keys", run.home / "keys")["copied"] == 3
+    assert "the object a hides keys" in run.notices and "--hidden-keys" not in run.notices
+    assert new.keys(f"/{bucket}") == ["a", "a/b", "a/c/d", "a/c/e/", "x", "x/changed", "x/same"]
+
+
+def test_the_dry_run_reports_what_the_import_then_refuses(old, new, run, stores):
+    prefix = "x-amz-server-side-encryption"
+    kms = {prefix: "aws:kms", f"{prefix}-aws-kms-key-id": KMS_KEY}
+    encryption = (
+        "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault><SSEAlgorithm>aws:kms</SSEAlgorithm>"
+        f"<KMSMasterKeyID>{KMS_KEY}</KMSMasterKeyID></ApplyServerSideEncryptionByDefault></Rule>"
+        "</ServerSideEncryptionConfiguration>"
+    )
+    all_versions = LIFECYCLE.replace(b"</Days>", b"</Days><ExpiredObjectAllVersions>true</ExpiredObjectAllVersions>")
+    names = ("odd-objects", "odd-settings", "xn--odd-name", "taken", "blocked")
+    for name in names:
+        ok(old.put(f"/{name}"))
+    put_setting(old, "/odd-objects?versioning", VERSIONING.format("Enabled"))
+    for headers in ({}, kms, {"x-amz-tagging": "aws:reserved=1"}):
+        ok(old.put("/odd-objects/key", b"1", headers))
+    put_parts(old, "/odd-objects/parts", [b"1"], {"x-amz-tagging": "aws:reserved=1"})
+    ok(old.delete("/odd-objects/parts"))
+    ok(old.put("/odd-objects/redirect", b"1", {"x-amz-meta-long": "x" * 2000}))
+    put_setting(old, "/odd-settings?encryption", encryption)
+    put_setting(old, "/odd-settings?lifecycle", all_versions)
+    put_setting(old, "/odd-settings?tagging", TAGS.format("x").replace("state", "aws:state"))
+    unknown = {"StringEquals": {"ldap:user": "ann"}}
+    reading = allow("s3:GetObject", "arn:aws:s3:::odd-settings/*", Principal="*", Condition=unknown)
+    put_setting(old, "/odd-settings?policy", policy(reading))
+    put_setting(old, "/blocked?policy", policy(allow("s3:GetObject", "arn:aws:s3:::blocked/*", Principal="*")))
+    ok(s3_client(stores[1].address, OLD).put("/taken"))
+    ok(new.put("/blocked"))
+    block = "<BlockPublicPolicy>true</BlockPublicPolicy>"
+    put_setting(new, "/blocked?publicAccessBlock", f"<PublicAccessBlockConfiguration>{block}</PublicAccessBlockConfiguration>")
+
+    before = ok(new.get("/")).texts("Buckets/Bucket/Name")
+    run(*names, "--dry-run", code=3)
+    assert ok(new.get("/")).texts("Buckets/Bucket/Name") == before and not list(run.home.rglob("*.db"))
+    reasons = "\n".join(run.rehearsed(*names, code=3)["reasons"])
+    for expected in (
+        "InvalidBucketName", "BucketAlreadyExists", "setting encryption", "setting lifecycle", "setting tagging",
+        "MalformedPolicy", "Public policies are blocked", "key: Tag keys", "parts: Tag keys", "encrypted with SSE-S3",
+    ):  # fmt: skip
+        assert expected in reasons
+    assert "\n".join(run.rehearsed(*names, code=3)["reasons"]) == reasons
 
 
 def test_a_killed_import_resumes_without_duplicates(old, new, run, bucket):
@@ -273,9 +368,10 @@ def test_locks_are_copied_and_followed_and_the_default_retention_comes_last(old,
 
 @pytest.fixture(scope="module")
 def restricted_user(stores, tmp_path_factory):
-    """A user of MinIO who may read everything except locks and the configuration of object lock."""
+    """A user of MinIO who may read everything except locks, the configuration of object lock, and attributes."""
     home = tmp_path_factory.mktemp("mc")
     hidden = ["s3:GetObjectRetention", "s3:GetObjectLegalHold", "s3:GetBucketObjectLockConfiguration"]
+    hidden += ["s3:GetObjectAttributes", "s3:GetObjectVersionAttributes"]
     everything = "arn:aws:s3:::*"
     (home / "policy").write_text(policy(allow("s3:*", everything), allow(hidden, everything, Effect="Deny")))
     environ = {"HOME": str(home), "MC_UPDATE": "off", "MC_HOST_old": "http://root:{}@{}:{}".format(KEY, *stores[0])}

@@ -6,6 +6,7 @@ import http.client
 import json
 import sys
 import threading
+from collections.abc import Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -41,18 +42,23 @@ def import_cluster(directory, **options):
 
 @dataclass
 class Importer:
-    """Runs the command from `source` into the account `new`. `user` and `key` are for the source."""
+    """Runs the command from `source` into the account of `login`. `user` and `key` are for the source.
+
+    events: The output of the last call.
+    """
 
     cluster: Cluster
     source: str
     home: Path
     user: str = OLD
     key: str = KEY
+    login: str = NEW
+    events: Sequence[dict] = ()
 
     @property
     def environ(self):
         keys = {"ACCESS_KEY": self.user, "SECRET_KEY": self.key, "USER": self.user, "KEY": self.key}
-        login = {"ST_AUTH": self.cluster.auth_url, "ST_USER": NEW, "ST_KEY": KEY, "HOME": str(self.home)}
+        login = {"ST_AUTH": self.cluster.auth_url, "ST_USER": self.login, "ST_KEY": KEY, "HOME": str(self.home)}
         return login | {f"OBJSTORE_SOURCE_{name}": value for name, value in keys.items()}
 
     def command(self, *arguments):
@@ -65,7 +71,7 @@ class Importer:
         """Returns the totals that are not zero, except for the bytes, and the problems under "reasons"."""
         found, output, errors = self.text(*arguments, "--json")
         assert found == code, output + errors
-        events = [json.loads(line) for line in output.splitlines()]
+        events = self.events = [json.loads(line) for line in output.splitlines()]
         totals = {name: value for name, value in events[-1].items() if value and name not in ("type", "copied_bytes")}
         reasons = [f"{each['key']}: {each['reason']}" for each in events if each["type"] == "problem"]
         return totals | ({"reasons": sorted(reasons)} if reasons else {})
@@ -73,9 +79,20 @@ class Importer:
     def rehearsed(self, *arguments, code=0):
         """Works like a call with --final, and asserts that a dry run before it reports the same."""
         predicted = self(*arguments, "--dry-run", "--recheck", code=code)
+        shown = self.shown()
         result = self(*arguments, "--final", code=code)
         assert predicted == result | {"dry_run": True}, (predicted, result)
+        assert shown == self.shown(), (shown, self.shown())
         return result
+
+    def shown(self):
+        """Returns the notices and the results for identities of the last call."""
+        kept = [each for each in self.events if each["type"] in ("notice", "identity", "identities")]
+        return sorted(json.dumps(each | {"finished": None}) for each in kept)
+
+    @property
+    def notices(self):
+        return "\n".join(each["text"] for each in self.events if each["type"] == "notice")
 
 
 def s3_client(address, user):
@@ -94,9 +111,10 @@ def put_setting(client, target, body, headers=()):
 
 
 def put_parts(client, target, parts, headers=None):
+    """parts: A list, or a dictionary by part number."""
     upload = quoted(ok(client.ask("POST", f"{target}?uploads", headers=headers)).xml.findtext("UploadId"))
     listed = ""
-    for number, part in enumerate(parts, 1):
+    for number, part in parts.items() if isinstance(parts, dict) else enumerate(parts, 1):
         etag = ok(client.put(f"{target}?partNumber={number}&uploadId={upload}", part)).headers["etag"]
         listed += f"<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>"
     body = f"<CompleteMultipartUpload>{listed}</CompleteMultipartUpload>".encode()

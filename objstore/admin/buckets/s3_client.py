@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import json
 import re
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -48,6 +49,7 @@ class S3Refused(RequestRefused):
         super().__init__(text, status)
         self.code = code
         self.region = region
+        self.headers: Mapping[str, str] = {}
 
 
 class S3Client:
@@ -66,6 +68,13 @@ class S3Client:
         self._credentials = list(credentials)
         self._region = region or "us-east-1"
         self._no_key = no_key
+
+    @property
+    def credentials(self) -> S3Credentials:
+        """The key pair that the next request tries first. After a successful request, the cluster knows it."""
+        if not self._credentials:
+            raise ClientError(self._no_key)
+        return self._credentials[0]
 
     def request(
         self,
@@ -192,13 +201,27 @@ def response_document(body: bytes, root: str) -> Element:
 
 
 def _refusal(path: str, response: ApiResponse | StreamingResponse) -> S3Refused:
-    try:
-        error = parsed(response.body, "Error")
-    except S3Error:
+    fields = _error_fields(response.body)
+    if fields is None:
         text = f"{path}: status {response.status} without an S3 error; check that the cluster serves the S3 API"
-        return S3Refused(text, response.status, "")
-    code, message, region = (text_in(error, name) or "" for name in ("Code", "Message", "Region"))
-    return refusal_of(path, response.status, code, message, region)
+        refused = S3Refused(text, response.status, "")
+    else:
+        refused = refusal_of(path, response.status, *fields)
+    refused.headers = response.headers
+    return refused
+
+
+def _error_fields(body: bytes) -> list[str] | None:
+    """Returns the code, the message and the region of an error, which is XML, or JSON in MinIO's admin API."""
+    names = ("Code", "Message", "Region")
+    try:
+        if body.startswith(b"{"):
+            content = json.loads(body)
+            return [str(content.get(name) or "") for name in names] if "Code" in content else None
+        error = parsed(body, "Error")
+    except (S3Error, ValueError, RecursionError):
+        return None
+    return [text_in(error, name) or "" for name in names]
 
 
 def refusal_of(path: str, status: int, code: str, message: str, region: str = "") -> S3Refused:

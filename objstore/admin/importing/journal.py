@@ -46,6 +46,9 @@ _KEYS = """
 SELECT key FROM listed WHERE key > :after UNION SELECT key FROM records WHERE bucket = :bucket AND key > :after
 ORDER BY key LIMIT :rows
 """
+_UNLISTED = f"""
+SELECT key FROM listed WHERE key > :after GROUP BY key HAVING min(side) = {DESTINATION} ORDER BY key LIMIT :rows
+"""
 
 
 class ImportJournal:
@@ -154,6 +157,13 @@ class ImportJournal:
     def keys(self, bucket: str) -> Iterator[str]:
         """Yields every key that is in a listing or has a record."""
         return self._paged(_KEYS, bucket)
+
+    def has_listed(self, side: int, key: str) -> bool:
+        return bool(self._rows("SELECT 1 FROM listed WHERE key = ? AND side = ? LIMIT 1", (key, side)))
+
+    def unlisted_keys(self) -> Iterator[str]:
+        """Yields the keys that only the destination's listing has."""
+        return self._paged(_UNLISTED, "")
 
     def add_work(self, keys: Iterable[str]) -> None:
         self._insert("INSERT INTO work VALUES (?)", ((key,) for key in keys))

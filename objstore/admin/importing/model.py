@@ -147,6 +147,14 @@ class RestrictingPair(Protocol):
         """
 
 
+@runtime_checkable
+class HidingPair(Protocol):
+    """A BucketPair whose source may omit keys from its listing."""
+
+    def hidden_keys(self) -> Iterator[str]:
+        """Yields each key that may exist although the journal's listing of the source lacks it."""
+
+
 def is_transient(error: ClientError) -> bool:
     """Returns whether listing the key again and repeating the work may resolve an error."""
     if not isinstance(error, RequestRefused):

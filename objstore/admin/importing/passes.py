@@ -11,7 +11,7 @@ from typing import Protocol
 
 from objstore.admin.importing.journal import DESTINATION, SOURCE, ImportJournal
 from objstore.admin.importing.keys import KeyImport
-from objstore.admin.importing.model import BucketPair, ListedObject, NotImportable, RestrictingPair
+from objstore.admin.importing.model import BucketPair, HidingPair, ListedObject, NotImportable, RestrictingPair
 from objstore.admin.importing.plan import KeyPlan, plan_key
 from objstore.admin.importing.report import ImportCounts, ImportProblem
 from objstore.client.errors import ClientError, Stopped
@@ -35,6 +35,13 @@ class ImportObserver(Protocol):
     def copying(self, bucket: str, progress: TransferProgress) -> None: ...
 
     def problem(self, problem: ImportProblem) -> None: ...
+
+    def notice(self, text: str) -> None:
+        """Receives something that the operator should know, and that does not make the import incomplete."""
+
+    def identity_changed(self, kind: str, name: str, *, is_removed: bool) -> None: ...
+
+    def identities_done(self, counts: ImportCounts, *, is_finished: bool) -> None: ...
 
     def bucket_done(self, bucket: str, counts: ImportCounts, *, is_finished: bool) -> None: ...
 
@@ -154,6 +161,9 @@ class ImportPass:
         journal.clear_listings()
         journal.add_listing(SOURCE, self._counted(pair, pair.source_versions()))
         journal.add_listing(DESTINATION, self._counted(pair, pair.destination_versions()))
+        if isinstance(pair, HidingPair):
+            for key in pair.hidden_keys():
+                journal.add_listing(SOURCE, pair.source_versions(key))
         progress = self.workers.progress = PlannedProgress(is_complete=True)
         counts.unchanged, counts.foreign_keys = 0, 0
         journal.add_work(self._keys_with_work(pair, counts, progress, rechecks=rechecks))

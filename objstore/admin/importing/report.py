@@ -7,7 +7,10 @@ from typing import NamedTuple
 
 
 class ImportProblem(NamedTuple):
-    """Something that was not copied. An empty key means the bucket or one of its settings."""
+    """Something that was not copied.
+
+    An empty key means the bucket or one of its settings. Without a bucket, the key is an identity's kind and name.
+    """
 
     bucket: str
     key: str

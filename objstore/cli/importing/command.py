@@ -13,11 +13,15 @@ from pathlib import Path
 from typing import TypeVar
 
 from objstore.admin.buckets.s3_client import S3Client, S3Credentials
+from objstore.admin.importing.identities.passes import LEFT_OUT, import_identities
+from objstore.admin.importing.identities.rehearsal import RehearsedAdmin
 from objstore.admin.importing.journal import ImportJournal
+from objstore.admin.importing.minio_admin import MinioAdmin, is_minio
 from objstore.admin.importing.model import BucketPair
 from objstore.admin.importing.passes import ImportPass
 from objstore.admin.importing.s3.bucket import protections_of
 from objstore.admin.importing.s3.listing import bucket_names
+from objstore.admin.importing.s3.minio import MinioSource
 from objstore.admin.importing.s3.pair import S3BucketPair
 from objstore.admin.importing.swift import SwiftContainerPair
 from objstore.cli.importing.display import ImportDisplay
@@ -43,7 +47,7 @@ sources:
 
 example:
   objstore import mc:old --dry-run        show how much there is to copy, and what would be refused
-  objstore import mc:old                  copy all buckets; run it again to resume or to copy what has changed
+  objstore import mc:old                  copy all buckets and users; run it again to resume or to copy changes
   objstore import mc:old photos --follow  keep copying the changes of one bucket until Ctrl-C
   objstore import mc:old --final          after the source's clients have stopped: copy the rest and end the import
 
@@ -51,7 +55,7 @@ Exit codes: 0 everything was copied; 1 the import could not run; 2 usage error; 
 """
 INCOMPLETE = 3
 _T = TypeVar("_T")
-_NEXT_STEP = "Stop the source's clients and add --final to end the import. Lifecycle rules are copied only then."
+_NEXT_STEP = "Stop the source's clients and add --final to end the import. Lifecycle rules and quotas follow then."
 _UNKNOWN_KEY = "the source does not know the access key"
 _SEGMENTS = ("_segments", "+segments")
 
@@ -63,11 +67,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     mode = parser.add_mutually_exclusive_group().add_argument
     mode("--dry-run", action="store_true", help="report what would be copied and refused, and change nothing")
     mode("--follow", action="store_true", help="repeat the pass until Ctrl-C")
-    mode("--final", action="store_true", help="recheck everything, copy the lifecycle rules, and end the import")
+    mode("--final", action="store_true", help="recheck everything, copy lifecycle rules and quotas, and end the import")
     add("--interval", type=partial(_number, 86_400), default=30, metavar="SECONDS", help="the pause of --follow (30)")
     add("--recheck", action="store_true", help="also compare tags, ACLs and locks, with a request for each version")
     add("--parallel", type=partial(_number, 64), default=8, metavar="N", help="the number of parallel transfers (8)")
     add("--new-times", action="store_true", help="give the copies the current time instead of the source's")
+    add("--identities", choices=("yes", "no"), help="copy MinIO's users, policies and keys (yes without BUCKET)")
+    add("--hidden-keys", type=Path, metavar="FILE", help="look up these BUCKET/KEY lines if MinIO does not list them")
     add("--state", type=Path, metavar="FILE", help="the import's state (default: in ~/.local/state/objstore)")
     add("--version-map", type=Path, metavar="FILE", help="write the old and the new id of each version to this file")
     add("--source-cacert", metavar="FILE", default="", help="trust the certificates in this PEM file for the source")
@@ -83,6 +89,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         raise CommandError("two buckets cannot be imported into the same bucket", code=USAGE)
     if source.credentials is None and any(old != new for old, new in arguments.buckets):
         raise CommandError("a Swift container keeps its name, because manifests and symlinks refer to it", code=USAGE)
+    if arguments.identities == "yes" and any(old != new for old, new in arguments.buckets):
+        raise CommandError("--identities yes needs the same bucket names, because policies refer to them", code=USAGE)
     with closing(Session(source.login, TlsTrust(arguments.source_cacert, arguments.source_insecure))) as session:
         command = _Import(arguments, terminal, source, Account(session))
         if source.credentials is None:
@@ -148,12 +156,22 @@ class _Import:
                     rehearsed={name for name, _ in buckets} if arguments.dry_run else None,
                 )
             return S3BucketPair(
-                self._old_s3, new_s3, names, journal, workers, keeps_times=keeps_times, is_dry=arguments.dry_run
+                self._old_s3,
+                new_s3,
+                names,
+                journal,
+                workers,
+                keeps_times=keeps_times,
+                is_dry=arguments.dry_run,
+                minio=minio,
             )
 
         buckets = self._from_source(self._buckets)
+        minio = self._minio(new_s3)
         while True:
+            problems = self._identities(minio, one_pass)
             counts = one_pass.run([pair(names) for names in buckets])
+            counts.problems += problems
             is_plain = not (arguments.final or arguments.follow or arguments.dry_run)
             self._display.pass_done(counts, _NEXT_STEP if is_plain and counts.unchanged + counts.copied else "")
             if arguments.version_map is not None:
@@ -168,6 +186,26 @@ class _Import:
                 buckets = self._from_source(self._buckets)
             except CommandError as error:
                 self._terminal.report_problem(str(error))
+
+    def _minio(self, new_s3: S3Client | None) -> MinioSource | None:
+        if self._old_s3 is None or new_s3 is None or not self._from_source(partial(is_minio, self._old_s3)):
+            return None
+        destination = RehearsedAdmin(new_s3) if self._arguments.dry_run else MinioAdmin(new_s3)
+        key_file = self._arguments.hidden_keys and self._arguments.hidden_keys.expanduser()
+        return MinioSource(MinioAdmin(self._old_s3), destination, self._display.notice, key_file)
+
+    def _identities(self, minio: MinioSource | None, one_pass: ImportPass) -> int:
+        """Imports the identities or says why not, and returns the number of problems."""
+        choice = self._arguments.identities
+        if choice == "no":
+            return 0
+        if minio is None:
+            self._display.notice(f"{LEFT_OUT}, because only MinIO shows them with their secrets")
+        elif self._arguments.buckets and choice is None:
+            self._display.notice(f"{LEFT_OUT} with single buckets, unless you add --identities yes")
+        else:
+            return import_identities(minio.admin, minio.destination, one_pass)
+        return 0
 
     def _s3_protections(self, container: str) -> list[str]:
         """Asks a Swift source that also serves S3. The name and the key of a built-in user are an S3 key pair."""

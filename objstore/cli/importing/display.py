@@ -25,6 +25,7 @@ class ImportDisplay:
         self._is_json, self._is_dry = is_json, is_dry
         self._shown: tuple[TransferProgress, ProgressLines] | None = None
         self._last_line_s = time.monotonic()
+        self._notices: set[str] = set()
 
     def listing(self, bucket: str, count: int) -> None:
         if self._is_line_due():
@@ -47,18 +48,32 @@ class ImportDisplay:
         if self._is_json:
             self._event({"type": "problem", **problem._asdict()}, "")
             return
-        where = f"{problem.bucket}/{problem.key}" if problem.key else problem.bucket
+        where = "/".join(filter(None, (problem.bucket, problem.key)))
         version = f" (version {problem.version})" if problem.version not in ("", NULL) else ""
         self.clear()
         self._terminal.report_problem(printable(f"{where}{version}: {problem.reason}"))
 
+    def notice(self, text: str) -> None:
+        if text not in self._notices:
+            self._notices.add(text)
+            self._event({"type": "notice", "text": text}, f"Note: {text}")
+
+    def identities_done(self, counts: ImportCounts, *, is_finished: bool) -> None:
+        self._done({"type": "identities"}, "Identities", counts, is_finished=is_finished)
+
     def bucket_done(self, bucket: str, counts: ImportCounts, *, is_finished: bool) -> None:
-        text = self._summary(counts)
+        self._done({"type": "bucket", "bucket": bucket}, bucket, counts, is_finished=is_finished)
+
+    def identity_changed(self, kind: str, name: str, *, is_removed: bool) -> None:
+        change = "removed" if is_removed else "updated"
+        text = f"{kind} {name}: {'would be ' if self._is_dry else ''}{change}, as in the source"
+        self._event({"type": "identity", "kind": kind, "name": name, "change": change}, text)
+
+    def _done(self, values: dict[str, object], title: str, counts: ImportCounts, *, is_finished: bool) -> None:
+        text = self._summary(counts, has_size="bucket" in values)
         if is_finished:
             text = f"{text}; the import has ended" if counts != ImportCounts() else "the import has ended"
-        self._event(
-            {"type": "bucket", "bucket": bucket, **asdict(counts), "finished": is_finished}, f"{bucket}: {text}"
-        )
+        self._event({**values, **asdict(counts), "finished": is_finished}, f"{title}: {text}")
 
     def pass_done(self, counts: ImportCounts, advice: str) -> None:
         self._event({"type": "pass", **asdict(counts), "dry_run": self._is_dry}, f"Total: {self._summary(counts)}")
@@ -69,7 +84,7 @@ class ImportDisplay:
         if self._shown is not None:
             self._shown[1].clear()
 
-    def _summary(self, counts: ImportCounts) -> str:
+    def _summary(self, counts: ImportCounts, *, has_size: bool = True) -> str:
         copied, removed = ("to copy", "to remove") if self._is_dry else ("copied", "removed")
         others = {
             "unchanged": counts.unchanged,
@@ -78,7 +93,7 @@ class ImportDisplay:
             "not from the source": counts.foreign_keys,
             "problem" if counts.problems == 1 else "problems": counts.problems,
         }
-        first = f"{counts.copied} {copied} ({describe_size(counts.copied_bytes)})"
+        first = f"{counts.copied} {copied}" + (f" ({describe_size(counts.copied_bytes)})" if has_size else "")
         return ", ".join([first, *(f"{count} {name}" for name, count in others.items() if count)])
 
     def _is_line_due(self) -> bool:

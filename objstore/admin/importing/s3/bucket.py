@@ -13,6 +13,7 @@ from objstore.admin.buckets.s3_client import S3Client, S3Refused, response_docum
 from objstore.admin.importing.journal import ImportJournal
 from objstore.admin.importing.model import NotImportable
 from objstore.admin.importing.s3.acls import grant_headers, grants_of
+from objstore.admin.importing.s3.minio import MinioSource
 from objstore.admin.importing.s3.restrictions import (
     BLOCK,
     NO_ACLS,
@@ -74,8 +75,15 @@ class S3BucketSettings:
     """
 
     def __init__(
-        self, source: S3Client, destination: S3Client, source_name: str, name: str, journal: ImportJournal
+        self,
+        source: S3Client,
+        destination: S3Client,
+        source_name: str,
+        name: str,
+        journal: ImportJournal,
+        minio: MinioSource | None = None,
     ) -> None:
+        self._minio = minio
         self._source, self._destination = source, destination
         self._source_name, self._name = source_name, name
         self._ledger = SettingsLedger(journal, name)
@@ -90,8 +98,8 @@ class S3BucketSettings:
 
     def prepare(self, reasons: list[str]) -> S3BucketFacts:
         """Creates the bucket if necessary. Adds the settings that cannot be copied to `reasons`."""
-        listing = self._source.request("GET", self._source_name, {"max-keys": "1"})
-        is_minio = listing.headers.get("server", "").startswith("MinIO")
+        self._source.request("GET", self._source_name, {"max-keys": "1"})
+        is_minio = self._minio is not None
         is_source_versioned = bool(_versioning(self._source, self._source_name))
         self._report_unsupported(reasons)
         if self._destination.account.head(f"/{self._name}") is None:
@@ -192,6 +200,9 @@ class S3BucketSettings:
                 if name == "acl" and wanted and (missing := self._missing(OWNERSHIP, BLOCK, POLICY)):
                     raise ClientError(withheld(missing))
                 self._write(name, wanted)
+        if is_final and self._minio is not None:  # A quota could refuse the import's own writes.
+            with reporting("quota", self._name, reasons):
+                self._minio.copy_quota(self._source_name, self._name, self._ledger)
         return reasons
 
     def _missing(self, *names: str) -> list[str]:
@@ -235,7 +246,9 @@ class S3BucketSettings:
             raise S3Refused(f"the source does not show it: {reason}", error.status, error.code) from None
         if name == _LOCK and "Enabled</" not in text:
             return ""
-        if name != "policy" or self._source_name == self._name:
+        if name == POLICY and text and self._minio is not None:
+            text = self._minio.bucket_policy(self._name, text)
+        if name != POLICY or self._source_name == self._name:
             return text
         old = re.escape(json.dumps(f"arn:aws:s3:::{self._source_name}")[:-1])
         return re.sub(f'{old}(?=[/"*]|\\\\/)', f'"arn:aws:s3:::{self._name}', text)

@@ -29,11 +29,16 @@ def bucket_names(s3: S3Client) -> list[str]:
         query = {"continuation-token": token}
 
 
-def versions_of(s3: S3Client, bucket: str, key: str | None, *, is_versioned: bool) -> Iterator[ListedObject]:
-    """Yields the versions of one key or of all keys. Raises ClientError, so that no listing is silently incomplete."""
+def versions_of(
+    s3: S3Client, bucket: str, key: str | None, *, is_versioned: bool, page_rows: int = _KEY_PAGE_ROWS
+) -> Iterator[ListedObject]:
+    """Yields the versions of one key or of all keys. Raises ClientError, so that no listing is silently incomplete.
+
+    page_rows: The size of the pages for one key.
+    """
     query = {"encoding-type": "url", "max-keys": str(_PAGE_ROWS)}
     if key is not None:
-        query |= {"prefix": key, "max-keys": str(_KEY_PAGE_ROWS)}
+        query |= {"prefix": key, "max-keys": str(page_rows)}
     if is_versioned:
         query["versions"] = ""
     position: dict[str, str] = {}

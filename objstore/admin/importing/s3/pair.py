@@ -32,6 +32,7 @@ from objstore.admin.importing.s3.attributes import (
 )
 from objstore.admin.importing.s3.bucket import S3BucketFacts, S3BucketSettings, withheld
 from objstore.admin.importing.s3.listing import versions_of
+from objstore.admin.importing.s3.minio import MinioSource
 from objstore.admin.importing.s3.rehearsal import RehearsedS3
 from objstore.admin.importing.s3.transfer import ENCRYPTION, BodyTransfer, abort_leftover_uploads
 from objstore.authz.original_time import ORIGINAL_TIME
@@ -64,7 +65,7 @@ class _SourceAttributes:
 
 
 class S3BucketPair:
-    """See BucketPair and RestrictingPair.
+    """See BucketPair, RestrictingPair and HidingPair.
 
     With `keeps_times`, the destination's user must be an administrator of the account.
     """
@@ -79,13 +80,14 @@ class S3BucketPair:
         *,
         keeps_times: bool,
         is_dry: bool = False,
+        minio: MinioSource | None = None,
     ) -> None:
         self.source_name, self.name = names
-        self._is_dry = is_dry
+        self._is_dry, self._minio = is_dry, minio
         destination = RehearsedS3(destination, self.name) if is_dry else destination
         self._source, self._destination = source, destination
         self._journal, self._workers, self._keeps_times = journal, workers, keeps_times
-        self._settings = S3BucketSettings(source, destination, *names, journal)
+        self._settings = S3BucketSettings(source, destination, *names, journal, minio)
         self._facts = S3BucketFacts()
         self._refused: dict[tuple[str, str], str] = {}
         """The optional headers that the destination has refused, with its error codes."""
@@ -107,7 +109,16 @@ class S3BucketPair:
         )
 
     def source_versions(self, key: str | None = None) -> Iterator[ListedObject]:
-        return versions_of(self._source, self.source_name, key, is_versioned=self._facts.is_source_versioned)
+        is_versioned = self._facts.is_source_versioned
+        versions = versions_of(self._source, self.source_name, key, is_versioned=is_versioned)
+        if key is None or self._minio is None:
+            return versions
+        return iter(list(versions) or self._minio.current_version(self.source_name, key, is_versioned=is_versioned))
+
+    def hidden_keys(self) -> Iterator[str]:
+        if self._minio is None:
+            return iter(())
+        return self._minio.hidden_keys(self.source_name, self._journal, is_versioned=self._facts.is_source_versioned)
 
     def destination_versions(self, key: str | None = None) -> Iterator[ListedObject]:
         return versions_of(self._destination, self.name, key, is_versioned=self._facts.is_versioned)

@@ -17,8 +17,9 @@ from objstore.admin.buckets.s3_client import S3Client, S3Refused, response_docum
 from objstore.admin.importing.bodies import RelayedBody, is_md5, md5_of
 from objstore.admin.importing.journal import ImportJournal
 from objstore.admin.importing.model import ListedObject, NotImportable
+from objstore.admin.importing.s3.parts import PARTS_MAX, PartLayout, own_layout, probed_layout, stated_layout
 from objstore.client.errors import ClientError
-from objstore.client.exchange import StreamingResponse
+from objstore.client.exchange import BytesBody, ReplayableBody, StreamingResponse
 from objstore.client.transfer.workers import Workers
 from objstore.core.version_names import NULL
 from objstore.http.status import HTTPStatus
@@ -27,9 +28,9 @@ from objstore.s3.protocol.etags import part_count
 
 ENCRYPTION = "x-amz-server-side-encryption"
 _SINGLE_BYTES_MAX = 5 << 30
-_PART_BYTES_MIN = 5 << 20
-_OWN_PART_BYTES = 64 << 20
-_PARTS_MAX = 10_000
+_ATTRIBUTES_BYTES_MAX = 4 << 20
+_EMPTY_MD5 = hashlib.md5(usedforsecurity=False).hexdigest()
+_NO_SUCH_PART = (HTTPStatus.BAD_REQUEST, HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE, HTTPStatus.NOT_IMPLEMENTED)
 _UPLOAD = "upload "
 _CHECKSUMS = tuple(f"x-amz-checksum-{name}" for name in ("crc32", "crc32c", "crc64nvme", "sha1", "sha256"))
 _CORRUPT = "the body does not match the source's ETag or checksum, so it may be damaged in the source"
@@ -57,7 +58,7 @@ class BodyTransfer:
 
     @property
     def is_multipart(self) -> bool:
-        return 0 < part_count(self.version.etag) <= _PARTS_MAX or self.version.size_bytes > _SINGLE_BYTES_MAX
+        return 0 < part_count(self.version.etag) <= PARTS_MAX or self.version.size_bytes > _SINGLE_BYTES_MAX
 
     def open(
         self, method: str = "GET", query: Mapping[str, str] | None = None, headers: Mapping[str, str] | None = None
@@ -116,7 +117,7 @@ class BodyTransfer:
 
     def upload(self, found: Mapping[str, str], headers: Mapping[str, str], announce: Callable[[str], None]) -> str:
         """Stores the version with the source's part sizes, and returns its id. `found` has the source's headers."""
-        parts, is_same_layout = self._parts()
+        parts, is_exact = self._layout()
         created = self.destination.request("POST", self._path, {"uploads": ""}, headers=headers)
         upload_id = text_in(response_document(created.body, "InitiateMultipartUploadResult"), "UploadId") or ""
         self.journal.set_fact(self.bucket, _UPLOAD + upload_id, self.version.key)
@@ -128,7 +129,7 @@ class BodyTransfer:
             etag = f"{hashlib.md5(bytes.fromhex(''.join(md5s)), usedforsecurity=False).hexdigest()}-{len(md5s)}"
             if etag != self.version.etag:
                 # One part and a random ETag is how MinIO stores objects if its MD5 computation is turned off.
-                if is_same_layout and len(parts) > 1 and ENCRYPTION not in found:
+                if is_exact and len(parts) > 1 and ENCRYPTION not in found:
                     raise NotImportable(_CORRUPT)
                 if self.workers.pieces(parts, self._digest_of_part) != md5s:
                     raise ClientError("two reads of the source returned different data")
@@ -141,35 +142,52 @@ class BodyTransfer:
         self.journal.set_fact(self.bucket, _UPLOAD + upload_id, "")
         return version_id
 
-    def _parts(self) -> tuple[list[int | range], bool]:
-        """Returns the parts to read, as numbers or byte ranges, and whether they are those of the source."""
+    def _layout(self) -> PartLayout:
         count, size_bytes = part_count(self.version.etag), self.version.size_bytes
         if count == 1 and size_bytes <= _SINGLE_BYTES_MAX:
-            return [range(size_bytes)], True
-        try:
-            with self.open("HEAD", {"partNumber": "1"}) as first:
-                if first.headers.get("x-amz-mp-parts-count") == str(count) and (first.size or 0) >= _PART_BYTES_MIN:
-                    return list(range(1, count + 1)), True
-        except S3Refused as error:
-            if error.status not in (HTTPStatus.BAD_REQUEST, HTTPStatus.NOT_IMPLEMENTED):
-                raise
-        step = max(_OWN_PART_BYTES, -(-size_bytes // _PARTS_MAX))
-        return [range(start, min(start + step, size_bytes)) for start in range(0, size_bytes or 1, step)], False
+            return PartLayout([range(size_bytes)], is_exact=True)
+        if not 1 < count <= PARTS_MAX:
+            return own_layout(size_bytes)
+        stated = stated_layout(self._attributes(), count, size_bytes)
+        return stated or probed_layout(self._head_of_part, count, size_bytes) or own_layout(size_bytes)
 
-    def _open_part(self, part: int | range) -> closing[StreamingResponse]:
-        if isinstance(part, int):
-            return self.open(query={"partNumber": str(part)}, headers={"if-match": f'"{self.version.etag}"'})
+    def _attributes(self) -> bytes:
+        """Returns the response of GetObjectAttributes, or nothing if the source or its key lacks that operation."""
+        headers = {"x-amz-object-attributes": "ObjectParts", "x-amz-max-parts": str(PARTS_MAX)}
+        with suppress(S3Refused), self.open(query={"attributes": ""}, headers=headers) as response:
+            # A store that does not know the subresource sends the object.
+            if "etag" not in response.headers and (response.size or 0) <= _ATTRIBUTES_BYTES_MAX:
+                response.load()
+                return response.body
+        return b""
+
+    def _head_of_part(self, number: int) -> Mapping[str, str] | None:
+        try:
+            with self.open("HEAD", {"partNumber": str(number)}, {"if-match": f'"{self.version.etag}"'}) as response:
+                return response.headers
+        except S3Refused as error:
+            if error.status not in _NO_SUCH_PART:
+                raise
+        return None
+
+    def _open_part(self, part: range) -> closing[StreamingResponse]:
         is_whole = len(part) == self.version.size_bytes
         return self.open(headers={} if is_whole else {"range": f"bytes={part.start}-{part.stop - 1}"})
 
-    def _copy_part(self, upload_id: str, numbered: tuple[int, int | range]) -> tuple[str, int]:
+    def _copy_part(self, upload_id: str, numbered: tuple[int, range]) -> tuple[str, int]:
         """Returns the MD5 and the size of the part. The completion fails unless the destination has the same MD5."""
+        query = {"partNumber": str(numbered[0]), "uploadId": upload_id}
+        if not numbered[1]:
+            self._send(query, BytesBody(), {})
+            return _EMPTY_MD5, 0
         with self._open_part(numbered[1]) as response:
             body = RelayedBody(response, self.workers.progress.counter())
-            self._send({"partNumber": str(numbered[0]), "uploadId": upload_id}, body, {})
+            self._send(query, body, {})
         return body.md5, body.size
 
-    def _digest_of_part(self, part: int | range) -> str:
+    def _digest_of_part(self, part: range) -> str:
+        if not part:
+            return _EMPTY_MD5
         with self._open_part(part) as response:
             return md5_of(response)
 
@@ -185,7 +203,7 @@ class BodyTransfer:
             raise ClientError(f"{text_in(error, 'Message')} ({text_in(error, 'Code')})")
         return response.headers.get("x-amz-version-id", "")
 
-    def _send(self, query: Mapping[str, str], body: RelayedBody, headers: Mapping[str, str]) -> Mapping[str, str]:
+    def _send(self, query: Mapping[str, str], body: ReplayableBody, headers: Mapping[str, str]) -> Mapping[str, str]:
         response = self.destination.stream("PUT", self._path, query, body, headers)
         response.load()
         return response.headers

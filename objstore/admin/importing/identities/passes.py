@@ -1,0 +1,59 @@
+"""The step of a pass that imports the identities. It precedes the buckets."""
+
+from __future__ import annotations
+
+import time
+
+from objstore.admin.importing.identities.copying import IdentityImport
+from objstore.admin.importing.identities.entries import StoreIdentities
+from objstore.admin.importing.identities.ledger import IdentityLedger
+from objstore.admin.importing.identities.rehearsal import RehearsedAdmin
+from objstore.admin.importing.identities.stores import destination_identities, source_identities
+from objstore.admin.importing.minio_admin import MinioAdmin
+from objstore.admin.importing.passes import ImportPass
+from objstore.admin.importing.report import ImportCounts, ImportProblem
+from objstore.client.errors import ClientError, RequestRefused, Stopped
+from objstore.http.status import HTTPStatus
+
+LEFT_OUT = "users, groups, their policies and service accounts are not copied"
+_OLD_RELEASE = (HTTPStatus.BAD_REQUEST, HTTPStatus.NOT_FOUND, HTTPStatus.UPGRADE_REQUIRED, HTTPStatus.NOT_IMPLEMENTED)
+
+
+def import_identities(source: MinioAdmin, destination: MinioAdmin, one_pass: ImportPass) -> int:
+    """Returns the number of problems. Raises Stopped or sqlite3.Error."""
+    observer, ledger = one_pass.observer, IdentityLedger(one_pass.journal, source.s3.credentials.secret)
+    counts = ImportCounts()
+    try:
+        if not ledger.is_finished:
+            wanted = _exported(source, one_pass)
+            if wanted is None:
+                return 0
+            for notice in wanted.notices:
+                observer.notice(notice)
+            current = destination_identities(destination)
+            if isinstance(destination, RehearsedAdmin):
+                destination.begin(current)
+            counts = IdentityImport(wanted, current, destination, ledger, observer).run()
+            if one_pass.is_final and not counts.problems:
+                ledger.finish()  # A later run must not bring back a key that has been revoked here.
+    except Stopped:
+        raise
+    except ClientError as error:
+        counts.problems += 1
+        observer.problem(ImportProblem("", "identities", "", f"{error}; to leave them out, add --identities no"))
+    observer.identities_done(counts, is_finished=ledger.is_finished)
+    return counts.problems
+
+
+def _exported(source: MinioAdmin, one_pass: ImportPass) -> StoreIdentities | None:
+    """Returns None, and says why, if the source does not show its identities."""
+    try:
+        return source_identities(source, time.time())
+    except RequestRefused as error:
+        if error.status == HTTPStatus.FORBIDDEN:
+            one_pass.observer.notice(f"{LEFT_OUT}, because the source's key lacks admin:ExportIAM")
+        elif error.status in _OLD_RELEASE:
+            one_pass.observer.notice(f"{LEFT_OUT}, because the source cannot export them: {error}")
+        else:
+            raise
+    return None

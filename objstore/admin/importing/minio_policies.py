@@ -1,0 +1,90 @@
+"""Rewrites MinIO's policies so that they have the same effect here, where AWS's rules apply. The module is pure.
+
+The functions take parsed JSON. They raise the usual errors of Python for a value of the wrong type.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from fnmatch import fnmatchcase
+from typing import Any
+
+from objstore.authz.policy.actions import BUCKET_ACTIONS
+
+PolicyJson = dict[str, Any]
+_ALL_KEYS = re.compile(r"(arn:aws:s3:::[^/]+)/\*")
+_ANONYMOUS = {"aws:PrincipalType": ["Anonymous"]}
+_LISTS = ("Action", "NotAction", "Resource", "NotResource")
+
+
+def identity_policy(content: Mapping[str, Any]) -> PolicyJson:
+    """Returns a policy with the same effect, in a form that does not depend on the order in which MinIO lists sets."""
+    statements = [_sorted(_with_buckets(each)) for each in _items(content.get("Statement"))]
+    return {**content, "Version": content.get("Version") or "2012-10-17", "Statement": statements}
+
+
+def bucket_policy(content: Mapping[str, Any]) -> tuple[PolicyJson, list[str]]:
+    """Returns a policy with the same effect, and the principals that were left out because they had none.
+
+    MinIO applies a bucket policy only to anonymous requests. A named principal would gain or lose rights here, and a
+    Deny for everyone would lock the applications out. Without a Deny, a key gains only what it could do unsigned.
+    """
+    statements, named = [], set[str]()
+    for statement in identity_policy(content)["Statement"]:
+        given = statement.get("Principal")
+        principals = _items(given.get("AWS") if isinstance(given, dict) else given)
+        if any(not each.strip("*") for each in principals):
+            statements.append({**statement, "Principal": {"AWS": ["*"]}})
+        else:
+            named.update(principals)
+    if has_denial({"Statement": statements}):
+        statements = [_for_anonymous(each) for each in statements]
+    return {**content, "Version": content.get("Version") or "2012-10-17", "Statement": statements}, sorted(named)
+
+
+def has_denial(content: Mapping[str, Any]) -> bool:
+    return any(each.get("Effect") != "Allow" for each in _items(content.get("Statement")))
+
+
+def effect_of(content: Mapping[str, Any]) -> list[PolicyJson]:
+    """Returns a value that is equal for two spellings of a policy."""
+    statements = []
+    for given in _items(content.get("Statement")):
+        statement = {name: value for name, value in _sorted(given).items() if value and name != "Sid"}
+        is_admin = all(each.startswith(("admin:", "kms:")) for each in statement.get("Action", ["*"]))
+        if is_admin and statement.get("Resource") == ["arn:aws:s3:::*"]:
+            del statement["Resource"]
+        statements.append(statement)
+    return statements
+
+
+def _with_buckets(statement: Mapping[str, Any]) -> PolicyJson:
+    """Adds the bucket to a resource BUCKET/*, which on MinIO also covers actions such as s3:ListBucket."""
+    patterns = [each.lower() for each in _items(statement.get("Action"))]
+    is_for_buckets = any(fnmatchcase(action.lower(), each) for each in patterns for action in BUCKET_ACTIONS)
+    result = dict(statement)
+    for name in ("Resource", "NotResource") if is_for_buckets or "NotAction" in statement else ():
+        if resources := _items(statement.get(name)):
+            result[name] = [*resources, *(found[1] for found in map(_ALL_KEYS.fullmatch, resources) if found)]
+    return result
+
+
+def _for_anonymous(statement: PolicyJson) -> PolicyJson:
+    conditions = dict(statement.get("Condition") or {})
+    operator = "StringEqualsIgnoreCase" if "aws:principaltype" in str(conditions).lower() else "StringEquals"
+    return {**statement, "Condition": conditions | {operator: conditions.get(operator, {}) | _ANONYMOUS}}
+
+
+def _sorted(statement: Mapping[str, Any]) -> PolicyJson:
+    result = {name: sorted(set(_items(value))) if name in _LISTS else value for name, value in statement.items()}
+    if conditions := statement.get("Condition"):
+        result["Condition"] = {
+            operator: {key: sorted(_items(values), key=str) for key, values in sorted(tests.items())}
+            for operator, tests in sorted(conditions.items())
+        }
+    return result
+
+
+def _items(value: Any) -> list[Any]:
+    return value if isinstance(value, list) else [] if value is None else [value]
