@@ -311,11 +311,12 @@ class S3Call:
             child.update(facts)
         return call_with_errors(self._app, child)
 
-    def request_account(self, method: str, *, query: str = "") -> SubResponse:
-        """Sends a subrequest to the signer's own account."""
+    def request_account(self, method: str, *, query: str = "", is_authorized: bool = False) -> SubResponse:
+        """Sends a subrequest to the signer's own account. is_authorized: As in subrequest()."""
         assert self.signed is not None
         path = wsgi_of(f"/v1/{self.signed.key.account}")
-        return call_with_errors(self._app, child_environ(self.environ, method, path, source=SOURCE, query=query))
+        child = child_environ(self.environ, method, path, source=SOURCE, query=query, authorized=is_authorized)
+        return call_with_errors(self._app, child)
 
     def json(self, answer: SubResponse, most: int) -> Any:
         """Reads and parses the JSON body of a response. Raises S3Error."""

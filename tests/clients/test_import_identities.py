@@ -43,7 +43,9 @@ class Store:
         self.home.mkdir(exist_ok=True)
         (self.home / "config.json").write_text(json.dumps({"version": "10", "aliases": {"store": config}}))
         words = [tools.from_conda_forge("mc", MC), "-C", self.home, "--json", *command.replace("@", "store").split()]
-        done = subprocess.run([*words, *arguments], env={"HOME": str(self.home), "MC_UPDATE": "off"}, capture_output=True)
+        done = subprocess.run(
+            [*words, *arguments], env={"HOME": str(self.home), "MC_UPDATE": "off"}, capture_output=True
+        )
         assert done.returncode == 0, done
         return [json.loads(line) for line in done.stdout.splitlines()]
 
@@ -116,6 +118,7 @@ def outcomes(store, name):
             version = ok(root.put(target, b"1")).headers.get("x-amz-version-id")
             requests += [("GET", target), ("GET", f"{target}?tagging"), ("PUT", target), ("POST", f"{target}?uploads")]
             requests += [(method, f"{target}?versionId={version}") for method in ("GET", "DELETE") if version]
+            requests += [("GET", f"{target}?tagging&versionId={version}")] if version else []
             requests += [("DELETE", target)]
         for method, target in requests:
             status = client.ask(method, target).status
@@ -136,6 +139,7 @@ def test_the_keys_of_applications_have_the_same_rights_and_the_same_refusals(clu
     old.add_policy("photos", allow("s3:*", f"{S3}photos/*"), {"Effect": "Allow", "Action": "admin:ServerInfo"})
     old.add_policy("no-secrets", deny("s3:*", f"{S3}*/secret/*"))
     old.add_policy("no-homes", deny("s3:*", f"{S3}homes/*"))
+    old.add_policy("no-removal", deny(["s3:DeleteObject", "s3:GetObject", "s3:GetObjectTagging"], f"{S3}photos/*"))
     usual = ["s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:ListBucket"]
     old.add_policy("usual", allow(usual, [f"{S3}photos", f"{S3}photos/*"]))
     own_prefix = {"StringLike": {"s3:prefix": "${aws:username}/*"}}
@@ -147,6 +151,7 @@ def test_the_keys_of_applications_have_the_same_rights_and_the_same_refusals(clu
     users = {
         "ann": ["home"], "app": ["photos"], "backup": ["usual"], "member": [], "reader": ["readonly"],
         "writer": ["writeonly"], "fenced": ["readwrite", "no-homes"], "nobody": [], "locked": ["readwrite"], "idle": [],
+        "careful": ["readwrite", "no-removal"],
     }  # fmt: skip
     for name, policies in users.items():
         old.add_user(name, *policies)
@@ -164,7 +169,7 @@ def test_the_keys_of_applications_have_the_same_rights_and_the_same_refusals(clu
     old.mc("admin user disable @ locked")
 
     run.rehearsed()
-    assert identities(run) == {"copied": 23, "unchanged": 5, "finished": True}
+    assert identities(run) == {"copied": 26, "unchanged": 4, "finished": True}
     assert "statements for arn:aws:iam:::user/ann, nobody are left out" in run.notices
     differences = {}
     for name in (None, *users, *keys, "app-narrow"):
@@ -193,7 +198,7 @@ def test_a_repeated_run_changes_nothing_and_later_runs_follow_the_source(old, ne
     for name in ("revoked-key", "narrowed-key"):
         old.add_key("rotated", name)
     run()
-    assert identities(run) == {"copied": 10, "unchanged": 5}
+    assert identities(run) == {"copied": 11, "unchanged": 4}
     run()
     assert identities(run) == {"unchanged": 15}
     assert all(new.reads(name, "/followed/key") for name in ("rotated", "disabled", "deleted", "moved", "revoked-key"))
@@ -227,7 +232,8 @@ def test_identities_that_the_import_did_not_write_are_left_alone(cluster, old, n
     ok(old.client().put("/shared/key", b"1"))
     for store, resource in ((old, "shared"), (new, "own")):
         store.add_policy("clash", allow("s3:GetObject", f"{S3}{resource}/*"))
-        store.add_user("equal", "readonly")
+        store.add_policy("by-script", allow("s3:*", f"{S3}shared/*"))
+        store.add_user("equal", "by-script")
         store.add_user("other-rights", "readonly" if store is old else "writeonly")
         store.add_user("other-secret")
         store.mc("admin group add @ team equal")

@@ -133,7 +133,11 @@ def test_versions_and_delete_markers_keep_their_order_and_follow_changes(old, ne
 
 def test_settings_are_copied_and_lifecycle_rules_wait_for_the_final_pass(old, new, run, bucket, stores):
     statement = {"Effect": "Allow", "Principal": {"AWS": ["*"]}, "Action": ["s3:GetObject"]}
-    public = {"ID": "public", "Version": "2012-10-17", "Statement": [statement | {"Resource": [f"arn:aws:s3:::{bucket}/*"]}]}
+    public = {
+        "ID": "public",
+        "Version": "2012-10-17",
+        "Statement": [statement | {"Resource": [f"arn:aws:s3:::{bucket}/*"]}],
+    }
     encryption = (
         "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault><SSEAlgorithm>AES256"
         "</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>"
@@ -251,7 +255,9 @@ def test_the_dry_run_reports_what_the_import_then_refuses(old, new, run, stores)
     ok(s3_client(stores[1].address, OLD).put("/taken"))
     ok(new.put("/blocked"))
     block = "<BlockPublicPolicy>true</BlockPublicPolicy>"
-    put_setting(new, "/blocked?publicAccessBlock", f"<PublicAccessBlockConfiguration>{block}</PublicAccessBlockConfiguration>")
+    put_setting(
+        new, "/blocked?publicAccessBlock", f"<PublicAccessBlockConfiguration>{block}</PublicAccessBlockConfiguration>"
+    )
 
     before = ok(new.get("/")).texts("Buckets/Bucket/Name")
     run(*names, "--dry-run", code=3)

@@ -15,12 +15,22 @@ from objstore.authz.policy.actions import BUCKET_ACTIONS
 PolicyJson = dict[str, Any]
 _ALL_KEYS = re.compile(r"(arn:aws:s3:::[^/]+)/\*")
 _ANONYMOUS = {"aws:PrincipalType": ["Anonymous"]}
+_ALSO_COVERED = {
+    "s3:GetObject": "s3:GetObjectVersion",
+    "s3:GetObjectVersion": "s3:GetObject",
+    "s3:DeleteObject": "s3:DeleteObjectVersion",
+    "s3:GetObjectTagging": "s3:GetObjectVersionTagging",
+    "s3:PutObjectTagging": "s3:PutObjectVersionTagging",
+    "s3:DeleteObjectTagging": "s3:DeleteObjectVersionTagging",
+    "s3:ListBucket": "s3:ListBucketVersions",
+}
+"""On MinIO, an action also decides the requests for which AWS has a second one."""
 _LISTS = ("Action", "NotAction", "Resource", "NotResource")
 
 
 def identity_policy(content: Mapping[str, Any]) -> PolicyJson:
     """Returns a policy with the same effect, in a form that does not depend on the order in which MinIO lists sets."""
-    statements = [_sorted(_with_buckets(each)) for each in _items(content.get("Statement"))]
+    statements = [_sorted(_with_versions(_with_buckets(each))) for each in _items(content.get("Statement"))]
     return {**content, "Version": content.get("Version") or "2012-10-17", "Statement": statements}
 
 
@@ -31,7 +41,9 @@ def bucket_policy(content: Mapping[str, Any]) -> tuple[PolicyJson, list[str]]:
     Deny for everyone would lock the applications out. Without a Deny, a key gains only what it could do unsigned.
     """
     statements, named = [], set[str]()
-    for statement in identity_policy(content)["Statement"]:
+    for statement in map(_with_buckets, _items(content.get("Statement"))):
+        # Old versions do not become public, and tools still recognize the policies that they have written.
+        statement = _sorted(statement if statement.get("Effect") == "Allow" else _with_versions(statement))
         given = statement.get("Principal")
         principals = _items(given.get("AWS") if isinstance(given, dict) else given)
         if any(not each.strip("*") for each in principals):
@@ -61,13 +73,25 @@ def effect_of(content: Mapping[str, Any]) -> list[PolicyJson]:
 
 def _with_buckets(statement: Mapping[str, Any]) -> PolicyJson:
     """Adds the bucket to a resource BUCKET/*, which on MinIO also covers actions such as s3:ListBucket."""
-    patterns = [each.lower() for each in _items(statement.get("Action"))]
-    is_for_buckets = any(fnmatchcase(action.lower(), each) for each in patterns for action in BUCKET_ACTIONS)
+    is_for_buckets = any(_covers(statement.get("Action"), action) for action in BUCKET_ACTIONS)
     result = dict(statement)
     for name in ("Resource", "NotResource") if is_for_buckets or "NotAction" in statement else ():
         if resources := _items(statement.get(name)):
             result[name] = [*resources, *(found[1] for found in map(_ALL_KEYS.fullmatch, resources) if found)]
     return result
+
+
+def _with_versions(statement: Mapping[str, Any]) -> PolicyJson:
+    result = dict(statement)
+    for name in statement.keys() & {"Action", "NotAction"}:
+        given = statement[name]
+        added = [other for one, other in _ALSO_COVERED.items() if _covers(given, one) and not _covers(given, other)]
+        result[name] = [*_items(given), *added]
+    return result
+
+
+def _covers(patterns: Any, action: str) -> bool:
+    return any(fnmatchcase(action.lower(), each.lower()) for each in _items(patterns))
 
 
 def _for_anonymous(statement: PolicyJson) -> PolicyJson:

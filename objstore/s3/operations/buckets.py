@@ -5,8 +5,10 @@ from __future__ import annotations
 from objstore.authz.access_keys import UserDirectoryUnavailable
 from objstore.authz.bucket_grants import granted_buckets
 from objstore.authz.evaluation import denial_by_session, denial_on_account
+from objstore.authz.iam.chosen_keys import is_chosen_id
 from objstore.authz.iam.service import principal_of
 from objstore.authz.operation import GrantedBy, Permission
+from objstore.authz.policy.identity_policy import S3_ARN
 from objstore.authz.s3_acl import CANNED_OF_BUCKETS
 from objstore.core.info import ContainerInfo
 from objstore.core.names import quoted, wsgi_of
@@ -19,12 +21,14 @@ from objstore.http.wsgi.environ import BucketNames
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import child_environ
+from objstore.runtime.concurrency.time_slice import TimeSlice
 from objstore.s3.access.acls import bucket_grants
 from objstore.s3.access.initial import new_bucket_headers
 from objstore.s3.access.requested import of_headers
 from objstore.s3.access.settings import pieces_of
 from objstore.s3.actions import amend
 from objstore.s3.call import SOURCE, S3Call
+from objstore.s3.iam.caller import IamCaller
 from objstore.s3.operations import object_lock
 from objstore.s3.operations.listings import LISTING_BYTES_MAX
 from objstore.s3.protocol import tags
@@ -38,6 +42,7 @@ DEFAULT_LOCATION = "us-east-1"
 _BUCKETS_MAX = 10_000
 _TAGS_OF_NEW_BUCKET = (Permission("s3:TagResource"), Permission("s3:PutBucketTagging", GrantedBy.DEFAULT))
 _POLICY = "x-storage-policy"
+_SHOWING_A_BUCKET = ("s3:ListBucket", "s3:GetBucketLocation")
 
 
 def list_buckets(call: S3Call) -> Response:
@@ -57,6 +62,8 @@ def list_buckets(call: S3Call) -> Response:
     elif response.status == HTTPStatus.FORBIDDEN and (granted := _granted_names(call)):
         response.discard()
         rows = _rows_of(call, [name for name in granted if name.startswith(prefix) and name > marker])
+    elif response.status == HTTPStatus.FORBIDDEN and (rows := _rows_by_policy(call, prefix, marker)):
+        response.discard()
     elif not response.is_success:
         raise call.failure(response)
     else:
@@ -97,6 +104,27 @@ def _granted_names(call: S3Call) -> list[str]:
         if denial_by_session(listing, key.session.policy, principal) is not None:
             return []
     return list(granted_buckets(call.environ.get(keys.REMOTE_USER, "").split(","), key.account))
+
+
+def _rows_by_policy(call: S3Call, prefix: str, marker: str) -> list[dict[str, str]]:
+    """Returns the rows of the buckets that a chosen key may list or locate, which MinIO shows. Raises S3Error."""
+    assert call.signed is not None
+    key, principal = call.signed.key, principal_of(call.environ)
+    if principal is None or principal.is_external or not is_chosen_id(key.id):
+        return []
+    caller = IamCaller(call.environ, key.account, key.owner, key.user, False, principal)
+    if caller.verdict(caller.request("s3:ListAllMyBuckets", S3_ARN, {})) is False:
+        return []
+    query = f"format=json&limit={_BUCKETS_MAX}&prefix={quoted(prefix)}&marker={quoted(marker)}"
+    response = call.request_account("GET", query=query, is_authorized=True)
+    if not response.is_success:
+        raise call.failure(response)
+    turns, rows = TimeSlice(), []
+    for row in call.json(response, LISTING_BYTES_MAX):
+        if any(caller.verdict(caller.request(action, S3_ARN + row["name"], {})) for action in _SHOWING_A_BUCKET):
+            rows.append(row)
+        turns.give()
+    return rows
 
 
 def _rows_of(call: S3Call, names: list[str]) -> list[dict[str, str]]:

@@ -19,12 +19,13 @@ from objstore.admin.importing.identities.entries import (
     USER,
     ImportedEntry,
     ImportedKey,
+    ImportedPolicy,
     ImportedServiceAccount,
     ImportedUser,
     StoreIdentities,
 )
 from objstore.admin.importing.identities.ledger import IdentityLedger
-from objstore.admin.importing.identities.stores import built_in_policy, service_account_in
+from objstore.admin.importing.identities.stores import as_on_minio, built_in_policy, service_account_in
 from objstore.admin.importing.identities.writes import remove_entry, set_user_status, write_entry
 from objstore.admin.importing.minio_admin import MinioAdmin
 from objstore.admin.importing.minio_policies import has_denial
@@ -109,6 +110,8 @@ class IdentityImport:
                 return
             current = self._current(kind, name)
             is_own = current is not None and (ledger.owns(kind, name, current) or self._is_unused_built_in(kind, name))
+            if isinstance(current, ImportedPolicy) and not is_own and not has_denial(current.document):
+                current = as_on_minio(current)  # The source's own text grants nothing here that it does not there.
             if current is not None and current != wanted and not is_own:
                 raise NotImportable(_DIFFERENT)
             if is_key and current is not None:
@@ -138,6 +141,7 @@ class IdentityImport:
         return bool(accepts)
 
     def _write(self, kind: str, name: str, wanted: ImportedEntry, current: ImportedEntry | None) -> None:
+        is_new = current is None or not self._ledger.owns(kind, name, current)
         self._ledger.begin(kind, name)
         try:
             write_entry(self._admin, name, wanted, current)
@@ -148,7 +152,7 @@ class IdentityImport:
             elif kind in (POLICY, SERVICE_ACCOUNT) or not self._admin.has(kind, name):
                 self._ledger.forget(kind, name)
             raise
-        if current is None:
+        if is_new:
             self._counts.copied += 1
         else:
             self._counts.updated += 1

@@ -83,7 +83,7 @@ class RehearsedAdmin(MinioAdmin):
         try:
             found.run(call)
         except DomainError as error:
-            refused = refusal_of({}, error)
+            refused = refusal_of({"REQUEST_METHOD": method, "PATH_INFO": f"/{route}"}, error)
             raise S3Refused(f"{refused.message} ({refused.code})", refused.status, refused.code) from None
 
     def has(self, kind: str, name: str) -> bool:

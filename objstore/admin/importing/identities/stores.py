@@ -139,6 +139,11 @@ def service_account_in(admin: MinioAdmin, name: str, parent: str) -> ImportedSer
         return _service_account(account, parent, None if account["impliedPolicy"] else json.loads(account["policy"]))
 
 
+def as_on_minio(policy: ImportedPolicy) -> ImportedPolicy:
+    """Returns what the import would make of a policy's text if the source had it."""
+    return _policy(identity_policy(policy.document))
+
+
 def built_in_policy(name: str) -> ImportedPolicy:
     return _policy(json.loads(MINIO_POLICIES[name]))
 

@@ -185,7 +185,7 @@ class S3BucketSettings:
         if is_final and _versioning(self._source, self._source_name) == "Suspended":
             with reporting("versioning", self._name, reasons):
                 self._set_versioning("Suspended")
-        for name in (*((_LOCK, "lifecycle") if is_final else ()), *_AFTER_OBJECTS):
+        for name in (*(("encryption", _LOCK, "lifecycle") if is_final else ()), *_AFTER_OBJECTS):
             with reporting(name, self._name, reasons):
                 wanted, lost = self._wanted_grants() if name == "acl" else (self._wanted(name), "")
                 reasons += [f"setting acl: {lost}"] if lost else []

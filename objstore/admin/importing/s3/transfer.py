@@ -156,9 +156,8 @@ class BodyTransfer:
         headers = {"x-amz-object-attributes": "ObjectParts", "x-amz-max-parts": str(PARTS_MAX)}
         with suppress(S3Refused), self.open(query={"attributes": ""}, headers=headers) as response:
             # A store that does not know the subresource sends the object.
-            if "etag" not in response.headers and (response.size or 0) <= _ATTRIBUTES_BYTES_MAX:
-                response.load()
-                return response.body
+            if "etag" not in response.headers and response.size in range(_ATTRIBUTES_BYTES_MAX):
+                return b"".join(RelayedBody(response).pieces())
         return b""
 
     def _head_of_part(self, number: int) -> Mapping[str, str] | None:
