@@ -117,8 +117,8 @@ def outcomes(store, name):
             target = f"/{bucket}/{key}"
             version = ok(root.put(target, b"1")).headers.get("x-amz-version-id")
             requests += [("GET", target), ("GET", f"{target}?tagging"), ("PUT", target), ("POST", f"{target}?uploads")]
-            requests += [(method, f"{target}?versionId={version}") for method in ("GET", "DELETE") if version]
             requests += [("GET", f"{target}?tagging&versionId={version}")] if version else []
+            requests += [(method, f"{target}?versionId={version}") for method in ("GET", "DELETE") if version]
             requests += [("DELETE", target)]
         for method, target in requests:
             status = client.ask(method, target).status
@@ -175,6 +175,8 @@ def test_the_keys_of_applications_have_the_same_rights_and_the_same_refusals(clu
     for name in (None, *users, *keys, "app-narrow"):
         before, after = outcomes(old, name), outcomes(new, name)
         differences |= {(name, each): (before[each], after[each]) for each in before if before[each] != after[each]}
+    # These requests leave out one deliberate difference: here, a key may also do what a bucket policy without a Deny
+    # allows to anonymous clients.
     assert differences == {}, "\n".join(map(str, differences.items()))
 
     fields = ("parentUser", "accountStatus", "name", "description", "expiration")
@@ -304,6 +306,7 @@ def test_the_import_says_what_it_leaves_out(cluster, old, new, run):
     run.user, run.key = "no-admin", secret_of("no-admin")
     assert run.rehearsed() == {"unchanged": 1}
     assert "lacks admin:ExportIAM" in run.notices and "quotas are not copied" in run.notices
+    assert "AccessDenied" in refused(run("--identities", "yes", code=3))["identities"]
     assert new.mc("admin user ls @") == []
 
     run.user, run.key = "an-admin", secret_of("an-admin")
@@ -320,3 +323,4 @@ def test_another_store_is_never_asked_for_identities(cluster, new, tmp_path):
     ok(source.put("/foreign"))
     run = Importer(cluster, cluster.endpoint, tmp_path, login=new.root)
     assert run("foreign=foreign-copy") == {} and "only MinIO shows them" in run.notices
+    assert run.text("--identities", "yes")[0] == 2

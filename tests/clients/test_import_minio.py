@@ -125,7 +125,7 @@ def test_versions_and_delete_markers_keep_their_order_and_follow_changes(old, ne
     put_setting(old, f"/{bucket}/a?tagging&versionId={ids[0]}", TAGS.format("changed"))
     put_setting(old, f"/{bucket}?versioning", VERSIONING.format("Suspended"))
     ok(old.put(f"/{bucket}/a", b"a new null version"))
-    assert run(bucket, "--final") == {"copied": 1, "removed": 3, "updated": 1, "unchanged": 5}
+    assert run.rehearsed(bucket) == {"copied": 1, "removed": 3, "updated": 1, "unchanged": 5}
     assert history(new, bucket) == history(old, bucket)
     assert new.get(f"/{bucket}/b").body == b"hidden"
     assert new.get(f"/{bucket}?versioning").texts("Status") == ["Suspended"]
@@ -220,7 +220,9 @@ def test_keys_that_an_object_hides_are_copied_if_their_names_are_known(old, new,
     run(bucket)
     assert "the object x hides keys" in run.notices and new.get(f"/{bucket}/x/changed").body == b"2"
 
-    found = subprocess.run(["find", ".", "-name", "xl.meta"], cwd=stores[2] / "drive", capture_output=True, check=True)
+    found = subprocess.run(
+        ["find", ".", "-name", "xl.meta", "-printf", r"%h\n"], cwd=stores[2] / "drive", capture_output=True, check=True
+    )
     (run.home / "keys").write_bytes(found.stdout)
     assert run.rehearsed(bucket, "--hidden-keys", run.home / "keys")["copied"] == 3
     assert "the object a hides keys" in run.notices and "--hidden-keys" not in run.notices
@@ -244,7 +246,6 @@ def test_the_dry_run_reports_what_the_import_then_refuses(old, new, run, stores)
         ok(old.put("/odd-objects/key", b"1", headers))
     put_parts(old, "/odd-objects/parts", [b"1"], {"x-amz-tagging": "aws:reserved=1"})
     ok(old.delete("/odd-objects/parts"))
-    ok(old.put("/odd-objects/redirect", b"1", {"x-amz-meta-long": "x" * 2000}))
     put_setting(old, "/odd-settings?encryption", encryption)
     put_setting(old, "/odd-settings?lifecycle", all_versions)
     put_setting(old, "/odd-settings?tagging", TAGS.format("x").replace("state", "aws:state"))
@@ -349,6 +350,7 @@ def test_locks_are_copied_and_followed_and_the_default_retention_comes_last(old,
         for key in old.keys("/locked"):
             assert lock_of(new, f"/locked/{key}") == lock_of(old, f"/locked/{key}"), key
 
+    assert run("locked", "--dry-run") == {"copied": 7, "dry_run": True}
     assert run("locked") == {"copied": 7}
     assert_equal()
     assert b"DefaultRetention" not in ok(new.get("/locked?object-lock")).body
@@ -361,7 +363,7 @@ def test_locks_are_copied_and_followed_and_the_default_retention_comes_last(old,
     for key, status in (("held", "ON"), ("released", "OFF"), ("deleted", "OFF")):
         put_setting(old, f"/locked/{key}?legal-hold", HOLD.format(status))
     ok(old.delete(f"/locked/deleted?versionId={ids['deleted']}", bypass))
-    assert run("locked", "--final") == {"updated": 4, "removed": 1, "unchanged": 6}
+    assert run.rehearsed("locked") == {"updated": 4, "removed": 1, "unchanged": 6}
     assert_equal()
 
     # An original time neither shortens the default retention nor replaces a locked version.

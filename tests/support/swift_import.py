@@ -69,7 +69,10 @@ def check_import(old, new, run):
     until(lambda: len(versions(old, "kept")) == 6, "the source lists all versions")
     containers = ("a ü", "kept", "z")
 
-    assert "import the container with its segments too" in run("a ü", code=3)["reasons"][0]
+    predicted, result = run("a ü", "--dry-run", code=3), run("a ü", code=3)
+    assert "import the container with its segments too" in result["reasons"][0]
+    assert [each.split(":")[0] for each in predicted["reasons"]] == [each.split(":")[0] for each in result["reasons"]]
+    assert run(*containers, "--dry-run") == {"copied": 12, "unchanged": 3, "dry_run": True}
     assert run(*containers) == {"copied": 12, "unchanged": 3}
     _assert_equal(old, new, containers)
     assert versions(new, "kept") == versions(old, "kept"), (versions(new, "kept"), versions(old, "kept"))

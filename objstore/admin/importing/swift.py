@@ -56,6 +56,7 @@ _IN_FINAL_PASS = (
 _GRANT_ACCESS = (*_ACLS, "x-container-meta-temp-url-key", "x-container-meta-temp-url-key-2")
 _NOT_OWNER = "the source shows them only to an owner of the account; import as one"
 _ALSO_IMPORT = "import the container with its {} too"
+_NESTING_MAX = 10
 _VERSIONING, _VERSION_ID = "x-versions-enabled", "x-object-version-id"
 _HIDDEN = "hidden"
 """The id of the delete marker that stands for an object which has versions but no current one, as after its expiry."""
@@ -208,10 +209,13 @@ class SwiftContainerPair:
         write.announce(ObjectContent(version.etag, attributes))
         return REHEARSED if self._is_versioned else NULL
 
-    def _require(self, path: str, role: str) -> None:
+    def _require(self, path: str, role: str, depth: int = 0) -> None:
         """Raises NotImportable unless the destination has an object, or will have it after the import."""
-        is_imported = path.split("/")[1] in self._rehearsed and self._source.head(path) is not None
-        if not is_imported and self._destination.head(path) is None:
+        found = self._source.head(path) if path.split("/")[1] in self._rehearsed else None
+        if found is not None and depth < _NESTING_MAX and is_true(found.get("x-static-large-object")):
+            for segment in _segments(self._source.get(path, _MANIFEST).body):
+                self._require(segment, role, depth + 1)
+        if found is None and self._destination.head(path) is None:
             raise NotImportable(f"the destination lacks {path}; {_ALSO_IMPORT.format(role)}")
 
     def _checked(self, version: ListedObject, found: Mapping[str, str]) -> dict[str, str]:

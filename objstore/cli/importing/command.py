@@ -72,7 +72,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add("--recheck", action="store_true", help="also compare tags, ACLs and locks, with a request for each version")
     add("--parallel", type=partial(_number, 64), default=8, metavar="N", help="the number of parallel transfers (8)")
     add("--new-times", action="store_true", help="give the copies the current time instead of the source's")
-    add("--identities", choices=("yes", "no"), help="copy MinIO's users, policies and keys (yes without BUCKET)")
+    add("--identities", choices=("yes", "no"), help="copy MinIO's users and keys (default: unless BUCKET is given)")
     add("--hidden-keys", type=Path, metavar="FILE", help="look up these BUCKET/KEY lines if MinIO does not list them")
     add("--state", type=Path, metavar="FILE", help="the import's state (default: in ~/.local/state/objstore)")
     add("--version-map", type=Path, metavar="FILE", help="write the old and the new id of each version to this file")
@@ -189,9 +189,13 @@ class _Import:
 
     def _minio(self, new_s3: S3Client | None) -> MinioSource | None:
         if self._old_s3 is None or new_s3 is None or not self._from_source(partial(is_minio, self._old_s3)):
+            if self._arguments.hidden_keys or self._arguments.identities == "yes":
+                raise CommandError("--identities yes and --hidden-keys need MinIO as the source", code=USAGE)
             return None
         destination = RehearsedAdmin(new_s3) if self._arguments.dry_run else MinioAdmin(new_s3)
         key_file = self._arguments.hidden_keys and self._arguments.hidden_keys.expanduser()
+        if key_file:
+            key_file.open().close()  # A missing file is reported before anything is copied.
         return MinioSource(MinioAdmin(self._old_s3), destination, self._display.notice, key_file)
 
     def _identities(self, minio: MinioSource | None, one_pass: ImportPass) -> int:
@@ -204,7 +208,7 @@ class _Import:
         elif self._arguments.buckets and choice is None:
             self._display.notice(f"{LEFT_OUT} with single buckets, unless you add --identities yes")
         else:
-            return import_identities(minio.admin, minio.destination, one_pass)
+            return import_identities(minio.admin, minio.destination, one_pass, is_required=choice == "yes")
         return 0
 
     def _s3_protections(self, container: str) -> list[str]:

@@ -54,9 +54,15 @@ class ImportDisplay:
         self._terminal.report_problem(printable(f"{where}{version}: {problem.reason}"))
 
     def notice(self, text: str) -> None:
-        if text not in self._notices:
-            self._notices.add(text)
-            self._event({"type": "notice", "text": text}, f"Note: {text}")
+        """Shows a text once, although each pass repeats it."""
+        if text in self._notices:
+            return
+        self._notices.add(text)
+        if self._is_json:
+            self._event({"type": "notice", "text": text}, "")
+        else:
+            self.clear()
+            self._terminal.report_problem(printable(f"note: {text}"))
 
     def identities_done(self, counts: ImportCounts, *, is_finished: bool) -> None:
         self._done({"type": "identities"}, "Identities", counts, is_finished=is_finished)

@@ -40,4 +40,8 @@ def run(cluster, old, name, tmp_path):
         importer.source = source
         return importer(f"{name}={name}-copy", "--state", tmp_path / "state", *arguments, code=code)
 
+    def rehearsed(code=0):
+        return importer.rehearsed(f"{name}={name}-copy", "--state", tmp_path / "state", code=code)
+
+    run.rehearsed = rehearsed
     return run

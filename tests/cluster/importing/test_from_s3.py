@@ -2,10 +2,24 @@
 
 import os
 import subprocess
+from contextlib import closing
+from http.client import HTTPConnection
 
 import pytest
 
-from tests.support.importing import LIFECYCLE, VERSIONING, Importer, faulty_source, history, ok, put_parts, put_setting
+from tests.functional.api import Swift
+from tests.support.importing import (
+    KEY,
+    LIFECYCLE,
+    NEW,
+    VERSIONING,
+    Importer,
+    faulty_source,
+    history,
+    ok,
+    put_parts,
+    put_setting,
+)
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 MIB = 1 << 20
@@ -23,13 +37,14 @@ def test_version_ids_acls_and_cors_rules_are_kept(cluster, old, new, name, run):
     ok(old.put(f"/{name}/private", b"1"))
     ok(old.delete(f"/{name}/private"))
     ok(old.put(f"/{name}/private", b"2"))
+    assert run("--dry-run") == {"copied": 4, "dry_run": True}
     assert run() == {"copied": 4}
     assert history(new, f"{name}-copy", has_ids=True) == history(old, name, has_ids=True)
     assert [cluster.raw_request("GET", f"/{name}-copy/{key}")[0] for key in ("public", "private")] == [200, 403]
     assert b"AuthenticatedUsers" in new.get(f"/{name}-copy?acl").body
     assert new.get(f"/{name}-copy?cors").body == old.get(f"/{name}?cors").body
     ok(old.put(f"/{name}/public?acl", headers={"x-amz-acl": "private"}))
-    assert run("--recheck") == {"updated": 1, "unchanged": 4}
+    assert run.rehearsed() == {"updated": 1, "unchanged": 4}
     assert cluster.raw_request("GET", f"/{name}-copy/public")[0] == 403
 
 
@@ -59,7 +74,7 @@ def test_data_and_settings_that_the_import_did_not_write_are_left_alone(old, new
     ok(old.put(f"/{name}/changed", b"newer"))
     ok(old.delete(f"/{name}/deleted"))
     ok(old.delete(f"/{name}/equal"))
-    reasons = run("--final", code=3)["reasons"]
+    reasons = run.rehearsed(code=3)["reasons"]
     assert [reason.split(":")[:2][not reason.split(":")[0]].strip() for reason in reasons] == [
         "setting cors", "setting lifecycle", "changed", "taken",
     ]  # fmt: skip
@@ -72,7 +87,7 @@ def test_a_destination_with_lifecycle_rules_is_refused(old, new, name, run):
     ok(old.put(f"/{name}/tmp/a", b"1"))
     ok(new.put(f"/{name}-copy"))
     put_setting(new, f"/{name}-copy?lifecycle", LIFECYCLE)
-    assert "has lifecycle rules" in run(code=3)["reasons"][0]
+    assert "has lifecycle rules" in run.rehearsed(code=3)["reasons"][0]
     assert new.keys(f"/{name}-copy") == [] and new.get(f"/{name}-copy?lifecycle").status == 200
 
 
@@ -122,7 +137,7 @@ def test_an_object_with_a_customer_key_is_reported(old, new, name, run):
     prefix = "x-amz-server-side-encryption-customer-"
     key = {"algorithm": "AES256", "key": "A" * 43 + "=", "key-md5": "cLyPS3KoaSFGi/joRB3OUQ=="}
     ok(old.put(f"/{name}/key", b"1", {prefix + name: value for name, value in key.items()}))
-    (reason,) = run(code=3)["reasons"]
+    (reason,) = run.rehearsed(code=3)["reasons"]
     assert reason.startswith("key: the source refused to read")
 
 
@@ -132,10 +147,31 @@ def test_websites_redirects_and_storage_classes_are_kept(old, new, name, run):
     put_setting(old, f"/{name}?website", website)
     ok(old.put(f"/{name}/single", b"1", headers))
     put_parts(old, f"/{name}/parts", [b"1"], headers)
-    assert run() == {"copied": 2}
+    assert run.rehearsed() == {"copied": 2}
     assert new.get(f"/{name}-copy?website").texts("IndexDocument/Suffix") == ["index.html"]
     for key in ("single", "parts"):
         assert headers.items() <= new.head(f"/{name}-copy/{key}").headers.items()
+
+
+def test_an_empty_last_part_and_gaps_keep_the_etag(old, new, name, run):
+    put_parts(old, f"/{name}/parts", {2: os.urandom(5 * MIB), 4: os.urandom(5 * MIB + 1), 9: b""})
+    assert run() == {"copied": 1}
+    assert history(new, f"{name}-copy") == history(old, name)
+
+
+@pytest.mark.parametrize(
+    ("asked", "result"),
+    [("AES256", "requested"), ("aws:kms missing", "KMS.NotFoundException"), ("aws:kms a b", "InvalidArgument")],
+)
+def test_the_cluster_tells_only_a_reader_of_the_account_whether_it_has_a_key(cluster, asked, result):
+    header = "x-objstore-check-encryption"
+    with closing(Swift(cluster.auth_url, {"owner": (NEW, KEY)})) as swift:
+        assert swift.owner.head(headers={header: asked}).headers[header].split()[0] == result
+    connection = HTTPConnection(*cluster.address)
+    with closing(connection):
+        connection.request("HEAD", "/v1/AUTH_new", headers={header: asked})
+        response = connection.getresponse()
+        assert (response.status, response.getheader(header)) == (401, None)
 
 
 def test_a_source_without_part_numbers_is_copied_by_ranges(cluster, old, new, name, run):

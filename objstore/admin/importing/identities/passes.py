@@ -19,13 +19,16 @@ LEFT_OUT = "users, groups, their policies and service accounts are not copied"
 _OLD_RELEASE = (HTTPStatus.BAD_REQUEST, HTTPStatus.NOT_FOUND, HTTPStatus.UPGRADE_REQUIRED, HTTPStatus.NOT_IMPLEMENTED)
 
 
-def import_identities(source: MinioAdmin, destination: MinioAdmin, one_pass: ImportPass) -> int:
-    """Returns the number of problems. Raises Stopped or sqlite3.Error."""
+def import_identities(source: MinioAdmin, destination: MinioAdmin, one_pass: ImportPass, *, is_required: bool) -> int:
+    """Returns the number of problems. Raises Stopped or sqlite3.Error.
+
+    is_required: It is a problem, and not only worth a notice, if the source does not show its identities.
+    """
     observer, ledger = one_pass.observer, IdentityLedger(one_pass.journal, source.s3.credentials.secret)
     counts = ImportCounts()
     try:
         if not ledger.is_finished:
-            wanted = _exported(source, one_pass)
+            wanted = source_identities(source, time.time()) if is_required else _exported(source, one_pass)
             if wanted is None:
                 return 0
             for notice in wanted.notices:

@@ -24,14 +24,15 @@ from objstore.authz.iam.directory import (
     IamDirectory,
     IamIdentity,
     IamPolicyVersion,
+    IamServiceAccount,
     ManagedPolicy,
-    ServiceAccount,
 )
-from objstore.authz.iam.service import AccessKeyTaken, IdentityService
+from objstore.authz.iam.service import AccessKeyTaken, DirectoryChangeRefused, IdentityService
 from objstore.authz.s3_acl import owner_of
 from objstore.core.errors import DomainError
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
+from objstore.proxy.identities.store import DIRECTORY_BYTES_MAX
 from objstore.s3.iam.caller import IamCaller
 from objstore.s3.minio_admin.call import AdminCall
 from objstore.s3.minio_admin.endpoint import _refusal_of as refusal_of
@@ -99,6 +100,9 @@ class RehearsedAdmin(MinioAdmin):
         assert self._directory is not None
         directory = IamDirectory.parse(self._directory.dump())
         result = apply(directory)
+        if len(directory.dump()) > DIRECTORY_BYTES_MAX:
+            why = f"The account's identities and policies would exceed {DIRECTORY_BYTES_MAX >> 20} MiB. Delete some."
+            raise DirectoryChangeRefused(why, is_too_large=True)
         for key_id in directory.chosen_ids() - self._known:
             if self.is_external(key_id):
                 raise AccessKeyTaken(key_id)
@@ -143,5 +147,5 @@ def _directory_of(identities: StoreIdentities, directory: IamDirectory, caller: 
     for name, account in identities.service_accounts.items():
         if account.parent == ROOT:
             directory.users.setdefault(ROOT, IamIdentity(name=ROOT, id=ROOT, created_s=0, stands_for=caller))
-        directory.users[account.parent.lower()].keys[name] = IamAccessKey("", 0, service=ServiceAccount())
+        directory.users[account.parent.lower()].keys[name] = IamAccessKey("", 0, service=IamServiceAccount())
     return directory

@@ -36,7 +36,7 @@ class MinioSource:
 
     admin, destination: The admin APIs of both stores.
     notice: Shows a text to the operator.
-    key_file: Has a line BUCKET/KEY for each object, which may be the path of its xl.meta on a drive of MinIO.
+    key_file: Has a line BUCKET/KEY for each object, which may be the path of its folder on a drive of MinIO.
     """
 
     admin: MinioAdmin
@@ -106,6 +106,6 @@ class MinioSource:
             return
         with self.key_file.open(encoding="utf-8-sig", errors="replace") as lines:
             for line in lines:
-                name, _, key = line.removesuffix("\n").removeprefix("./").removesuffix("/xl.meta").partition("/")
+                name, _, key = line.removesuffix("\n").removeprefix("./").partition("/")
                 if name == bucket and key:
                     yield f"{key.removesuffix('__XLDIR__')}/" if key.endswith("__XLDIR__") else key
