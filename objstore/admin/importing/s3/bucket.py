@@ -13,6 +13,7 @@ from objstore.admin.buckets.s3_client import S3Client, S3Refused, response_docum
 from objstore.admin.importing.journal import ImportJournal
 from objstore.admin.importing.model import NotImportable
 from objstore.admin.importing.s3.acls import grant_headers, grants_of
+from objstore.admin.importing.s3.minio import MinioSource
 from objstore.admin.importing.s3.restrictions import (
     BLOCK,
     NO_ACLS,
@@ -57,7 +58,6 @@ class S3BucketFacts:
     may_have_locks: The source has object lock, or does not show whether it has.
     """
 
-    exists: bool = False
     is_source_versioned: bool = False
     is_versioned: bool = False
     owner: str = ""
@@ -75,8 +75,15 @@ class S3BucketSettings:
     """
 
     def __init__(
-        self, source: S3Client, destination: S3Client, source_name: str, name: str, journal: ImportJournal
+        self,
+        source: S3Client,
+        destination: S3Client,
+        source_name: str,
+        name: str,
+        journal: ImportJournal,
+        minio: MinioSource | None = None,
     ) -> None:
+        self._minio = minio
         self._source, self._destination = source, destination
         self._source_name, self._name = source_name, name
         self._ledger = SettingsLedger(journal, name)
@@ -89,24 +96,19 @@ class S3BucketSettings:
         acl = response_document(self._destination.request("GET", self._name, {"acl": ""}).body, "AccessControlPolicy")
         return acl.findtext("Owner/ID") or ""
 
-    def prepare(self, reasons: list[str], *, is_dry: bool) -> S3BucketFacts:
+    def prepare(self, reasons: list[str]) -> S3BucketFacts:
         """Creates the bucket if necessary. Adds the settings that cannot be copied to `reasons`."""
-        listing = self._source.request("GET", self._source_name, {"max-keys": "1"})
-        is_minio = listing.headers.get("server", "").startswith("MinIO")
+        self._source.request("GET", self._source_name, {"max-keys": "1"})
+        is_minio = self._minio is not None
         is_source_versioned = bool(_versioning(self._source, self._source_name))
         self._report_unsupported(reasons)
         if self._destination.account.head(f"/{self._name}") is None:
-            if is_dry:
-                return S3BucketFacts(is_source_versioned=is_source_versioned)
             self._destination.request("PUT", self._name)
         state = _versioning(self._destination, self._name)
-        if _read(self._destination, self._name, "lifecycle") and not (is_dry and "lifecycle" in self._ledger.names):
-            if not is_dry:
-                self._write("lifecycle", "")  # An earlier final pass that did not end the import has set them.
+        if _read(self._destination, self._name, "lifecycle"):
+            self._write("lifecycle", "")  # An earlier final pass that did not end the import has set them.
             if _read(self._destination, self._name, "lifecycle"):
                 raise NotImportable(_HAS_RULES.format(self._name))
-        if is_dry:
-            return S3BucketFacts(True, is_source_versioned, bool(state))
         is_versioned = is_source_versioned or bool(state)
         if is_versioned and state != "Enabled":
             self._set_versioning("Enabled")
@@ -121,7 +123,7 @@ class S3BucketSettings:
             has_acls = has_acls and NO_ACLS not in self._wanted(OWNERSHIP)
         with reporting("acl", self._name, reasons):
             has_acls = has_acls and bool(self._wanted("acl"))
-        return S3BucketFacts(True, is_source_versioned, is_versioned, self._owner, has_acls, is_minio, may_have_locks)
+        return S3BucketFacts(is_source_versioned, is_versioned, self._owner, has_acls, is_minio, may_have_locks)
 
     def restrict(self, *, has_foreign: bool) -> list[str]:
         """See RestrictingPair."""
@@ -183,7 +185,7 @@ class S3BucketSettings:
         if is_final and _versioning(self._source, self._source_name) == "Suspended":
             with reporting("versioning", self._name, reasons):
                 self._set_versioning("Suspended")
-        for name in (*((_LOCK, "lifecycle") if is_final else ()), *_AFTER_OBJECTS):
+        for name in (*(("encryption", _LOCK, "lifecycle") if is_final else ()), *_AFTER_OBJECTS):
             with reporting(name, self._name, reasons):
                 wanted, lost = self._wanted_grants() if name == "acl" else (self._wanted(name), "")
                 reasons += [f"setting acl: {lost}"] if lost else []
@@ -198,6 +200,9 @@ class S3BucketSettings:
                 if name == "acl" and wanted and (missing := self._missing(OWNERSHIP, BLOCK, POLICY)):
                     raise ClientError(withheld(missing))
                 self._write(name, wanted)
+        if is_final and self._minio is not None:  # A quota could refuse the import's own writes.
+            with reporting("quota", self._name, reasons):
+                self._minio.copy_quota(self._source_name, self._name, self._ledger)
         return reasons
 
     def _missing(self, *names: str) -> list[str]:
@@ -241,7 +246,9 @@ class S3BucketSettings:
             raise S3Refused(f"the source does not show it: {reason}", error.status, error.code) from None
         if name == _LOCK and "Enabled</" not in text:
             return ""
-        if name != "policy" or self._source_name == self._name:
+        if name == POLICY and text and self._minio is not None:
+            text = self._minio.bucket_policy(self._name, text)
+        if name != POLICY or self._source_name == self._name:
             return text
         old = re.escape(json.dumps(f"arn:aws:s3:::{self._source_name}")[:-1])
         return re.sub(f'{old}(?=[/"*]|\\\\/)', f'"arn:aws:s3:::{self._name}', text)
