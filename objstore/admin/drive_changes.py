@@ -12,7 +12,7 @@ from dataclasses import dataclass, fields
 from typing import Any
 
 from objstore.admin import journal, node_removal
-from objstore.admin.rings import RingAdmin
+from objstore.admin.rings import DriveUnreachable, RingAdmin
 from objstore.cluster.rebalance.changes import (
     AddDrives,
     Change,
@@ -21,6 +21,7 @@ from objstore.cluster.rebalance.changes import (
     DrainNode,
     NewDrive,
     NodeAddress,
+    RaiseReplicas,
     RemoveDrive,
     RemoveNode,
     ReplaceDrive,
@@ -32,7 +33,7 @@ from objstore.cluster.setup.new_rings import WEIGHT
 from objstore.core.errors import DomainError
 from objstore.ring.model import Device
 
-ACTIONS = ("add", "drain", "replace", "remove", "drain-node", "remove-node", "continue")
+ACTIONS = ("add", "drain", "replace", "remove", "drain-node", "remove-node", "replicas", "continue")
 WEIGHT_MAX = 1e12
 
 
@@ -61,6 +62,7 @@ class ChangeRequest:
     is_lost: For replace, remove and remove-node, the old data is permanently lost.
     may_have_data: For add and replace, the new drive may already contain data.
     weight, zone: For add. None means the same as the node's other drives.
+    replicas, policy: For replicas, the fields of RaiseReplicas.
     """
 
     action: str
@@ -71,6 +73,8 @@ class ChangeRequest:
     may_have_data: bool = False
     weight: float | None = None
     zone: int | None = None
+    replicas: int = 0
+    policy: str = ""
 
     def to_json(self) -> dict[str, Any]:
         """Returns the fields as JSON values, omitting those that have their default."""
@@ -91,6 +95,8 @@ def resolve_change(rings: RingAdmin, request: ChangeRequest) -> ResolvedChange:
     """Resolves a request against the cluster's rings. Raises UnknownNode, WrongZone or DriveUnreachable."""
     if request.action == "continue":
         return ResolvedChange(Continue(), rings.usage())
+    if request.action == "replicas":
+        return raise_replicas(rings, request.replicas, request.policy)
     node, drive, is_lost = rings.node(request.node), request.drive, request.is_lost
     match request.action:
         case "add":
@@ -188,6 +194,21 @@ def remove_node(rings: RingAdmin, node: NodeAddress, *, is_lost: bool = False) -
     return ResolvedChange(RemoveNode(node, left, is_lost), rings.usage())
 
 
+def raise_replicas(rings: RingAdmin, count: int, policy: str = "") -> ResolvedChange:
+    """Returns the change that raises the replica count, with the free space of all nodes. Raises DriveUnreachable."""
+    usage = rings.usage()
+    if any(ring.replica_count < count for ring in rings.rings.values()):
+        for node in (node for node in rings.nodes.values() if rings.server(node) is None):
+            try:
+                usage = usage.merged_with(rings.inspect_drives(node).usage)
+            except (DomainError, OSError) as error:
+                raise DriveUnreachable(
+                    f"{error}; cannot measure the free space of {node.name}; new replicas need all nodes, so start it "
+                    "first"
+                ) from None
+    return ResolvedChange(RaiseReplicas(count, policy), usage)
+
+
 def apply(rings: RingAdmin, wanted: ResolvedChange, version: int, author: str) -> int:
     """Applies a change that was planned for this ring version, records it in the journal, and returns the new version.
 
@@ -227,6 +248,8 @@ def command_words(change: Change) -> list[str]:
             return ["node", "drain", node.name]
         case RemoveNode(node=node, is_lost=is_lost):
             return ["node", "remove", node.name, *_lost(is_lost)]
+        case RaiseReplicas(count=count, policy=policy):
+            return ["ring", "replicas", str(count), *(["--policy", policy] if policy else [])]
         case _:
             return ["ring", "continue"]
 

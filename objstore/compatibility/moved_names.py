@@ -661,8 +661,8 @@ NAMES: dict[str, dict[str, str]] = {
     "objstore.admin.users.propagation": {
         "change_here": "apply_user_change",
         "put_keys_here": "apply_access_keys",
-        "tell_keys": "propagate_access_keys",
-        "tell_other_nodes": "propagate_user",
+        "tell_keys": "objstore.compatibility.retired_users:tell_keys",
+        "tell_other_nodes": "objstore.compatibility.retired_users:tell_other_nodes",
     },
     "objstore.admin.users.token_keys": {"change_here": "apply_key_change"},
     "objstore.authz.access_keys": {

@@ -11,6 +11,14 @@ contains one of them.
 
 The source and the destination of a moving replica share a slot (joint_quorum.py). Neither counts until both have
 responded. A server that lists one of them lists the slot, because its ring is the one before the move or the one after.
+
+A ring that gains a replica omits nobody, and its majorities need not meet those of a ring with fewer:
+
+    this proxy's ring   A
+    a newer ring        A B C      B and C are a majority
+
+A server therefore states how many primaries the proxy's ring must have, and a proxy with fewer treats the response as a
+failure. The server raises that number before it backfills an added replica, which cannot count without that backfill.
 """
 
 from __future__ import annotations
@@ -19,7 +27,18 @@ from collections.abc import Mapping, Set
 
 from objstore.consistency.joint_quorum import ReplicaSlots
 from objstore.ring.model import ReplicaLocation
-from objstore.wire.consistency.times import PRIMARIES, STALE, primaries_in
+from objstore.wire.consistency.times import PRIMARIES, STALE, primaries_in, required_primaries_in
+
+
+def is_ring_outdated(primary_count: int, headers: Mapping[str, str], sole: ReplicaLocation | None = None) -> bool:
+    """Returns whether a response shows that no quorum of the caller's ring is valid any more.
+
+    sole: The responding drive, if it is the partition's only member in that ring. No other member could outvote it.
+    """
+    text = headers.get(PRIMARIES)
+    if not text:
+        return False
+    return required_primaries_in(text) > primary_count or (sole is not None and sole.id not in primaries_in(text))
 
 
 class InSyncReplicas:

@@ -16,6 +16,7 @@ replica that has no record of the name does not count against one that has. Hand
 
 A stale primary may have lost what it acknowledged (in_sync_replicas.py), so it is treated as if it had not responded.
 Once all replicas have responded, however, every surviving version is known, and the newest is pushed to all of them.
+That push can wait if half of the replicas are in sync, because they include a member of every majority (vouched()).
 
 While a replica moves, majorities are counted in replica slots (joint_quorum.py). A version that is on a majority of
 only the old placement, or only the new one, may have been acknowledged by a proxy with another ring, so it is never
@@ -101,6 +102,18 @@ class ReadQuorum:
             # The PUT of that body may still reach a replica that lacks the POST, and would then precede the POST.
             return ()
         return holders
+
+    def vouched(self) -> tuple[int, ...]:
+        """Returns the in-sync members if they are half of all, agree, and lack nothing of the stale ones, or else ().
+
+        That is the state while a second or a fourth replica is being filled. The stale members count only after a
+        backfill has given them this version, so no later read returns an older one.
+        """
+        if self._slots.pair or len(self._copies) < self._count or 2 * len(self._in_sync) != self._count:
+            return ()
+        version, *others = (self._copies[index] for index in self._in_sync)
+        is_newest = version.is_known and all(map(version.covers, self._copies.values()))
+        return tuple(self._in_sync) if is_newest and all(each == version for each in others) else ()
 
     def spread(self) -> RepairPush | None:
         """Returns the repair that is needed to decide the read, or None if all counted replicas agree."""

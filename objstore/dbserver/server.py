@@ -155,7 +155,7 @@ class DatabaseServer:
             return handler
 
         def respond(request: Request) -> Response:
-            is_requested = is_true(request.header(WANTS_DIGEST)) or request.header(LESSEE) is not None
+            is_requested = request.header(WANTS_DIGEST) is not None or request.header(LESSEE) is not None
             if method != TIMES and not is_requested:
                 return handler(request)
             path = request.backend_path(3, 4)
@@ -175,8 +175,8 @@ class DatabaseServer:
     def _primaries(self, path: BackendPath) -> dict[str, str]:
         if path.account is None:
             return {}
-        named = self.ring.named_primaries(self.secrets.digest(path.account, path.container))
-        return primaries_header(named) if named else {}
+        named, required = self.ring.named_primaries(self.secrets.digest(path.account, path.container))
+        return primaries_header(named, required) if named else {}
 
     def _with_leases(self, method: str, handler: Handler) -> Handler:
         """Wraps a handler so that it grants and reports leases (wire/consistency/lease.py) to callers that identify

@@ -29,8 +29,8 @@ class Placement:
 
     def primaries(self, policy_index: int, hash_hex: str) -> dict[str, str]:
         """Returns the header that lists an object's primaries, or {} without a ring."""
-        named = self._rings[policy_index].named_primaries(bytes.fromhex(hash_hex))
-        return primaries_header(named) if named else {}
+        named, required = self._rings[policy_index].named_primaries(bytes.fromhex(hash_hex))
+        return primaries_header(named, required) if named else {}
 
     def members(self, policy_index: int, hash_hex: str) -> Sequence[ReplicaLocation]:
         """Returns the members of an object's partition, or none without a ring."""

@@ -230,6 +230,7 @@ class Services:
             plan,
             timings=self.timings if settings.sorting_method == "timing" else None,
             use_replication=use_replication,
+            strong_count=primary_count if settings.is_strong else 0,
         )
         read.run(place.order.reading(place.ring, place.partition), min(max(answers_required, 1), primary_count))
         return read
@@ -260,6 +261,8 @@ class Services:
             if not quorum_read.is_unknown:
                 return quorum_read
             answers_required = majority(len(place.primaries))
+        elif place.settings.is_strong:
+            request = request._replace(headers=[*request.headers, (title(WANTS_DIGEST), "no")])
         return self.read(place, request, answers_required=answers_required, use_replication=use_replication)
 
     def counted_members(self, place: RingLocation) -> Sequence[ReplicaLocation]:
@@ -326,6 +329,7 @@ class Services:
             request,
             place.order.voting(place.ring, place.partition) if nodes is None else nodes,
             use_replication,
+            len(place.primaries) if place.settings.is_strong else 0,
         )
 
     def read_handoffs(self, place: RingLocation, request: BackendRequest, use_replication: bool) -> FirstResponseRead:

@@ -21,8 +21,11 @@ CHECK_INTERVAL_S = 15.0
 GRACE_INTERVALS = 2
 """The number of intervals after a ring file arrives for which the previous placement of a moving replica still counts.
 
-One interval lets the file reach every other node, and one lets the processes there reload it.
+One interval lets the file reach every other node, and one lets the processes there reload it. A partition that has
+gained a replica likewise serves proxies with the previous ring for that long.
 """
+_IN_FLIGHT_INTERVALS = 1 / 3
+"""The time in which the last writes of such proxies finish. The backfill of the added replica waits for them."""
 
 _logger = logging.getLogger(__name__)
 
@@ -45,6 +48,8 @@ class ReloadingRing:
         self._interval_s = interval_s
         self._clock = clock or SystemClock()
         self._ring: Ring | None = None
+        self._earlier: Ring | None = None
+        """During the grace period, the oldest ring that proxies may still use."""
         self._checked_s = 0.0
         self._missed_s = self._known_s = self._grace_end_s = -math.inf
         # The file's signature at the last attempt to load it, so that an invalid file is read and reported only once.
@@ -75,35 +80,54 @@ class ReloadingRing:
             self._missed_s = self._clock.monotonic()
             return None
 
-    def named_primaries(self, digest: bytes) -> list[int]:
-        """Returns the ids that a server reports as the primaries of a name (consistency/in_sync_replicas.py), or []
-        without a ring.
+    def named_primaries(self, digest: bytes) -> tuple[list[int], int]:
+        """Returns the ids that a server reports as the primaries of a name, and the number of primaries that a proxy's
+        ring must have (consistency/in_sync_replicas.py). Without a ring, there are no ids.
 
         During the grace period they include the source of a moving replica, so that a proxy with the previous ring
         keeps all three of its replicas. After that, such a proxy can no longer form a quorum with the source.
         """
         ring = self.find()
         if ring is None:
-            return []
+            return [], 0
         partition = ring.partition(digest)
         ids = primary_ids(ring.rows, partition)
-        if partition in ring.moves and self._clock.monotonic() < self._grace_end_s:
-            ids.append(ring.moves[partition].source)
-        return ids
+        required, earlier = len(ids), self._earlier
+        if (earlier is not None or partition in ring.moves) and self._clock.monotonic() < self._grace_end_s:
+            if earlier is not None:
+                required = min(required, len(primary_ids(earlier.rows, earlier.partition(digest))))
+            if partition in ring.moves:
+                ids.append(ring.moves[partition].source)
+        return ids, required
 
     def established_primary(self, partition: int, device_id: int) -> ReplicaLocation | None:
         """Returns a drive's replica if every process that follows this file regards it as a primary of the partition.
 
-        The result is None for a while after the file has changed, and during the grace period of a moving replica.
+        The result is None for a while after the file has changed, and during the grace period of a moving or added
+        replica.
         """
         ring = self.find()
         if ring is None or self._clock.monotonic() < self._known_s or partition >= ring.partition_count:
             return None
         if partition in ring.moves and self._clock.monotonic() < self._grace_end_s:
             return None
+        if self._has_just_grown(ring, partition):
+            return None
         return next((node for node in ring.primaries(partition) if node.id == device_id), None)
 
+    def _has_just_grown(self, ring: Ring, partition: int) -> bool:
+        earlier = self._earlier
+        if earlier is None or self._is_earlier_ring_unused():
+            return False
+        before = primary_ids(earlier.rows, partition * earlier.partition_count // ring.partition_count)
+        return len(before) < len(ring.primaries(partition))
+
+    def _is_earlier_ring_unused(self) -> bool:
+        return self._clock.monotonic() >= self._grace_end_s + _IN_FLIGHT_INTERVALS * self._interval_s
+
     def _refresh(self, old: Ring) -> None:
+        if self._is_earlier_ring_unused():
+            self._earlier = None
         # The signature is taken before reading, so a file that is replaced in between is reloaded at the next check.
         signature = self._file_signature()
         if signature == self._signature:
@@ -114,6 +138,8 @@ class ReloadingRing:
         except RingFileError as error:
             _logger.error("ring not reloaded, keeping the one in use: %s version=%s", error, old.version)
             return
+        if self._earlier is None or self._clock.monotonic() >= self._grace_end_s:
+            self._earlier = old
         self._known_s = self._clock.monotonic() + self._interval_s - self._file_age_s()
         self._begin_grace()
         _logger.info("ring reloaded: path=%s version=%s was=%s", self.path, self._ring.version, old.version)

@@ -59,6 +59,7 @@ class Patient:
         report = json.loads(objstore(tool, self.directory, "--json")[1])
         if tool == "status":
             fixes = [step_for(HealthProblem(**reason), report["directory"]) for reason in report["reasons"]]
+            fixes += report["advice"]
         else:
             fixes = [each["fix"] for each in report["findings"] + report["warnings"]]
         return [found[0] for fix in fixes if fragment in fix and (found := COMMAND.search(fix))]
@@ -155,6 +156,19 @@ def setting_edited_by_hand(patient):
     patient.directory = first.directory.root
 
 
+def grown_from_one_drive(patient):
+    cluster = patient.create("a", replicas=1)
+    for kind in "account", "container", "object":
+        cluster.configure(f"{kind}-replicator", "interval", 3, kind=kind)
+    cluster.start()
+    assert cluster.request("PUT", "/box")[0] == cluster.request("PUT", "/box/object", b"data")[0] == 201
+    assert not patient.advice("status", "objstore ring replicas")
+    for name in "bc":
+        (patient.root / name).mkdir()
+        assert objstore("drive", "add", patient.directory, "n1", patient.root / name, "--yes")[0] == 0
+    assert "Advice:   The cluster has 3 drives, but keeps only 1 replica." in objstore("status", patient.directory)[1]
+
+
 def readable_secrets(patient):
     patient.create().directory.swift_conf.chmod(0o644)
 
@@ -198,6 +212,7 @@ REPAIRS = {
     "drive gone": ("status", "objstore drive remove", absent_for_days(lambda it: shutil.rmtree(it.device_path("n2")))),
     "node gone": ("status", "objstore node remove", absent_for_days(lambda it: it.kill_node("n2"))),
     "foreign ring": ("status", "objstore ring push", ring_copied_by_hand),
+    "few replicas": ("status", "objstore ring replicas", grown_from_one_drive),
     "doctor: new drive": ("doctor", "objstore drive replace", new_drive_at_the_old_place),
     "doctor: lost links": ("doctor", "or name their paths", lost_links),
     "doctor: secrets": ("doctor", "chmod", readable_secrets),

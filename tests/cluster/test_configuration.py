@@ -6,7 +6,6 @@ import json
 import threading
 import time
 from collections import Counter
-from contextlib import ExitStack, contextmanager
 
 import pytest
 
@@ -16,7 +15,7 @@ from objstore.node.config_lease import LEASE_S
 from tests.promises import releases
 from tests.s3.signing import Signer, sha256
 from tests.support.cluster import PATIENCE_S, TODAY, Cluster, objstore, until
-from tests.support.ports import PortBlock
+from tests.support.peer_nodes import three_peers, wait_until_settled
 
 pytestmark = pytest.mark.cluster
 
@@ -56,47 +55,6 @@ def s3(machine, signer, method, target, body=b"", headers=None):
 def config_reasons(machine):
     output = objstore("status", machine.directory.root, "--json")[1]
     return [reason["text"] for reason in json.loads(output)["reasons"] if reason["what"] in ("config", "unconfirmed")]
-
-
-class Peer(Cluster):
-    """One of three nodes that form a cluster with --peers, so that no data has to move before one may stop."""
-
-    def __init__(self, root, number, ports, **options):
-        secret = ("env", "OBJSTORE_CLUSTER_SECRET=a secret for this test")
-        super().__init__(root / f"m{number}" / "node", within=secret, **options)
-        self.drive = root / f"m{number}" / "d1"
-        for path in (self.drive, self.directory.root):
-            path.mkdir(parents=True)
-        self._up += ("--peers", "127.0.0.1,127.0.0.2,127.0.0.3", "--peer-name", f"127.0.0.{number}")
-        self._up += ("--port", str(ports.first), "--node-port", str(ports.first + 2), "--part-power", "3")
-        self._up += ("--drives", str(self.drive), "--proxy-workers", "1")
-
-    def init(self):
-        return self
-
-    def wait_ready(self):
-        # The formation waits for all three, which start at the same time.
-        until(lambda: "ready: " in self.output() or self._process.poll() is not None, "a start", 5 * PATIENCE_S)
-        super().wait_ready()
-
-
-@contextmanager
-def three_peers(root, **options):
-    with ExitStack() as stack:
-        ports = PortBlock()
-        stack.callback(ports.release)
-        peers = [Peer(root, number, ports, **options) for number in (1, 2, 3)]
-        for peer in peers:
-            stack.callback(peer.close)
-            peer.start_unready()
-        for peer in peers:
-            peer.wait_ready()
-        yield peers
-
-
-def wait_until_settled(peers):
-    for peer in peers:
-        until(lambda: objstore("status", peer.directory.root)[0] == 0, "health is OK", 3 * PATIENCE_S, 1)  # noqa: B023
 
 
 @pytest.mark.long

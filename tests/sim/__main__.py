@@ -88,7 +88,9 @@ def _judge_reads(seeds: Sequence[int], arguments: argparse.Namespace) -> int:
     """
     tally = Tally()
     choices = (
-        [arguments.faults] if arguments.faults else ["none", *(_known(arguments) if arguments.mix != "moves" else ())]
+        [arguments.faults]
+        if arguments.faults
+        else ["none", *(() if arguments.mix in ("moves", "growth") else _known(arguments))]
     )
     failed = 0
     with suppress(KeyboardInterrupt):
@@ -145,6 +147,7 @@ def _parser() -> argparse.ArgumentParser:
         help="what goes wrong (deep: losses.py; accounts: reaped.py; rsync: rsync.py; policies: policy_split.py); "
         "reads: whether every read sees what was acknowledged (reads.py); churn: the same, of one container; "
         "race: of one object; moves: whether every request succeeds when a drive is lost during a change (moving.py); "
+        "growth: the same while the replica count rises (growing.py); "
         "versions: the check of reads for versions, multipart uploads and conditions through S3 (versions.py)",
     )
     parser.add_argument(

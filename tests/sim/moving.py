@@ -43,13 +43,13 @@ _BETWEEN_ROUNDS_S = 11.0
 _ROUNDS_AT_MOST = 70
 
 
-def script(seed: int, client: int) -> Iterator[tuple[float, list[Request]]]:
+def script(seed: int, client: int, steps: int = _STEPS) -> Iterator[tuple[float, list[Request]]]:
     """Requests of every kind, each followed by a read through the other proxy."""
     chance = random.Random(f"client {client} of {seed}")
     own = f"k{client}"
     objects = [*(f"{STAYS}/o{client}{letter}" for letter in "abc"), f"{own}/o"]
     yield 0.0, [Request(Verb.PUT, own, 0, "first"), *(Request(Verb.PUT, each, 1, each, 40) for each in objects)]
-    for step in range(_STEPS):
+    for step in range(steps):
         here, there = chance.sample((0, 1), 2)
         path, tag, size = chance.choice(objects), f"{client}.{step}", chance.choice(_SIZES)
         writes = chance.choice(
@@ -87,6 +87,7 @@ class Change:
         self._names = [name for name in troubles if name not in ("moved", "left-behind")]
         self._troubles = Troubles(world, seed)
         self._removed: set[Node] = set()
+        self._recipients = list(world.directories)
         self._pushed_s = 0.0
 
     def run(self) -> bool:
@@ -133,7 +134,7 @@ class Change:
         world.rebalance(lists_moves=True, has_arrived=has_arrived)
         HOST.trace(f"new rings: { {kind: dict(world.ring(kind).moves) for kind in world.builders} }")
         self._pushed_s = HOST.now_s + RINGS_KNOWN_S
-        for name in world.directories:
+        for name in self._recipients:
             HOST.hub.schedule_plainly(self._chance.uniform(0, RINGS_KNOWN_S), world.push_rings, name)
 
     def _is_moving(self) -> bool:

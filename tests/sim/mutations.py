@@ -220,6 +220,11 @@ def _old_rings_trusted() -> None:
     in_sync_replicas.PRIMARIES = "x-nothing"
 
 
+def _fewer_replicas_suffice() -> None:
+    """A proxy uses its ring although the servers' rings have more replicas."""
+    in_sync_replicas.required_primaries_in = lambda _: 0
+
+
 def _nothing_withdrawn() -> None:
     """A write that meets a newer timestamp is retried with a new one without being aborted first."""
     ObjectChanges.is_withdrawn = lambda *_: True
@@ -314,6 +319,7 @@ MUTATIONS: dict[str, Callable[[], None]] = {
     "a vote for an emptied disk": _a_vote_for_an_emptied_disk,
     "a quorum less": _a_quorum_less,
     "old rings trusted": _old_rings_trusted,
+    "fewer replicas suffice": _fewer_replicas_suffice,
     "nothing withdrawn": _nothing_withdrawn,
     "old replicas leave at once": _old_replicas_leave_at_once,
     "no fsync": _no_fsync,

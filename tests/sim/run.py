@@ -17,7 +17,7 @@ import eventlet
 
 from objstore.core.policy import ErasureScheme
 from objstore.replication import backfill
-from tests.sim import blackout, buckets, lost_write, moving, rsync
+from tests.sim import blackout, buckets, growing, lost_write, moving, rsync
 from tests.sim.checks import Checks
 from tests.sim.clients import ACCOUNT, Clients
 from tests.sim.conversation import Conversation, Script, churn, race, script
@@ -43,14 +43,19 @@ from tests.support.durability import Shadow
 from tests.support.memory_files import MEMORY, has_attributes
 
 ROUNDS_AT_LEAST, ROUNDS_AT_MOST = 2, 7
-JUDGED = {"reads": script, "churn": churn, "race": race, "moves": moving.script, "buckets": buckets.script}
+JUDGED = {
+    "reads": script, "churn": churn, "race": race, "moves": moving.script, "growth": growing.script,
+    "buckets": buckets.script,
+}  # fmt: skip
 """The mixes that check the responses to clients, and the script that the clients follow in each."""
 MIXES = (
     "plain", "deep", "accounts", "rsync", "policies", "lifecycle", "locks", "events", "lost-write", "versions",
     "blackout", *JUDGED, *SCENARIOS,
 )  # fmt: skip
-ERASURE_MIXES = ("plain", "accounts", "locks", "versions", *JUDGED, *SCENARIOS)
+ERASURE_MIXES = ("plain", "accounts", "locks", "versions", *(mix for mix in JUDGED if mix != "growth"), *SCENARIOS)
 """The mixes that can run on an erasure-coded policy. The others aim at mechanisms of replication."""
+_CHANGES = {moving.script: moving.Change, growing.script: growing.Growth}
+"""The change of the rings that accompanies a script."""
 _PAUSE_S = 61.0
 """Longer than a proxy's error limiting of a failed node, and than the interval between ring reloads."""
 _OVERLOAD = 10.0
@@ -264,9 +269,11 @@ def _move_buckets(world: World, outcome: Outcome, names: Sequence[str]) -> None:
 
 def _converse(world: World, outcome: Outcome, names: Sequence[str], script: Script) -> None:
     _report_rarely()
-    _start_strong(world, has_moves="moved" in names or script is moving.script)
-    if script is moving.script:
-        conversation = _converse_during_change(world, outcome, names)
+    if script is growing.script:
+        growing.begin_small(world, outcome.seed)
+    _start_strong(world, has_moves="moved" in names or script in _CHANGES)
+    if script in _CHANGES:
+        conversation = _converse_during_change(world, outcome, names, script)
     else:
         troubles = Troubles(world, outcome.seed)
         troubles.begin(names)
@@ -288,9 +295,9 @@ def _converse(world: World, outcome: Outcome, names: Sequence[str], script: Scri
     outcome.unanswered = sum(not each.is_known for each in operations)
 
 
-def _converse_during_change(world: World, outcome: Outcome, names: Sequence[str]) -> Conversation:
-    change = eventlet.spawn(moving.Change(world, outcome.seed, names).run)
-    conversation = converse(world, outcome.seed, moving.script)
+def _converse_during_change(world: World, outcome: Outcome, names: Sequence[str], script: Script) -> Conversation:
+    change = eventlet.spawn(_CHANGES[script](world, outcome.seed, names).run)
+    conversation = converse(world, outcome.seed, script)
     is_complete = change.wait()
     if not names:
         failed = moving.failed_requests(conversation.operations)

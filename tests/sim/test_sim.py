@@ -324,6 +324,18 @@ def test_failed_requests_are_noticed_when_a_change_lowers_fault_tolerance(mutati
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("engine", ["files", "packed"])
+@pytest.mark.parametrize("faults", ["none", "left-behind", "killed,clocks", "3"])
+def test_no_read_misses_an_acknowledged_write_while_the_replica_count_rises(engine, faults):
+    seeds_pass(1, 20, "--mix", "growth", "--engine", engine, "--faults", faults)
+
+
+@pytest.mark.long
+def test_a_proxy_whose_ring_has_too_few_replicas_is_noticed():
+    assert_heard("growth", "fewer replicas suffice", "left-behind")
+
+
+@pytest.mark.long
 def test_what_clients_heard_gives_away_that_the_oldest_wins():
     found = simulate("--mix", "reads", "--seed", "1", "--faults", "none", "--mutation", "oldest wins")
     assert found.returncode == 1 and "c/o1: an object older than an acknowledged write: #" in found.stdout

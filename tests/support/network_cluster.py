@@ -144,7 +144,7 @@ class NetworkCluster:
 
     def set_clock(self, node: str, ahead_s: int) -> None:
         """Offsets the node's clock from its next start. Raises ToolsMissing."""
-        self.machines[node].within = (*self.network.within(node), *(_with_clock(ahead_s) if ahead_s else ()))
+        self.machines[node].within = (*self.network.within(node), *(with_clock(ahead_s) if ahead_s else ()))
 
     def freeze(self, node: str, role: str | None = None) -> list[int]:
         """Freezes one role, or all processes of the node including its proxy."""
@@ -182,7 +182,7 @@ class NetworkCluster:
         return "".join(f"=== {node}\n{machine.logs()[-3000:]}" for node, machine in self.machines.items())
 
 
-def _with_clock(ahead_s: int) -> list[str]:
+def with_clock(ahead_s: int) -> list[str]:
     """Returns a command prefix that offsets the clock. The faketime program would remain as an intermediate process."""
     programs({"faketime": "faketime"})
     (library,) = Path("/usr/lib").glob("*/faketime/libfaketime.so.1")

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import enum
 import hashlib
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from objstore.admin.configuration.catalog import NodeCatalog
 from objstore.admin.configuration.ini_edits import IniDraft, IniPlace
-from objstore.cluster.configuration.document import ConfigEntry
+from objstore.cluster.configuration.document import ClusterConfig, ConfigEntry
 from objstore.config.errors import ConfigError
 from objstore.middleware.auth.tempauth.access_keys import CHOSEN_LINE, KEY_LINE
 from objstore.middleware.auth.tempauth.settings import TempauthSettings
@@ -55,6 +56,10 @@ class CredentialState:
     current: ConfigEntry | None
     is_first: bool = False
 
+    @property
+    def is_edited(self) -> bool:
+        return self.seen is not None and self.seen != digest(self.local)
+
 
 def merge(state: CredentialState) -> Merge:
     """Merges a node's line with the cluster's entry. If both have changed, a removal wins, and otherwise the entry."""
@@ -63,18 +68,31 @@ def merge(state: CredentialState) -> Merge:
         return Merge.NOTHING
     if current is None:
         return Merge.PUBLISH
-    is_edited = state.seen is not None and state.seen != digest(local)
     is_outdated = state.seen is None or current != state.applied
     if state.name.startswith(ROOT_SECRET):
         # Objects may depend on either value, so neither is ever replaced or removed.
         return Merge.OVERWRITE if local is None and is_outdated else Merge.CONFLICT
     if _is_revoked(state.name, current.value):
         return Merge.OVERWRITE
-    if _is_revoked(state.name, local) or (is_edited and (local is None or not is_outdated)):
+    if _is_revoked(state.name, local) or (state.is_edited and (local is None or not is_outdated)):
         return Merge.PUBLISH
     # Nothing shows which of two lines from before the upgrade is the later one.
     is_undecided = state.is_first and current.is_adopted and local is not None
     return Merge.OVERWRITE if is_outdated and not is_undecided else Merge.CONFLICT
+
+
+def applicable_edits(
+    edits: Mapping[str, str | None], base: ClusterConfig, current: ClusterConfig
+) -> dict[str, str | None]:
+    """Returns those of another node's edits that a node with `current` may repeat. The other node had `base`.
+
+    As in merge(), an edit of an outdated line counts only if it is a removal or a revocation.
+    """
+    return {
+        name: value
+        for name, value in edits.items()
+        if value is None or _is_revoked(name, value) or current.entries.get(name) == base.entries.get(name)
+    }
 
 
 def digest(value: str | None) -> str:

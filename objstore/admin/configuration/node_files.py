@@ -12,6 +12,7 @@ from contextlib import AbstractContextManager
 from dataclasses import replace
 from pathlib import Path
 
+from objstore.admin import journal
 from objstore.admin.configuration.catalog import NodeCatalog, SettingRefused, field_of, fields_of
 from objstore.admin.configuration.credentials import (
     ROOT_SECRET,
@@ -69,6 +70,12 @@ class NodeFiles:
             draft.put({place: draft.line_for(place, values[name]) for name in values if (place := lines.place(name))})
             draft.write()
 
+    def note_edited(self, previous: Mapping[str, str | None]) -> None:
+        """Records the values that edited lines had, so that the node publishes the edits when it can."""
+        record = read_record(self.directory)
+        seen = {name: digest(value) for name, value in previous.items()} | dict(record.seen)
+        write_record(self.directory, replace(record, seen=seen))
+
     def check(self, values: Mapping[str, str | None]) -> None:
         """Raises SettingRefused if this node's parser would refuse the settings."""
         self._drafted(read_record(self.directory), values)
@@ -118,12 +125,13 @@ class NodeFiles:
             lines = CredentialLines(NodeCatalog(self.directory, draft), draft)
             seen = {name: known for name, known in record.seen.items() if lines.place(name)}
             problems = {name: text for name, text in record.problems.items() if not is_credential(name)}
-            edits, needs_reload = {}, record.needs_reload
+            edits, discarded, needs_reload = {}, [], record.needs_reload
             for state in _states(record, config, lines):
                 name, step, place = state.name, merge(state), lines.place(state.name)
                 value = config.value(name) if step is Merge.OVERWRITE else state.local
                 if step is Merge.OVERWRITE and place is not None:
                     edits[place] = draft.line_for(place, value)
+                    discarded += [name] if state.is_edited else []
                 if step is Merge.CONFLICT:
                     problems[name] = _conflict(state)
                 is_new = step is Merge.OVERWRITE or (step is Merge.NOTHING and record.has_published)
@@ -136,6 +144,8 @@ class NodeFiles:
             for path, section in {(place.path, place.section) for place in edits if "keymaster" not in place.section}:
                 _check_users(draft, path, section)
             draft.write()
+        for name in discarded:
+            journal.note(self.directory, config.entries[name].author, "replaced an edit of this node", name)
         return replace(record, seen=seen, problems=problems, needs_reload=needs_reload)
 
     def _apply_settings(

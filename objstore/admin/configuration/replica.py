@@ -2,27 +2,32 @@
 
 The register orders all changes. Sending a change only makes it take effect sooner, because every node also polls the
 register (node/config_follower.py). A cluster in one directory needs no register, since it has only one copy.
+
+While the register cannot be written, as on full drives, a removed user must still lose access. The edited lines then
+travel with the sender's configuration, and each node treats them as edits of its own files (credentials.py).
 """
 
 from __future__ import annotations
 
 import json
 import random
+import re
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field, replace
 
 from objstore.admin.configuration import register
+from objstore.admin.configuration.credentials import ROOT_SECRET, applicable_edits, is_credential, is_valid
 from objstore.admin.configuration.node_files import LOCK_S, NodeFiles
 from objstore.admin.fan_out import query_other_nodes
 from objstore.cluster.agent.client import CoordinatorClient, connect, is_multi_node
 from objstore.cluster.agent.rpc import ROUND_S, AgentRefused, AgentRpc, peer_of
-from objstore.cluster.configuration.document import ClusterConfig
+from objstore.cluster.configuration.document import ENTRIES_MAX, VALUE_MAX, ClusterConfig
 from objstore.cluster.configuration.record import ConfigRecord, read_record
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.state.members import ClusterMember
-from objstore.cluster.strict_json import Fields
+from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.trust.cluster_key import ClusterKeyStore
 from objstore.consistency.quorum import quorum_size
 from objstore.http.status import HTTPStatus
@@ -31,6 +36,7 @@ from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import lock
 
 _CONTENTION_S, _PAUSE_S = 30.0, 0.1
+_NAME = re.compile(r"[^\s=]+")
 
 Changes = Callable[[ClusterConfig], Mapping[str, str | None]]
 """Returns the values to store in the current configuration. It is called again if another change intervenes."""
@@ -97,14 +103,22 @@ def locked_replica(directory: ClusterDirectory) -> Iterator[ConfigReplica]:
 
 
 def send_to_others(
-    directory: ClusterDirectory, config: ClusterConfig, timeout_s: float = LOCK_S
+    directory: ClusterDirectory,
+    config: ClusterConfig,
+    timeout_s: float = LOCK_S,
+    *,
+    unstored: Mapping[str, str | None] | None = None,
 ) -> tuple[dict[str, NodeReply], dict[str, str]]:
-    """Makes the other nodes apply a configuration. Returns their replies and the reasons for missing ones, by name."""
+    """Makes the other nodes apply a configuration. Returns their replies and the reasons for missing ones, by name.
+
+    unstored: This node's edits of users and keys that the register could not store.
+    """
+    body = json.dumps({**config.to_json(), "edits": dict(unstored or {})}).encode()
 
     def send(client: CoordinatorClient, node: ClusterMember) -> NodeReply:
         calls = AgentRpc(ClusterKeyStore(directory.etc, Fs()).signing, client.me.id)
         try:
-            fields = calls.exchange_config(peer_of(node), config.encode(), timeout_s)
+            fields = calls.exchange_config(peer_of(node), body, timeout_s)
         except AgentRefused as error:
             if error.status == HTTPStatus.NOT_FOUND:
                 return NodeReply()
@@ -144,14 +158,28 @@ def self_correcting(directory: ClusterDirectory, config: ClusterConfig, silent: 
 
 def receive(directory: ClusterDirectory, body: bytes) -> bytes:
     """Applies the configuration that another node has sent, and returns this node's NodeReply."""
-    config, files, record = (
-        ClusterConfig.parse(Fields.parse(body, "body")),
-        NodeFiles(directory),
-        read_record(directory),
-    )
-    if (record.needs_reload and config.entries) or record.config.merged(config) != record.config:
+    fields, files, record = Fields.parse(body, "body"), NodeFiles(directory), read_record(directory)
+    config, edits = ClusterConfig.parse(fields), _edits_in(fields)
+    if edits or (record.needs_reload and config.entries) or record.config.merged(config) != record.config:
         with files.locked():
             record = files.apply(config)
+            if edits := applicable_edits(edits, config, record.config):
+                previous = files.credentials().values
+                files.note_edited({name: previous.get(name) for name in edits})
+                files.put_credentials(edits)
     files.wait_for_proxy()
     state = {"problems": dict(record.problems), "is_running": lock.is_held(directory.run)}
     return json.dumps({"config": record.config.to_json(), **state}).encode()
+
+
+def _edits_in(body: Fields) -> dict[str, str | None]:
+    """Raises BadFields for anything but valid lines of users, access keys and token keys."""
+    if "edits" not in body:
+        return {}
+    fields, edits = body.object("edits"), {}
+    for name in fields.names(ENTRIES_MAX):
+        value = edits[name] = None if fields.plain()[name] is None else fields.long_text(name, VALUE_MAX)
+        is_line = _NAME.fullmatch(name) and (value is None or (value.isprintable() and is_valid(name, value)))
+        if not is_line or not is_credential(name) or name.startswith(ROOT_SECRET):
+            raise BadFields(f"edits: {name!r:.80}: expected a valid line of a user, an access key or the token keys")
+    return edits

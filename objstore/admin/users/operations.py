@@ -10,16 +10,18 @@ import secrets
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from typing import Protocol
 
 from objstore.admin import journal
 from objstore.admin.users import token_keys
 from objstore.admin.users.access_key_file import AccessKeyFile
-from objstore.admin.users.propagation import propagate_access_keys, propagate_user
-from objstore.admin.users.shared_edit import edit_everywhere
+from objstore.admin.users.propagation import send_access_keys, send_user
+from objstore.admin.users.shared_edit import EditOutcome, edit_everywhere
 from objstore.admin.users.user_file import TEMPAUTH, NewUser, UserError, UserFile
-from objstore.cluster.agent.client import is_multi_node
+from objstore.cluster.agent.client import CoordinatorClient, is_multi_node
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.state.members import ClusterMember
 from objstore.middleware.auth.tempauth.access_keys import KeyPair
 from objstore.middleware.auth.tempauth.users import User, option_for
 from objstore.runtime.disk.fs import Fs
@@ -125,15 +127,22 @@ class LocalUsers:
         return self._keys().find(key_id).secret
 
     def add(self, user: NewUser) -> list[str]:
-        nodes = self._edit(lambda: self._users().add(user))
-        return self._changed(nodes, user.account, user.name, "add", *group_words(user.groups))
+        """Adds a user, who inherits no access key that a cut-off node has given to a removed user of that name."""
+
+        def edit() -> None:
+            self._users().add(user)
+            self._keys().revoke_all(f"{user.account}:{user.name}")
+
+        return self._edit_user(edit, user.account, user.name, "add", *group_words(user.groups))
 
     def change_key(self, account: str, name: str, key: str) -> list[str]:
-        return self._changed(self._edit(lambda: self._users().change_key(account, name, key)), account, name, "passwd")
+        return self._edit_user(lambda: self._users().change_key(account, name, key), account, name, "passwd")
 
     def change_groups(self, account: str, name: str, groups: tuple[str, ...]) -> list[str]:
-        nodes = self._edit(lambda: self._users().change_groups(account, name, groups))
-        return self._changed(nodes, account, name, "groups", *group_words(groups))
+        words = group_words(groups)
+        return self._edit_user(
+            lambda: self._users().change_groups(account, name, groups), account, name, "groups", *words
+        )
 
     def remove(self, account: str, name: str) -> list[str]:
         """Removes a user.
@@ -148,7 +157,7 @@ class LocalUsers:
                 users.find(account, name)
             users.discard(account, name)
 
-        return self._changed(self._edit(edit, _entry_name(account, name)), account, name, "remove")
+        return self._edit_user(edit, account, name, "remove")
 
     def add_access_key(self, identity: str, until_s: int | None, name: str) -> tuple[KeyPair, list[str]]:
         pair = KeyPair.make(identity, until_s, name)
@@ -160,10 +169,10 @@ class LocalUsers:
             keys.check_user(identity)
             keys.put(pair)
 
-        nodes = self._edit(edit)
+        outcome = edit_everywhere(self.directory, self.author, edit, partial(send_access_keys, [pair]))
         words = [*(["--name", name] if name else []), *(["--expires", pair.until] if pair.until else [])]
         journal.note(self.directory, self.author, "user", "add-key", identity, *words)
-        return pair, propagate_access_keys(self.directory, [pair], nodes)
+        return pair, self._reported(outcome, "push", identity)
 
     def revoke_access_key(self, key_id: str) -> list[str]:
         def edit() -> None:
@@ -173,13 +182,13 @@ class LocalUsers:
                     f"the access key {key_id} was chosen at start; to replace it, restart every node with another "
                     "OBJSTORE_ACCESS_KEY or OBJSTORE_SECRET_KEY"
                 )
-            keys.put(keys.find(key_id).revoked())
+            revoked[:] = [keys.find(key_id).revoked()]
+            keys.put(revoked[0])
 
-        nodes = self._edit(edit)
+        revoked: list[KeyPair] = []
+        outcome = edit_everywhere(self.directory, self.author, edit, partial(send_access_keys, revoked))
         journal.note(self.directory, self.author, "user", "revoke-key", key_id)
-        return propagate_access_keys(
-            self.directory, [pair for pair in self._keys().lines() if pair.id == key_id], nodes
-        )
+        return self._reported(outcome, "push", revoked[0].identity)
 
     def push(self, account: str, name: str) -> list[str]:
         """Makes this node's line of a user the cluster's, and sends it with the user's access keys to the other nodes.
@@ -188,25 +197,32 @@ class LocalUsers:
         """
         identity = f"{account}:{name}"
         is_user = self._keys().has_user(identity) or not self._keys().lines(identity)
-        nodes = self._edit(lambda: is_user and self.find(account, name), *[_entry_name(account, name)] * is_user)
-        missed = propagate_user(self.directory, account, name, nodes) if is_user else []
-        return list(
-            dict.fromkeys([*missed, *propagate_access_keys(self.directory, self._keys().lines(identity), nodes)])
+
+        def send(client: CoordinatorClient, node: ClusterMember) -> None:
+            if is_user:
+                send_user(self.directory, account, name, client, node)
+            send_access_keys(self._keys().lines(identity), client, node)
+
+        names = [_entry_name(account, name)] * is_user
+        outcome = edit_everywhere(
+            self.directory, self.author, lambda: is_user and self.find(account, name), send, names
         )
+        return self._reported(outcome, "push", identity)
 
     def rotate_tokens(self, *, drop_old: bool) -> list[str]:
         return token_keys.rotate(self.directory, self.author, drop_old=drop_old)
 
-    def _edit(self, edit: Callable[[], object], *names: str) -> frozenset[str]:
-        """Makes a change, and returns the nodes to which its lines must be sent."""
-        outcome = edit_everywhere(self.directory, self.author, edit, names)
+    def _edit_user(self, edit: Callable[[], object], account: str, name: str, action: str, *words: str) -> list[str]:
+        """Changes a user's line. A removal is stored even if this node does not have the user."""
+        is_removal, send = action == "remove", partial(send_user, self.directory, account, name)
+        outcome = edit_everywhere(self.directory, self.author, edit, send, [_entry_name(account, name)] * is_removal)
+        journal.note(self.directory, self.author, "user", action, f"{account}:{name}", *words)
+        return self._reported(outcome, "remove" if is_removal else "push", f"{account}:{name}")
+
+    def _reported(self, outcome: EditOutcome, retry_action: str, identity: str) -> list[str]:
         for note in outcome.notes:
             self.say(note)
-        return outcome.unreached
-
-    def _changed(self, nodes: frozenset[str], account: str, name: str, action: str, *words: str) -> list[str]:
-        journal.note(self.directory, self.author, "user", action, f"{account}:{name}", *words)
-        return propagate_user(self.directory, account, name, nodes)
+        return outcome.problems(f"objstore user {retry_action} {self.where} {identity}")
 
     def _users(self) -> UserFile:
         return UserFile.open(self.directory.proxy_conf, Fs())

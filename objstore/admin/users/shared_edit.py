@@ -3,32 +3,45 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
-from objstore.admin.configuration.credentials import digest
+from objstore.admin.configuration.credentials import applicable_edits
 from objstore.admin.configuration.replica import ConfigReplica, locked_replica, self_correcting, send_to_others
+from objstore.admin.fan_out import query_other_nodes
 from objstore.admin.users.user_file import UserError, locked
-from objstore.cluster.agent.client import connect, is_multi_node
+from objstore.cluster.agent.client import CoordinatorClient, is_multi_node
+from objstore.cluster.agent.rpc import REQUEST_TIMEOUT_S
 from objstore.cluster.configuration.document import ClusterConfig
-from objstore.cluster.configuration.record import read_record, write_record
+from objstore.cluster.configuration.record import read_record
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.state.members import ClusterMember
 from objstore.core.errors import DomainError
 from objstore.proxy.register import RegisterUnavailable
 
 _ATTEMPTS = 10
+_UNSTORED = (
+    "the cluster's configuration cannot be stored now; this node adds the change when it can, unless another node "
+    "has changed the same user or key by then"
+)
+
+LineSender = Callable[[CoordinatorClient, ClusterMember], None]
+"""Sends an edit to a node of release 0.3 (propagation.py)."""
 
 
 @dataclass(frozen=True, slots=True)
 class EditOutcome:
-    """The other nodes that do not have a change yet.
+    """Messages about the other nodes that do not have a change yet.
 
-    unreached: The names of those that may not find it in the register in time, such as nodes of release 0.3.
-    The caller sends them the lines (propagation.py).
-    notes: A message about each of the others, which catch up by themselves.
+    missed: One for each node that may serve clients without it.
+    notes: One for each node that catches up before it serves again, and one if the register could not store it.
     """
 
-    unreached: frozenset[str] = frozenset()
+    missed: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
+
+    def problems(self, retry_command: str) -> list[str]:
+        """Returns the messages about missed nodes and the way to repeat the change, or [] if there are none."""
+        return [*self.missed, f"when the node is back, run: {retry_command}"] if self.missed else []
 
 
 class _Overtaken(Exception):
@@ -36,7 +49,11 @@ class _Overtaken(Exception):
 
 
 def edit_everywhere(
-    directory: ClusterDirectory, author: str, edit: Callable[[], object], names: Collection[str] = ()
+    directory: ClusterDirectory,
+    author: str,
+    edit: Callable[[], object],
+    send_lines: LineSender,
+    names: Collection[str] = (),
 ) -> EditOutcome:
     """Calls edit() on current files, and returns when the result is in effect on every node that responds.
 
@@ -49,25 +66,37 @@ def edit_everywhere(
             edit()
         return EditOutcome()
     try:
-        client = connect(directory)
         with locked_replica(directory) as replica:
-            config = _store(replica, author, edit, names)
-        if config is None:
-            return EditOutcome(frozenset(node.name for node in client.members.nodes if node.id != client.me.id))
-        replies, silent = send_to_others(directory, config)
-        pending = self_correcting(directory, config, silent)
+            config, unstored = _store(replica, author, edit, names)
+        replies, problems = send_to_others(directory, config, unstored=unstored)
+        pending = set() if unstored else self_correcting(directory, config, problems)
+        earlier = [name for name, reply in replies.items() if reply.config is None]
+        problems |= send_lines_to(directory, send_lines, earlier) if earlier else {}
     except DomainError as error:
         raise UserError(str(error)) from None
     replica.files.wait_for_proxy()
-    unreached = {name for name, reply in replies.items() if reply.config is None} | (silent.keys() - pending)
-    notes = (f"{name} applies the change before it serves clients again ({silent[name]})" for name in sorted(pending))
-    return EditOutcome(frozenset(unreached), tuple(notes))
+    for name, reply in replies.items():
+        if reply.config is not None and applicable_edits(unstored, config, reply.config) != unstored:
+            problems[name] = "it has a later change of the same user or key, which this node has missed"
+    notes = [f"{name} applies the change before it serves clients again ({problems[name]})" for name in sorted(pending)]
+    missed = (f"{name} did not receive the change: {text}" for name, text in problems.items() if name not in pending)
+    return EditOutcome(tuple(missed), (*notes, *[_UNSTORED] * bool(unstored and problems)))
+
+
+def send_lines_to(directory: ClusterDirectory, send: LineSender, nodes: Collection[str]) -> dict[str, str]:
+    """Calls `send` for the named nodes, and returns the reason for each failure. Raises DomainError."""
+
+    def send_if_named(client: CoordinatorClient, node: ClusterMember) -> None:
+        if node.name in nodes:
+            send(client, node)
+
+    return query_other_nodes(directory, send_if_named, 2 * REQUEST_TIMEOUT_S).problems
 
 
 def _store(
     replica: ConfigReplica, author: str, edit: Callable[[], object], names: Collection[str]
-) -> ClusterConfig | None:
-    """Returns the new configuration, or None if the register is unavailable and only this node's files have changed."""
+) -> tuple[ClusterConfig, dict[str, str | None]]:
+    """Returns the node's configuration, and the edited values that it lacks because the register is unavailable."""
     directory = replica.files.directory
     for _ in range(_ATTEMPTS):
         try:
@@ -78,20 +107,18 @@ def _store(
             before = replica.files.credentials().values
             edit()
             after = replica.files.credentials().values
-        changed = [name for name in {**before, **after} if before.get(name) != after.get(name)]
+        changed = {name: before.get(name) for name in {**before, **after} if before.get(name) != after.get(name)}
         values = {name: after.get(name) for name in (*changed, *names)}
-        if base is None:
-            # The node publishes a line later if it differs from the one that it has seen.
-            record = read_record(directory)
-            seen = {name: digest(before.get(name)) for name in changed} | dict(record.seen)
-            write_record(directory, replace(record, seen=seen))
-            return None
         try:
-            return replica.synchronize(author, _unless_overtaken(base, values)).config
+            if base is not None:
+                return replica.synchronize(author, _unless_overtaken(base, values)).config, {}
         except RegisterUnavailable:
-            return None
+            pass
         except _Overtaken:
-            replica.files.put_credentials({name: before.get(name) for name in changed})
+            replica.files.put_credentials(changed)
+            continue
+        replica.files.note_edited(changed)
+        return read_record(directory).config, values
     raise UserError("other nodes keep changing the same user; repeat the command")
 
 

@@ -16,13 +16,10 @@ import time
 from collections.abc import Callable
 
 from objstore.admin import journal
-from objstore.admin.fan_out import query_other_nodes
 from objstore.admin.users.shared_edit import edit_everywhere
 from objstore.admin.users.user_file import UserError, UserFile, locked
-from objstore.cluster.agent.client import CoordinatorClient
-from objstore.cluster.agent.rpc import REQUEST_TIMEOUT_S, TokenKey
+from objstore.cluster.agent.rpc import TokenKey
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.state.members import ClusterMember
 from objstore.config.errors import ConfigError
 from objstore.core.errors import BadRequest
 from objstore.middleware.auth.tempauth.users import CHECK_INTERVAL_S
@@ -77,11 +74,7 @@ def rotate(
 
 def _put_everywhere(directory: ClusterDirectory, author: str, key: TokenKey) -> list[str]:
     """Returns messages about the nodes that did not receive the key and may not catch up by themselves."""
-    nodes = edit_everywhere(directory, author, lambda: _put(directory, key)).unreached
-
-    def send(client: CoordinatorClient, node: ClusterMember) -> None:
-        if node.name in nodes:
-            client.put_token_key(node, key)
-
-    problems = query_other_nodes(directory, send, 2 * REQUEST_TIMEOUT_S).problems
-    return [f"{name} did not receive the change: {problem}" for name, problem in problems.items()]
+    outcome = edit_everywhere(
+        directory, author, lambda: _put(directory, key), lambda client, node: client.put_token_key(node, key)
+    )
+    return list(outcome.missed)

@@ -23,6 +23,9 @@ def plan_lines(plan: ChangePlan, nodes: Mapping[str, NodeAddress], rate: float) 
         yield f"refused: {reason}"
     if plan.refusals:
         return
+    if not plan.rings:
+        yield from (f"note: {note}" for note in plan.notes)
+        return
     yield f"plan for rings at version {plan.version}:"
     yield from (f"  {line}" for line in table([_ring_row(ring) for ring in plan.rings], _RING_COLUMNS))
     drives = _drive_rows(plan, nodes)
@@ -79,6 +82,8 @@ def _steps(plan: ChangePlan) -> str:
         return text + "one step"
     more = " or more" if plan.is_more else ""
     by_hand = f"can be started manually in {format_wait(plan.next_s)}"
+    if not any(ring.steps[0].moves for ring in plan.rings):
+        return text + f"later steps: {plan.step_count - 1}{more}; each starts when replication has finished ({by_hand})"
     return text + f"step 1 of {plan.step_count}{more}; the next starts when replication has finished ({by_hand})"
 
 

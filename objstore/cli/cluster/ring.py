@@ -1,4 +1,4 @@
-"""objstore ring status|continue|pause|resume|push|rebuild DIR: operates on all rings of a cluster."""
+"""objstore ring status|replicas|continue|pause|resume|push|rebuild DIR: operates on all rings of a cluster."""
 
 from __future__ import annotations
 
@@ -22,10 +22,12 @@ from objstore.cli.cluster.ring_changes import (
     confirm_change,
     execute_change,
     nodes_of,
+    request_change,
 )
 from objstore.cli.cluster.status import table
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.agent.client import CoordinatorClient
+from objstore.cluster.rebalance.changes import REPLICAS_MAX
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.steps import RELEASING
 from objstore.cluster.state.node_state import ClusterView, ObservedNode, differing_rings
@@ -34,6 +36,7 @@ from objstore.ring.reload import CHECK_INTERVAL_S
 EXAMPLE = """\
 example:
   objstore ring status ~/cluster
+  objstore ring replicas ~/cluster 3        raise the replica count while clients keep working
   objstore ring continue ~/cluster --yes    run the next step of a change that could not move everything at once
   objstore ring pause ~/cluster             suspend further steps until: objstore ring resume ~/cluster
   objstore ring push ~/cluster              adopt edits made with objstore-ring-builder and send them to all nodes
@@ -48,8 +51,15 @@ _COLUMNS = ("ring", "version", "digest", "drives", "balance", "dispersion", "wai
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("action", choices=("status", "continue", "pause", "resume", "push", "rebuild"))
+    parser.add_argument("action", choices=("status", "replicas", "continue", "pause", "resume", "push", "rebuild"))
     add_cluster(parser)
+    parser.add_argument("count", metavar="COUNT", nargs="?", type=_count, help="replicas: the new replica count")
+    parser.add_argument(
+        "--policy",
+        default="",
+        metavar="NAME",
+        help="replicas: raise only this policy, with accounts and containers (default: all replicated policies)",
+    )
     parser.add_argument(
         "--min-part-hours",
         type=int,
@@ -60,7 +70,20 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_change_arguments(parser)
 
 
+def _count(text: str) -> int:
+    if not (text.isascii() and text.isdigit() and len(text) < 10 and 1 <= int(text) <= REPLICAS_MAX):
+        raise argparse.ArgumentTypeError(f"{text!r:.40}: expected a whole number from 1 to {REPLICAS_MAX}")
+    return int(text)
+
+
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
+    if arguments.action == "replicas":
+        if arguments.count is None:
+            raise CommandError("ring replicas needs the new count, as in: objstore ring replicas DIR 3", code=USAGE)
+        request = ChangeRequest("replicas", replicas=arguments.count, policy=arguments.policy)
+        return request_change(request, arguments, terminal)
+    if arguments.count is not None or arguments.policy:
+        raise CommandError("COUNT and --policy apply only to ring replicas", code=USAGE)
     if arguments.action in _LOCAL_ACTIONS:
         rings = RingAdmin(existing_directory(arguments))
         with as_command_errors():

@@ -155,7 +155,11 @@ def _print_done(change: AnyChange, planned: PlannedChange, version: int, as_json
     if as_json:
         terminal.say(json.dumps({"applied": True, "version": version, "plan": plan.to_json()}, indent=2))
         return
-    terminal.say(f"done: the rings are at version {version}; running servers use them within {CHECK_INTERVAL_S:.0f} s")
+    if version == plan.version and plan.moves:
+        terminal.say(f"scheduled: the data has its new replicas when objstore status {change.where} shows them and OK")
+    else:
+        within = f"running servers use them within {CHECK_INTERVAL_S:.0f} s"
+        terminal.say(f"done: the rings are at version {version}; {within}")
     if plan.next_s is not None:
         runs = ", while objstore up runs" if planned.needs_up else ""
         terminal.say(

@@ -18,6 +18,8 @@ from objstore.cluster.directory import STORAGE_KINDS
 
 DRIVES_MAX = 1000
 """Maximum number of drives in one change. It exceeds what a node has, and bounds the memory that a peer can use."""
+REPLICAS_MAX = 100
+"""Maximum replica count of a change, as for a new cluster."""
 _TEXT_MAX = 255
 _NUMBER_MAX = (1 << 31) - 1
 _PORT_MAX = 65535
@@ -123,7 +125,19 @@ class Continue:
     """The next step of earlier changes that could not move everything at once."""
 
 
-Change = AddDrives | DrainDrive | ReplaceDrive | RemoveDrive | DrainNode | RemoveNode | Continue
+@dataclass(frozen=True, slots=True)
+class RaiseReplicas:
+    """The growth of the database rings and of replicated policies to `count` replicas.
+
+    policy: The name of the only policy that grows, or "" for all replicated policies.
+    """
+
+    count: int
+    policy: str = ""
+
+
+DriveChange = AddDrives | DrainDrive | ReplaceDrive | RemoveDrive | DrainNode | RemoveNode | Continue
+Change = DriveChange | RaiseReplicas
 _NAMES: dict[type[Change], str] = {
     AddDrives: "add-drives",
     DrainDrive: "drain-drive",
@@ -132,6 +146,7 @@ _NAMES: dict[type[Change], str] = {
     DrainNode: "drain-node",
     RemoveNode: "remove-node",
     Continue: "continue",
+    RaiseReplicas: "raise-replicas",
 }
 _CLASSES = {name: kind for kind, name in _NAMES.items()}
 
@@ -156,6 +171,9 @@ def from_json(value: object) -> Change:
     fields.only({"change", *kind.__dataclass_fields__})
     if kind is Continue:
         return Continue()
+    if kind is RaiseReplicas:
+        policy = "" if fields.get("policy") == "" else fields.text("policy")
+        return RaiseReplicas(fields.integer("count", 1, REPLICAS_MAX), policy)
     node = address_from_json(fields.get("node"))
     if kind is AddDrives:
         drives = tuple(_new_drive(each) for each in fields.list_of("drives", DRIVES_MAX))

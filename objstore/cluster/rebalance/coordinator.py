@@ -19,10 +19,11 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
-from objstore.cluster.rebalance.changes import Change, Continue, RemoveNode
+from objstore.cluster.rebalance.changes import Change, Continue, RaiseReplicas, RemoveNode
 from objstore.cluster.rebalance.device_changes import ChangeRefused, is_affected, unknown_target_message
 from objstore.cluster.rebalance.placement import RingPlacement, place
 from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
+from objstore.cluster.rebalance.replica_growth import plan_growth
 from objstore.cluster.rebalance.ring_rules import RingRules
 from objstore.cluster.rebalance.ring_store import RingStore
 from objstore.cluster.state.ring_manifest import RingManifest, RingSet
@@ -92,11 +93,13 @@ class _Decision:
 
     builders: The builders after the change, by ring name.
     arrived: The names of the rings whose earlier moves end with this change.
+    replicas: The replica counts that are wanted from now on, if the change is a RaiseReplicas.
     """
 
     plan: ChangePlan
     builders: Mapping[str, RingBuilder]
     arrived: Collection[str]
+    replicas: Mapping[str, int] | None = None
 
 
 class RingCoordinator:
@@ -155,6 +158,9 @@ class RingCoordinator:
             raise ChangeRefused(*decision.plan.refusals)
         with self._opened() as manifest:
             _check_version(manifest, expected_version)
+            if decision.replicas is not None:
+                has_more = manifest.has_more or bool(decision.replicas)
+                self._write_manifest(replace(manifest, replicas=decision.replicas, has_more=has_more))
             if not decision.builders:
                 return self._store.ring_set(manifest)
             return self._install(decision, manifest)
@@ -269,7 +275,13 @@ class RingCoordinator:
         self._manifest, self._seen = manifest, self._store.signatures()
 
     def _install(self, decision: _Decision, manifest: RingManifest) -> RingSet:
-        has_more = decision.plan.step_count > 1
+        built = decision.builders
+        wanted = {
+            name: count
+            for name, count in manifest.replicas.items()
+            if name not in built or built[name].replicas < count
+        }
+        manifest, has_more = replace(manifest, replicas=wanted), decision.plan.step_count > 1 or bool(wanted)
         return self._done(self._store.install(decision.builders, manifest, has_more=has_more, arrived=decision.arrived))
 
     def _done(self, manifest: RingManifest) -> RingSet:
@@ -301,6 +313,8 @@ class RingCoordinator:
             policies = self._policies()
         except ConfigError as error:
             return _Decision(ChangePlan(snapshot.manifest.version, (), (str(error.problems[0]),)), {}, ())
+        if isinstance(change, RaiseReplicas):
+            return self._decide_growth(change, snapshot, policies, usage)
         affected = [name for name, builder in builders.items() if is_affected(name, builder, change)]
         if not affected and not refusals:
             if builders and isinstance(change, RemoveNode):
@@ -317,7 +331,7 @@ class RingCoordinator:
                 # A partition has only one move at a time, however long ago that move began.
                 builder.hold(moves, now_s)
             try:
-                rules = RingRules.of(name, policies)
+                rules = replace(RingRules.of(name, policies), wanted_replicas=snapshot.manifest.replicas.get(name, 0))
                 placed[name] = place(
                     name, builder, change, now_s, usage, rules, unfinished=None if name in arrived else moves
                 )
@@ -336,13 +350,23 @@ class RingCoordinator:
         )
         return _Decision(plan, {name: each.builder for name, each in placed.items()}, arrived)
 
+    def _decide_growth(
+        self, change: RaiseReplicas, snapshot: _Snapshot, policies: Policies, usage: DriveUsage
+    ) -> _Decision:
+        try:
+            if snapshot.foreign:
+                raise ChangeRefused(*snapshot.foreign)
+            _check_unedited(snapshot.builders)
+            plan, wanted = plan_growth(change, snapshot.builders, policies, snapshot.manifest, usage, self._now_s())
+        except ChangeRefused as error:
+            return _Decision(ChangePlan(snapshot.manifest.version, (), error.reasons), {}, ())
+        return _Decision(plan, {}, (), wanted)
+
     def _next_step(self, expected_version: int) -> _Decision:
         """Plans the next automatic step. Raises VersionConflict or ChangeRefused."""
         snapshot = self._snapshot()
         _check_version(snapshot.manifest, expected_version)
-        by_hand = [name for name, builder in snapshot.builders.items() if builder.is_changed]
-        if by_hand:
-            raise ChangeRefused(f"{', '.join(by_hand)}: the builder was changed by hand and not rebalanced")
+        _check_unedited(snapshot.builders)
         for builder in snapshot.builders.values():
             if builder.waiting_count(self._now_s()):
                 builder.pretend_min_part_hours_passed()
@@ -363,6 +387,11 @@ class RingCoordinator:
 def _check_version(manifest: RingManifest, expected: int) -> None:
     if manifest.version != expected:
         raise VersionConflict(expected, manifest.version)
+
+
+def _check_unedited(builders: Mapping[str, RingBuilder]) -> None:
+    if by_hand := [name for name, builder in builders.items() if builder.is_changed]:
+        raise ChangeRefused(f"{', '.join(by_hand)}: the builder was changed by hand and not rebalanced")
 
 
 def _hours_left_s(builder: RingBuilder, now_s: int, *, is_from_now: bool) -> int:

@@ -10,10 +10,10 @@ from collections.abc import Iterable, Mapping
 
 from objstore.cluster.rebalance.changes import (
     AddDrives,
-    Change,
     Continue,
     DrainDrive,
     DrainNode,
+    DriveChange,
     NodeAddress,
     RemoveDrive,
     RemoveNode,
@@ -37,12 +37,12 @@ def kind_of(ring: str) -> str:
     return ring.partition("-")[0]
 
 
-def is_affected(ring: str, builder: RingBuilder, change: Change) -> bool:
+def is_affected(ring: str, builder: RingBuilder, change: DriveChange) -> bool:
     """Returns whether a change affects this ring. A drive need not be in every ring."""
     return isinstance(change, AddDrives | Continue) or bool(affected_devices(ring, builder, change))
 
 
-def unknown_target_message(change: Change, builders: Mapping[str, RingBuilder]) -> str:
+def unknown_target_message(change: DriveChange, builders: Mapping[str, RingBuilder]) -> str:
     """Returns the refusal for a change that affects no ring. `builders` is keyed by ring name."""
     if isinstance(change, AddDrives | Continue):
         return "there are no ring builders here, because this node is not the ring coordinator"
@@ -54,7 +54,7 @@ def unknown_target_message(change: Change, builders: Mapping[str, RingBuilder]) 
     return f"{node.name}/{change.drive} is not in the rings; {node.name} has {', '.join(sorted(names))}"
 
 
-def affected_devices(ring: str, builder: RingBuilder, change: Change) -> list[Device]:
+def affected_devices(ring: str, builder: RingBuilder, change: DriveChange) -> list[Device]:
     """Returns the existing devices of this ring that a change affects."""
     match change:
         case DrainDrive(node, drive) | RemoveDrive(node, drive) | ReplaceDrive(node, drive):
@@ -76,7 +76,7 @@ def devices_of(ring: str, builder: RingBuilder, node: NodeAddress) -> list[Devic
 
 
 def apply_to_builder(
-    builder: RingBuilder, ring: str, change: Change, now_s: int, *, has_erasure_coding: bool = False
+    builder: RingBuilder, ring: str, change: DriveChange, now_s: int, *, has_erasure_coding: bool = False
 ) -> list[str]:
     """Applies a change to a builder's devices without moving any partition, and returns notes for the operator.
 

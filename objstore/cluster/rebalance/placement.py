@@ -9,7 +9,7 @@ coordinator.py calls this module, which does no I/O, for every ring that a chang
 3. Each step moves at most one replica of a partition, and the next step waits for min_part_hours
    (ring/builder/rebalance.py).
 
-ring_rules.py has stricter rules for clusters with erasure coding.
+ring_rules.py has stricter rules for clusters with erasure coding, and for rings that are gaining replicas.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from objstore.cluster.rebalance import device_changes
-from objstore.cluster.rebalance.changes import AddDrives, Change, Continue
+from objstore.cluster.rebalance.changes import AddDrives, Continue, DriveChange
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.plan import DriveMoves, DriveUsage, Place, RebalanceStep, RingMoves
 from objstore.cluster.rebalance.ring_rules import RingRules
@@ -53,7 +53,7 @@ class RingPlacement:
 def place(
     ring: str,
     builder: RingBuilder,
-    change: Change,
+    change: DriveChange,
     now_s: int,
     usage: DriveUsage,
     rules: RingRules = _REPLICATED,
@@ -78,8 +78,15 @@ def place(
         raise ChangeRefused(f"{ring} ring: {error}") from None
 
 
+def later_moves(ring: str, builder: RingBuilder, now_s: int, usage: DriveUsage, rules: RingRules) -> RingMoves:
+    """Plans the automatic steps of a change that moves nothing at once. Raises BuilderError."""
+    last = copy.deepcopy(builder)
+    steps, is_more = _following(last, RebalanceStep(0, 0), now_s, f"{ring} {builder.version}", rules)
+    return RingMoves(ring, steps, is_more, usage.partition_bytes.get(ring), _drive_moves(builder, last))
+
+
 def _check_strict_rules(
-    ring: str, before: RingBuilder, changed: RingBuilder, change: Change, rules: RingRules
+    ring: str, before: RingBuilder, changed: RingBuilder, change: DriveChange, rules: RingRules
 ) -> list[str]:
     """Raises ChangeRefused if a ring would not keep what its policy states. Returns notes for the operator.
 

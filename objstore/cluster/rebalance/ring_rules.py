@@ -1,13 +1,14 @@
-"""The additional rules for the rings of a cluster that has an erasure-coded policy. This module does no I/O.
+"""The additional rules for erasure coding, and for rings that are gaining replicas. This module does no I/O.
 
-They apply to the ring of such a policy, and to the account and container rings, which must tolerate as much:
+They apply to the ring of an erasure-coded policy, to the account and container rings of its cluster, which must
+tolerate as much, and to any ring until it has the replica count that an operator has requested (replica_growth.py):
 
 - The slots of a partition are spread over as many nodes as possible, whatever the weights.
 - A planned change never lowers the number of failed nodes that the ring tolerates.
 - Only one slot of a partition moves at a time, without the exception for replicas that share a node.
 - A drive that has a fragment of a partition is not given another index while it is the source of a move.
-- The databases gain one replica in each automatic step until they have enough. A quorum of r+1 replicas then never
-  needs more than the r that are in sync, and it intersects every quorum of the previous ring.
+- A ring gains one replica in each automatic step until it has enough. A quorum of r+1 replicas then intersects every
+  quorum of the previous ring, and from r = 2 on, it needs no more than the r that are in sync.
 """
 
 from __future__ import annotations
@@ -38,11 +39,13 @@ class RingRules:
     scheme: The scheme, if this is the ring of an erasure-coded policy.
     database_replicas: The replicas that the ring needs, if it is the account or container ring of such a cluster.
     has_erasure_coding: Whether the cluster has an erasure-coded policy.
+    wanted_replicas: The replica count that an operator has requested, or 0.
     """
 
     scheme: ErasureScheme | None = None
     database_replicas: int = 0
     has_erasure_coding: bool = False
+    wanted_replicas: int = 0
 
     @classmethod
     def of(cls, ring: str, policies: Policies) -> RingRules:
@@ -54,12 +57,12 @@ class RingRules:
     @property
     def is_strict(self) -> bool:
         """Whether the rules of this module apply to the ring."""
-        return self.scheme is not None or self.database_replicas > 0
+        return self.scheme is not None or self.database_replicas > 0 or self.wanted_replicas > 0
 
     def lacks_replica(self, builder: RingBuilder) -> bool:
-        """Returns whether a database ring needs another replica and has the drives for it."""
+        """Returns whether the ring needs another replica and has the drives for it."""
         drives = sum(device.weight > 0 for device in builder.live_devices())
-        return builder.replicas < self.database_replicas and int(builder.replicas) < drives
+        return builder.replicas < max(self.database_replicas, self.wanted_replicas) and int(builder.replicas) < drives
 
     def prepare_step(self, builder: RingBuilder, *, may_grow: bool) -> list[str]:
         """Changes a builder's settings for its next rebalance, and returns notes for the operator.
@@ -71,7 +74,8 @@ class RingRules:
         notes = []
         if may_grow and self.lacks_replica(builder):
             builder.set_replicas(int(builder.replicas) + 1)
-            notes.append(f"the replica count becomes {builder.replicas:g}, to tolerate as much as erasure coding")
+            reason = "" if builder.replicas <= self.wanted_replicas else ", to tolerate as much as erasure coding"
+            notes.append(f"the replica count becomes {builder.replicas:g}{reason}")
         if not builder.min_part_hours:
             builder.set_min_part_hours(1)
         devices = [device for device in builder.live_devices() if device.weight > 0]
@@ -103,7 +107,8 @@ class RingRules:
         new = self._tolerance(changed).in_nodes(most)._asdict()
         for field, text in _REQUESTS.items():
             if new[field] < old[field]:
-                slots = "fragments of an object" if self.scheme else "replicas of a database"
+                replicated = "a database" if self.database_replicas else "a partition"
+                slots = "fragments of an object" if self.scheme else f"replicas of {replicated}"
                 effect = f"{text} with {new[field]} failed nodes instead of {old[field]}"
                 return f"a node would hold {most} {slots}, so {effect}"
         return ""
@@ -111,4 +116,4 @@ class RingRules:
     def _tolerance(self, builder: RingBuilder) -> FailureCounts:
         if self.scheme is not None:
             return object_tolerance(int(builder.replicas), self.scheme)
-        return database_tolerance(int(builder.replicas), has_erasure_coding=True)
+        return database_tolerance(int(builder.replicas), has_erasure_coding=self.database_replicas > 0)

@@ -150,7 +150,7 @@ class RingStore:
                 found = replace(found, is_moving=True)
                 self.mark(found)
             return found
-        return self.install(missing, present)
+        return self.install(missing, replace(present, replicas={}))
 
     def install(
         self,
@@ -226,9 +226,8 @@ class RingStore:
                 copy = self.etc / _BACKUPS / f"{now_s}.{name}{BUILDER_SUFFIX}"
                 self._fs.make_directories(str(copy.parent))
                 self._fs.replace_file(str(copy), self.builder_path(name).read_bytes())
-        return self.install(
-            builders, replace(known, rings=dict(self._ring_digests()), builders=self._digests(BUILDER_SUFFIX))
-        )
+        present = replace(known, rings=dict(self._ring_digests()), builders=self._digests(BUILDER_SUFFIX), replicas={})
+        return self.install(builders, present)
 
     def _ring_digests(self) -> list[tuple[str, str]]:
         return list(self._digests(RING_SUFFIX).items())

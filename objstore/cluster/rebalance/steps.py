@@ -55,7 +55,8 @@ class StepScheduler:
         """Describes what the next step is waiting for, or returns "" if there is no next step."""
         manifest = self._coordinator.following()
         if self._is_step_due(manifest):
-            return self._waiting_text("the next step follows", manifest, facts, known)
+            goal = f" towards {max(manifest.replicas.values())} replicas" if manifest.replicas else ""
+            return self._waiting_text(f"the next step{goal} follows", manifest, facts, known)
         texts = []
         if manifest.has_more and manifest.is_paused:
             texts.append("paused; to continue, run: objstore ring resume DIR")

@@ -1,7 +1,7 @@
 """The manifest DIR/etc/rings.json, which records the version and digests of a set of rings.
 
     {"version": 7, "rings": {"object.ring.gz": "<sha256>"}, "builders": {"object.builder": "<sha256>"},
-     "has_more": true, "is_paused": true, "is_moving": true}
+     "has_more": true, "is_paused": true, "is_moving": true, "replicas": {"object": 3}}
 
 One version counts the changes of all rings. It only increases, and a node never replaces a set with an older one. The
 manifest is written last, so the rings that it names exist. The other fields are present only on the coordinator:
@@ -10,6 +10,7 @@ builders: The digests of the builders.
 has_more: The last change has further steps.
 is_paused: Those steps do not follow automatically.
 is_moving: A ring lists moving replicas (ring/moves.py).
+replicas: The replica counts that the further steps reach, by ring name (cluster/rebalance/replica_growth.py).
 """
 
 from __future__ import annotations
@@ -50,6 +51,7 @@ class RingManifest:
     has_more: bool = False
     is_paused: bool = False
     is_moving: bool = False
+    replicas: Mapping[str, int] = field(default_factory=dict)
 
     def to_bytes(self) -> bytes:
         value: dict[str, object] = {
@@ -58,6 +60,7 @@ class RingManifest:
             "builders": dict(self.builders),
         }
         value |= {name: True for name in _FLAGS if getattr(self, name)}
+        value |= {"replicas": dict(self.replicas)} if self.replicas else {}
         return json.dumps(value, indent=1, sort_keys=True).encode() + b"\n"
 
 
@@ -86,7 +89,11 @@ def parsed_manifest(data: bytes, where: str) -> RingManifest:
         raise InvalidManifest(f"{where}: version is {version!r:.60}: expected 0 or more")
     rings = _digests(value.get("rings"), _RING_NAME, f"{where}: rings")
     builders = _digests(value.get("builders", {}), _BUILDER_NAME, f"{where}: builders")
-    return RingManifest(version, rings, builders, *(value.get(name) is True for name in _FLAGS))
+    replicas = value.get("replicas", {})
+    if not isinstance(replicas, dict) or not all(type(count) is int and count > 0 for count in replicas.values()):
+        raise InvalidManifest(f"{where}: replicas is {replicas!r:.60}: expected a count for each ring")
+    has_more, is_paused, is_moving = (value.get(name) is True for name in _FLAGS)
+    return RingManifest(version, rings, builders, has_more, is_paused, is_moving, replicas)
 
 
 def read_manifest(etc: Path, fs: Fs) -> RingManifest | None:

@@ -6,6 +6,7 @@ what a fully written object has left. The reconstructors report objects that lac
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Collection, Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -14,6 +15,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.rules import ClusterHealth, HealthProblem, StaleReplicas
 from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.policies.guarantees import failures_text, scheme_text
+from objstore.cluster.state.ring_manifest import InvalidManifest, read_manifest
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.consistency.fault_tolerance import (
@@ -29,9 +31,12 @@ from objstore.daemon.reconstruction_report import FragmentHealth, Reconstruction
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.ring.lookup import primary_ids
 from objstore.ring.model import Ring
+from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import Address
 
 _DATABASES = ("account", "container")
+_ADVISED_REPLICAS = 3
+"""The fewest replicas with which requests continue after a failure."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,24 +63,55 @@ def policy_status(
     *,
     is_upper_bound: bool = False,
 ) -> dict[str, Any]:
-    """Returns the fields `policies` and `reconstruction` of a status report. It raises nothing.
+    """Returns the fields `policies`, `reconstruction` and `advice` of a status report. It raises nothing.
 
     lost: The drives that are unavailable, as in ClusterSnapshot.lost. If the state of other machines is unknown,
     this is None and no policy is listed.
     is_upper_bound: Whether there may be stale replicas that `stale` lacks.
     """
-    policies, rows = configured_policies(directory), []
+    policies, rows, advice = configured_policies(directory), [], []
     if policies is not None and lost is not None:
         try:
             names = [*_DATABASES, *(policy.ring_name for policy in policies)]
             rings = {name: load(directory.etc / f"{name}.ring.gz") for name in names}
             rows = policy_rows(policies, rings, lost, strong_rings(directory), report, stale)
+            advice = [] if _is_growing(directory) else replica_advice(policies, rings, str(directory.root))
         except RingFileError:
             pass  # The comparison of the rings reports it.
     return {
         "policies": [{**row, "is_upper_bound": is_upper_bound or row["is_upper_bound"]} for row in rows],
         "reconstruction": {"done": report.done, "total": report.total},
+        "advice": advice,
     }
+
+
+def replica_advice(policies: Policies, rings: Mapping[str, Ring], directory: str) -> list[str]:
+    """Returns the advice to raise the replica count, if the cluster has grown beyond one or two. This does no I/O.
+
+    Only the databases and the default policy count, because another policy may have few replicas on purpose.
+    """
+    default, databases = policies.default, [rings[name] for name in _DATABASES]
+    examined = databases if default.erasure else [*databases, rings[default.ring_name]]
+    fewest = min(examined, key=lambda ring: ring.replica_count)
+    drives = [device for device in fewest.devices if device is not None and device.weight > 0]
+    nodes = len({device.machine for device in drives})
+    places, unit = (nodes, "nodes") if nodes > 1 else (len(drives), "drives")
+    count = min(places, _ADVISED_REPLICAS)
+    if count <= fewest.replica_count:
+        return []
+    only = ["--policy", default.name] if min(ring.replica_count for ring in databases) >= count else []
+    command = shlex.join(["objstore", "ring", "replicas", directory, str(count), *only])
+    replicas = f"{fewest.replica_count:g} replica{'s' * (fewest.replica_count != 1)}"
+    return [f"The cluster has {places} {unit}, but keeps only {replicas}. Raise the count: {command}"]
+
+
+def _is_growing(directory: ClusterDirectory) -> bool:
+    """Returns whether a higher replica count is scheduled, which only the ring coordinator's directory records."""
+    try:
+        manifest = read_manifest(directory.etc, Fs())
+    except (InvalidManifest, OSError):
+        return False
+    return manifest is not None and manifest.has_more and bool(manifest.replicas)
 
 
 def hides_stale_replicas(problems: Iterable[HealthProblem], counted_nodes: Container[str]) -> bool:
@@ -192,6 +228,7 @@ def policy_lines(report: Mapping[str, Any]) -> Iterator[str]:
         yield f"          {writes}"
         if row.get("is_upper_bound"):
             yield "          These figures may be too high, because status could not check every replica."
+    yield from (f"Advice:   {text}" for text in report.get("advice", ()))
     progress = report.get("reconstruction")
     if progress and progress["done"] < progress["total"]:
         done, total = progress["done"], progress["total"]

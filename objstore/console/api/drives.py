@@ -14,7 +14,7 @@ from objstore.admin import drive_changes
 from objstore.admin.drive_changes import ACTIONS, WEIGHT_MAX, ChangeRequest
 from objstore.admin.planned import LocalChange
 from objstore.admin.rings import RingAdmin
-from objstore.cluster.rebalance.changes import address_to_json
+from objstore.cluster.rebalance.changes import REPLICAS_MAX, address_to_json
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.console.api.request import AdminRequest
 
@@ -65,6 +65,9 @@ def _request(fields: Fields) -> ChangeRequest:
         raise BadFields(f"action: expected {', '.join(ACTIONS[:-1])} or {ACTIONS[-1]}")
     if action == "continue":
         return ChangeRequest(action)
+    if action == "replicas":
+        policy = fields.text("policy", _NAME_MAX) if "policy" in fields else ""
+        return ChangeRequest(action, replicas=fields.number("replicas", 1, REPLICAS_MAX), policy=policy)
     return ChangeRequest(
         action,
         fields.text("node", _NAME_MAX),

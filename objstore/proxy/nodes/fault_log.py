@@ -26,6 +26,10 @@ class FaultLog:
         if isinstance(error, (PeerTimedOut, ConnectTimedOut)):
             self.silent(node)
 
+    def outdated_ring(self, node: ReplicaLocation) -> None:
+        """Records a response that the request's ring cannot use. The server is not at fault."""
+        self._logger.warning("the server's ring has other replicas than the request's: device=%s", _where(node))
+
     def silent(self, node: ReplicaLocation) -> None:
         """Records that a server was slow enough to trigger a hedged request. This is not an error yet."""
         if self._errors.note_timeout(node):

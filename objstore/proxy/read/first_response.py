@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from objstore.http.client.api import PeerTimedOut
+from objstore.consistency.in_sync_replicas import is_ring_outdated
+from objstore.http.client.api import PeerTimedOut, ResponseHead
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendCaller, BackendExchange, BackendRequest, wait_for_completed
 from objstore.proxy.nodes.fault_log import FaultLog
@@ -49,7 +50,10 @@ class FirstResponseRead:
         *,
         timings: Timings | None = None,
         use_replication: bool = False,
+        strong_count: int = 0,
     ) -> None:
+        """strong_count: With strong consistency, the number of primaries in this proxy's ring."""
+        self._strong_count = strong_count
         self._caller = caller
         self._faults = faults
         self._times = times
@@ -135,11 +139,19 @@ class FirstResponseRead:
             return
         if self._timings is not None:
             self._timings.record(node, green.monotonic() - exchange.started_s)
+        sole = node if self._strong_count == 1 and not is_handoff else None
         if head.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             self._faults.refused(node, head.status)
-            self.plan.fail(is_handoff)
-            self._let_go(exchange)
+        elif self._strong_count and is_ring_outdated(self._strong_count, head.headers, sole):
+            self._faults.outdated_ring(node)
+        else:
+            self._consider(exchange, head, is_alone=is_alone)
             return
+        self.plan.fail(is_handoff)
+        self._let_go(exchange)
+
+    def _consider(self, exchange: BackendExchange, head: ResponseHead, *, is_alone: bool) -> None:
+        is_handoff = exchange.node.index is None
         self._keep_head(head.status, head.headers)
         if is_alone and self.plan.accept(head.status, is_handoff):
             self.winner = exchange

@@ -91,7 +91,9 @@ class ObjectQuorumRead:
                 return
             for _ in range(_ROUNDS_AT_MOST):
                 holders = self._collect_responses()
-                if holders and self._is_acceptable(holders):
+                if not holders or not self._is_acceptable(holders):
+                    holders = self._vouched()
+                if holders:
                     if self._respond(holders):
                         return
                 elif not quorum.is_quorate or self._failures == _FAILURES_MAX or not self._repair():
@@ -124,6 +126,8 @@ class ObjectQuorumRead:
         one, other = full.head, short.head
         if one is None or other is None or one.status >= HTTPStatus.BAD_REQUEST or other.status != HTTPStatus.OK:
             return False
+        if self._calls.is_outdated_by(one) or self._calls.is_outdated_by(other):
+            return False
         self._in_sync.record(full.node, one.headers)
         self._in_sync.record(short.node, other.headers)
         is_same = all(one.headers.get(name) == other.headers.get(name) for name in _TIMESTAMPS)
@@ -146,6 +150,11 @@ class ObjectQuorumRead:
         if quorum.is_majority(holders) or self._repair_count >= _REPAIRS_MAX or quorum.spread() is None:
             return True
         return self._failures > 0 and not may_be_in_flight(quorum.copy_of(holders[0]).touched, self._clock)
+
+    def _vouched(self) -> tuple[int, ...]:
+        """Returns the members whose version needs no push to stale ones, which takes too long for a large object."""
+        holders = () if self._is_thorough else self._quorum.vouched()
+        return () if holders and may_be_in_flight(self._quorum.copy_of(holders[0]).touched, self._clock) else holders
 
     def _repair_all(self) -> None:
         for _ in self._calls.nodes:

@@ -13,6 +13,7 @@ from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from objstore.consistency.in_sync_replicas import is_ring_outdated
 from objstore.consistency.joint_quorum import replica_slots_of
 from objstore.core.http.headers import title
 from objstore.http.client.api import PeerTimedOut, ResponseHead
@@ -68,8 +69,13 @@ class PrimaryCalls:
         request: BackendRequest,
         primaries: Sequence[ReplicaLocation],
         use_replication: bool,
+        strong_count: int = 0,
     ) -> None:
-        """Takes as `primaries` all members of the partition, in the order in which to query them."""
+        """Takes as `primaries` all members of the partition, in the order in which to query them.
+
+        strong_count: With strong consistency, the number of primaries in this proxy's ring.
+        """
+        self._strong_count = strong_count
         self._context = means
         self._times = times
         self._use_replication = use_replication
@@ -132,7 +138,8 @@ class PrimaryCalls:
         return heads
 
     def check_response(self, exchange: BackendExchange) -> bool:
-        """Returns False for a failure or a 5xx response, and counts that against the replica."""
+        """Returns False for a failure or a 5xx response, and counts that against the replica. It also returns False
+        if the server requires a ring with more replicas."""
         if exchange.head is None:
             assert exchange.failure is not None
             self._context.faults.failed(exchange.node, exchange.failure)
@@ -141,7 +148,15 @@ class PrimaryCalls:
             self._context.faults.refused(exchange.node, exchange.head.status, exchange.head.headers)
             self.let_go(exchange)
             return False
+        if self.is_outdated_by(exchange.head):
+            self._context.faults.outdated_ring(exchange.node)
+            self.let_go(exchange)
+            return False
         return True
+
+    def is_outdated_by(self, head: ResponseHead) -> bool:
+        """Returns whether a response requires a ring with more replicas."""
+        return self._strong_count > 0 and is_ring_outdated(self._strong_count, head.headers)
 
     def is_unknown(self, exchange: BackendExchange) -> bool:
         """Returns whether the server has rejected TIMES as unsupported, and remembers it if so."""

@@ -24,7 +24,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
 
-from objstore.consistency.in_sync_replicas import InSyncReplicas
+from objstore.consistency.in_sync_replicas import InSyncReplicas, is_ring_outdated
 from objstore.consistency.joint_quorum import ReplicaSlots
 from objstore.consistency.write_quorum import WriteQuorum
 from objstore.core.http.headers import LATER
@@ -378,6 +378,9 @@ class ReplicatedWrite:
         seat, slot = node.index, reply.slot
         if seat is None or not self.quorum.is_strong:
             return self.quorum.record(slot, reply.status, is_primary=reply.is_primary)
+        sole = node if self.replicas.count == 1 and self.seats is None else None
+        if is_ring_outdated(self.replicas.count, reply.headers, sole):
+            return self._faults.outdated_ring(node)
         self._in_sync.record(node, reply.headers)
         in_sync = self._in_sync.slots
         for former in self._counted_slots.keys() - in_sync:

@@ -24,9 +24,10 @@ valid, but the absence of data proves nothing:
 A server that has a ring also lists the primaries in that ring, here and in its responses to writes
 (consistency/in_sync_replicas.py):
 
-    X-Backend-Objstore-Primaries: 3,17,5                  drive IDs
+    X-Backend-Objstore-Primaries: 3,17,5,r3               drive IDs, and the number of primaries that the caller needs
 
-For a short time after a ring has begun to move a replica, the list includes its source (ring/reload.py).
+For a short time after a ring has begun to move a replica, the list includes its source. If the ring has added one, the
+number stays that of the previous ring for as long (ring/reload.py). Earlier releases omit and ignore the number.
 
 An account or container server reports a digest of its database:
 
@@ -36,7 +37,8 @@ An account or container server reports a digest of its database:
     200  X-Objstore-Digest: <state>-<rows>                the status is 404 if it is deleted or never existed
          X-Objstore-Latest                                the latest timestamp of a PUT, a DELETE or a metadata item
 
-A GET or HEAD with X-Backend-Objstore-Digest: yes gets the digest too.
+A GET or HEAD with X-Backend-Objstore-Digest: yes gets the digest too. With the value no, it gets only the sync state
+and the primaries.
 
 SPREAD is a repair push. The server sends its data to other drives of the ring at once, as replication would:
 
@@ -188,9 +190,16 @@ def devices_in(text: str | None) -> list[int]:
     return [int(each) for each in (text or "").split(",") if each.isascii() and each.isdigit() and len(each) < 10]
 
 
-def primaries_header(primaries: Iterable[int]) -> dict[str, str]:
-    """Returns the header that lists these drives as the primaries."""
-    return {PRIMARIES: ",".join(map(str, primaries))}
+def primaries_header(primaries: Iterable[int], required: int = 0) -> dict[str, str]:
+    """Returns the header that lists these drives as the primaries. A caller's ring must have `required` primaries."""
+    listed = ",".join(map(str, primaries))
+    return {PRIMARIES: f"{listed},r{required}" if required else listed}
+
+
+@lru_cache(maxsize=4096)
+def required_primaries_in(text: str) -> int:
+    """Returns the number of primaries that the header requires of the caller, or 0 if it states none."""
+    return max(devices_in(text.partition(",r")[2]), default=0)
 
 
 @lru_cache(maxsize=4096)

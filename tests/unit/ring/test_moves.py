@@ -77,6 +77,20 @@ def test_a_server_names_the_source_and_confirms_no_backfill_until_the_grace_peri
     save(ring_of((A, B, D), move=Move(C, D)), path)
     clock = SimClock(os.stat(path).st_ctime + GRACE_INTERVALS * CHECK_INTERVAL_S - 1)
     ring = ReloadingRing(path, clock=clock)
-    assert (ring.named_primaries(bytes(16)), ring.established_primary(0, D)) == ([A, B, D, C], None)
+    assert (ring.named_primaries(bytes(16)), ring.established_primary(0, D)) == (([A, B, D, C], 3), None)
     clock.advance(2)
-    assert (ring.named_primaries(bytes(16)), ring.established_primary(0, D).id) == ([A, B, D], D)
+    assert (ring.named_primaries(bytes(16)), ring.established_primary(0, D).id) == (([A, B, D], 3), D)
+
+
+def test_a_server_requires_an_added_replica_of_proxies_before_it_confirms_its_backfill(tmp_path):
+    path = tmp_path / "object.ring.gz"
+    save(ring_of((A,)), path)
+    clock = SimClock(os.stat(path).st_ctime)
+    ring = ReloadingRing(path, clock=clock)
+    assert ring.named_primaries(bytes(16)) == ([A], 1)
+    save(ring_of((A, B)), path)
+    seen = []
+    for seconds in CHECK_INTERVAL_S + 1, CHECK_INTERVAL_S + 1, CHECK_INTERVAL_S:
+        clock.advance(seconds)
+        seen.append((ring.named_primaries(bytes(16)), ring.established_primary(0, B) is not None))
+    assert seen == [(([A, B], 1), False), (([A, B], 2), False), (([A, B], 2), True)]

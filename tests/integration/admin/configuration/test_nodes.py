@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from objstore.admin.configuration import register
+from objstore.admin.configuration import register, replica
 from objstore.admin.configuration.node_files import NodeFiles
 from objstore.admin.users.user_file import NewUser, UserFile
 from objstore.cluster.agent import app
@@ -14,6 +14,7 @@ from objstore.cluster.configuration.document import ClusterConfig
 from objstore.cluster.configuration.record import read_record
 from objstore.cluster.trust.cluster_key import ClusterKey, new_key
 from objstore.config.errors import ConfigError
+from objstore.core.errors import DomainError
 from objstore.node import config_follower, config_lease
 from objstore.node.config_follower import ConfigFollower
 from objstore.node.config_lease import LEASE_S, ConfigLease
@@ -243,6 +244,62 @@ def test_without_the_register_a_setting_is_refused_and_a_removal_is_published_la
     nodes.poll(second, first, second)
     assert nodes.values("tempauth.user_admin_admin") == [None, None]
     assert nodes.run(first, "config", "get", "encrypt")[1] == "requested\n"
+
+
+def test_without_the_register_edits_reach_the_other_nodes_but_undo_no_removal(make, monkeypatch):
+    nodes = make(3)
+    first, _, third = nodes.all
+    nodes.poll(*nodes.all)
+    for route in "/v1/users", "/v1/access-keys", "/v1/token-key":
+        monkeypatch.delitem(app.ROUTES, ("PUT", route))
+    nodes.run(first, "user", "add", "a:bob", "--key", "k")
+    third.stop()
+    nodes.run(first, "user", "remove", "a:bob")
+    third.start()
+    nodes.register.is_available = False
+    code, _, error = nodes.run(third, "user", "passwd", "a:bob", "--key", "new")
+    assert code == 1 and "n1 did not receive the change: it has a later change" in error
+    assert nodes.run(third, "user", "remove", "admin:admin")[0] == 0
+    assert nodes.values("tempauth.user_admin_admin") == [None] * 3
+    nodes.register.is_available = True
+    nodes.poll()
+    assert nodes.values("tempauth.user_a_bob") == nodes.values("tempauth.user_admin_admin") == [None] * 3
+    assert "replaced an edit of this node' tempauth.user_a_bob" in third.directory.log_file("changes", "-").read_text()
+
+
+def test_a_new_user_inherits_no_key_from_a_node_that_missed_the_removal_of_the_name(nodes):
+    first, second = nodes.all
+    nodes.run(first, "user", "add", "a:bob", "--key", "k")
+    second.stop()
+    nodes.run(first, "user", "remove", "a:bob")
+    first.stop()
+    nodes.register.is_available = False
+    key = json.loads(nodes.run(second, "user", "add-key", "a:bob", "--json")[1])["id"]
+    first.start(), second.start()
+    nodes.register.is_available = True
+    nodes.poll()
+    assert nodes.run(first, "user", "add", "a:bob", "--key", "other")[0] == 0
+    assert nodes.values(f"tempauth.access_key_{key}") == ["a:bob revoked"] * 2
+
+
+@pytest.mark.parametrize(
+    "edits",
+    [
+        {"keymaster.encryption_root_secret": None},
+        {"tempauth.token_life": "1"},
+        {"tempauth.access_key_ABC": "incomplete"},
+        {"tempauth.user_a_b": "key\n[filter:other]"},
+        {"tempauth.user_a_b = k\nuser_c_d": "key"},
+        {"tempauth.user_a_b": 7},
+    ],
+)
+def test_a_node_accepts_only_valid_lines_of_users_and_keys_as_edits(tmp_path, edits):
+    with Agents(tmp_path) as agents:
+        node = agents.first()
+    before = NodeFiles(node.directory).credentials().values
+    with pytest.raises(DomainError):
+        replica.receive(node.directory, json.dumps({"entries": {}, "nodes": [], "edits": edits}).encode())
+    assert NodeFiles(node.directory).credentials().values == before
 
 
 def test_a_lost_register_is_restored_from_the_nodes(nodes):

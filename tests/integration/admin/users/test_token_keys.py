@@ -82,14 +82,14 @@ def test_a_node_that_is_away_ends_it_while_the_new_key_makes_no_token(agents):
     assert keys(agents.nodes[0]) == keys(agents.nodes[1]) and keys(agents.nodes[0])[1:] == [old]
 
 
-def full(key):
+def full(body):
     raise OSError(errno.ENOSPC, "No space left on device")
 
 
 def test_a_node_that_cannot_follow_in_the_middle_is_named_and_its_tokens_are_opened(agents):
     (old,) = keys(agents.nodes[0])
     rotation = Rotation(agents)
-    rotation.before_second_step = lambda: setattr(agents.nodes[1].agent, "_token_keys", full)
+    rotation.before_second_step = lambda: setattr(agents.nodes[1].agent, "_configure", full)
     missed, then = rotation.run()
     assert "n2 did not receive the change" in missed and "when they are back" in then
     assert keys(agents.nodes[1])[0] == old and old in keys(agents.nodes[0])
