@@ -12,6 +12,7 @@ from objstore.http.wsgi.request import Request
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.database_timestamps import DatabaseTimestamp, choose_timestamp
 from objstore.proxy.consistency.row_quorum import is_majority, targets_with_row
+from objstore.proxy.consistency.second_replica import ensure_second_replica
 from objstore.proxy.headers import trace_headers
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.services import Services, uses_replication
@@ -93,6 +94,7 @@ class ContainerWrites:
         headers = [("Host", "localhost"), *((title(name), value) for name, value in row.headers().items())]
         headers += [*trace_headers(environ), ("Content-Length", "0")]
         report = BackendRequest("PUT", owner.path + quoted(f"/{container}"), headers)
+        ensure_second_replica(services, owner, uses_replication(environ))
         with self._changing_count(account):
             write = services.write(owner, plan_without_targets(report), use_replication=uses_replication(environ))
         primaries = [node for node in write.stored.values() if node.index is not None]

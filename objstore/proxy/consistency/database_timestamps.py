@@ -19,6 +19,7 @@ from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.request import Request
 from objstore.peers.exchange import BackendRequest
+from objstore.proxy.consistency.second_replica import fill_second_replica
 from objstore.proxy.headers import trace_headers
 from objstore.proxy.read.primary_calls import PrimaryCalls
 from objstore.proxy.services import RingLocation, Services, uses_replication
@@ -69,7 +70,7 @@ def _query_all(calls: PrimaryCalls, post_quorum_s: float) -> _Responses | None:
     """
     calls.send_all(calls.how_new)
     unknown: set[int] = set()
-    responded = 0
+    heads = []
     latest, in_sync, until_s = [], InSyncReplicas(calls.seats), math.inf
     while calls.active and green.monotonic() < until_s:
         for node, head in calls.wait_for_heads(until_s):
@@ -78,8 +79,9 @@ def _query_all(calls: PrimaryCalls, post_quorum_s: float) -> _Responses | None:
                 in_sync.record(node, head.headers)
             else:
                 unknown.add(calls.seats.of(node.index or 0))
-            responded += 1
+            heads.append((node, head))
         is_enough = len(in_sync.slots) + len(unknown) >= calls.seats.majority
         until_s = min(until_s, green.monotonic() + post_quorum_s) if is_enough else math.inf
-    has_quorum = until_s < math.inf or responded == len(calls.nodes)
+    fill_second_replica(calls, heads)
+    has_quorum = until_s < math.inf or len(heads) == len(calls.nodes)
     return _Responses(latest, bool(unknown)) if has_quorum else None

@@ -15,6 +15,7 @@ from objstore.consistency.write_quorum import is_done
 from objstore.http.client.api import PeerTimedOut
 from objstore.http.wsgi.free_space import lacks_space
 from objstore.peers.exchange import BackendRequest, wait_for_completed
+from objstore.proxy.consistency.second_replica import ensure_second_replica
 from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.write.replicated_write import WriteReply
 from objstore.proxy.write.row_repeat import repeat_for_row
@@ -90,6 +91,7 @@ def resend_row(
     etag: The ETag of its body. It keeps a server that no longer has the object from storing the empty body.
     """
     request, with_row = BackendRequest(method, place.path, headers), None
+    ensure_second_replica(services, rows, use_replication)
     for pause_s in _PAUSES_S:
         green.sleep(pause_s)
         for node in sorted(place.order.voting(place.ring, place.partition), key=lambda node: node not in stored):

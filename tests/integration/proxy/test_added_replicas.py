@@ -7,6 +7,7 @@ import pytest
 
 from objstore.consistency.sync_state import mark_stale
 from objstore.proxy.app import app_factory
+from objstore.proxy.nodes.order import NodeOrder
 from objstore.proxy.read import object_quorum
 from objstore.runtime.disk.fs import Fs
 from tests.integration.proxy.test_voters import CONTAINER, PATH, A, B, C, assign, away, nodes, restart  # noqa: F401
@@ -45,6 +46,25 @@ def test_an_upload_that_began_with_fewer_replicas_is_not_acknowledged(nodes):  #
     restart(nodes, (A, B))
     assert late.get(CONTAINER).status == 200
     assert [late.put(PATH, body=bytes(size)).status for size in (1, 2_000_000)] == [503, 503]
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "status"),
+    [
+        ("PUT", PATH, 201),
+        ("POST", PATH, 202),
+        ("DELETE", PATH, 204),
+        ("POST", CONTAINER, 204),
+        ("PUT", CONTAINER + "2", 201),
+    ],
+)
+def test_a_write_succeeds_while_the_second_replica_is_empty(nodes, monkeypatch, method, path, status):  # noqa: F811
+    grow(nodes, (A,), (A, B))
+    mark_stale(Fs(), nodes.device_root(B) / f"sd{B}")
+    restart(nodes, (A, B))
+    # A read that is sent to the empty replica first would fill it.
+    monkeypatch.setattr(NodeOrder, "voting", lambda _, ring, partition: list(ring.members(partition)))
+    assert nodes.proxy().request(method, path, {}, b"").status == status
 
 
 def test_a_second_replica_that_is_still_empty_hides_nothing_and_delays_no_read(nodes, monkeypatch):  # noqa: F811
