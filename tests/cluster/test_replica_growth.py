@@ -4,6 +4,7 @@ import json
 import random
 import threading
 from contextlib import ExitStack, contextmanager
+from functools import partial
 
 import pytest
 
@@ -69,6 +70,12 @@ class Load:
             thread.join()
 
 
+def call_iam(signer, peer, action):
+    status, _, body = s3(peer, signer, "POST", "/", f"Action={action}&Version=2010-05-08".encode(), FORM)
+    assert status == 200, body
+    return body
+
+
 def replica_counts(peers):
     return {load(path).replica_count for peer in peers for path in peer.directory.etc.glob("*.ring.gz")}
 
@@ -92,7 +99,8 @@ def test_one_replica_becomes_three_under_load_and_the_founder_is_no_longer_neede
         pair = json.loads(done(founder, "user", "add-key", "admin:admin", "--json", "--secrets"))
         client = Load(Signer(pair["id"], pair["secret"]))
         client.expect(200, founder, "PUT", "/bucket")
-        client.expect(200, founder, "POST", "/", b"Action=CreateUser&UserName=carol&Version=2010-05-08", FORM)
+        iam = partial(call_iam, Signer(pair["id"], pair["secret"], service="iam"))
+        iam(founder, "CreateUser&UserName=carol")
         for number in range(30):
             client.stored[f"old{number:02}"] = body = b"%d" % number
             client.expect(200, founder, "PUT", f"/bucket/old{number:02}", body)
@@ -115,7 +123,8 @@ def test_one_replica_becomes_three_under_load_and_the_founder_is_no_longer_neede
         for peer in second, third:
             for name in (*client.stored, *(f"key{number:02}" for number in range(40))):
                 client.check(peer, name)
-            assert b"carol" in client.expect(200, peer, "POST", "/", b"Action=ListUsers&Version=2010-05-08", FORM)
+            assert b"carol" in iam(peer, "ListUsers")
+            iam(peer, f"CreateUser&UserName={peer.name}")
             client.step([second, third])
         assert client.wrong == [] and login(third, "a:bob") == 200
         done(second, "user", "remove", "a:bob")
