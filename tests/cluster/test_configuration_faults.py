@@ -53,7 +53,7 @@ def test_a_cut_off_node_refuses_a_removed_user_and_the_changes_of_both_sides_con
         majority = [("user", "remove", "a:gone"), ("user", "passwd", "a:both", "--key", "majority")]
         majority += [("user", "passwd", "a:left", "--key", "majority"), ("config", "set", "token_life=600")]
         minority = [("user", "remove", "a:left"), ("user", "passwd", "a:both", "--key", "minority")]
-        minority += [("user", "passwd", "a:gone", "--key", "k"), ("user", "add", "a:new", "--key", "k")]
+        minority += [("user", "groups", "a:gone", "--group", "staff"), ("user", "add", "a:new", "--key", "k")]
         minority += [("config", "set", "token_life=900")]
 
         def run(peer, words):

@@ -186,4 +186,5 @@ def with_clock(ahead_s: int) -> list[str]:
     """Returns a command prefix that offsets the clock. The faketime program would remain as an intermediate process."""
     programs({"faketime": "faketime"})
     (library,) = Path("/usr/lib").glob("*/faketime/libfaketime.so.1")
-    return ["env", f"LD_PRELOAD={library}", f"FAKETIME={ahead_s:+}s", "FAKETIME_DONT_FAKE_MONOTONIC=1"]
+    faked = f"LD_PRELOAD={library}", f"FAKETIME={ahead_s:+}s", "FAKETIME_DONT_FAKE_MONOTONIC=1"
+    return ["env", *faked, f"PYTHONPATH={Path(__file__).with_name('wrong_clock')}"]

@@ -213,11 +213,11 @@ class LocalUsers:
         return token_keys.rotate(self.directory, self.author, drop_old=drop_old)
 
     def _edit_user(self, edit: Callable[[], object], account: str, name: str, action: str, *words: str) -> list[str]:
-        """Changes a user's line. A removal is stored even if this node does not have the user."""
-        is_removal, send = action == "remove", partial(send_user, self.directory, account, name)
-        outcome = edit_everywhere(self.directory, self.author, edit, send, [_entry_name(account, name)] * is_removal)
+        """Changes a user's line. It is stored even if it is unchanged here, so that a command can be repeated."""
+        send = partial(send_user, self.directory, account, name)
+        outcome = edit_everywhere(self.directory, self.author, edit, send, [_entry_name(account, name)])
         journal.note(self.directory, self.author, "user", action, f"{account}:{name}", *words)
-        return self._reported(outcome, "remove" if is_removal else "push", f"{account}:{name}")
+        return self._reported(outcome, "remove" if action == "remove" else "push", f"{account}:{name}")
 
     def _reported(self, outcome: EditOutcome, retry_action: str, identity: str) -> list[str]:
         for note in outcome.notes:
