@@ -83,7 +83,8 @@ def _steps(plan: ChangePlan) -> str:
     more = " or more" if plan.is_more else ""
     by_hand = f"can be started manually in {format_wait(plan.next_s)}"
     if not any(ring.steps[0].moves for ring in plan.rings):
-        return text + f"later steps: {plan.step_count - 1}{more}; each starts when replication has finished ({by_hand})"
+        later = f"{plan.step_count - 1}{more} later step{'s' * (plan.step_count > 2)}"
+        return text + f"{later}; a step starts when replication has finished ({by_hand})"
     return text + f"step 1 of {plan.step_count}{more}; the next starts when replication has finished ({by_hand})"
 
 

@@ -57,7 +57,7 @@ def plan_growth(
     if growing and manifest.is_paused:
         notes.append("steps are paused; the first replica is added after: objstore ring resume DIR")
     if not growing:
-        notes.append(f"the rings have at least {count} replicas already, and gain no more")
+        notes.append(f"the replica count is at least {count} already, and does not rise further")
     wanted = {name: each for name, each in manifest.replicas.items() if name not in names}
     plan = ChangePlan(manifest.version, tuple(rings), notes=tuple(dict.fromkeys([*counts, *notes])))
     return plan, wanted | dict.fromkeys(growing, count)

@@ -168,6 +168,22 @@ def test_what_must_wait_goes_on_with_continue(root):
     assert json.loads(done("drive", "remove", root, "n1", "d1", "--plan", "--json"))["plan"]["refusals"] == []
 
 
+def test_the_replica_count_rises_by_one_in_a_step_that_is_started_by_hand(tmp_path):
+    def counts():
+        return {load(path).replica_count for path in root.glob("etc/*.ring.gz")}
+
+    done("init", root := tmp_path / "c", "--nodes", 3, "--replicas", 1, "--port", 0, "--part-power", 2)
+    for words in ("replicas",), ("status", 3), ("continue", "--policy", "default"):
+        assert objstore("ring", words[0], root, *words[1:])[0] == 2
+    assert "2 later steps" in done("ring", "replicas", root, 3, "--plan")
+    assert "towards" not in done("ring", "status", root)
+    assert "scheduled" in done("ring", "replicas", root, 3, "--yes") and counts() == {1}
+    assert "the next step towards 3 replicas" in done("ring", "status", root)
+    for _ in range(2):  # The second step must wait for min_part_hours.
+        done("ring", "continue", root, "--yes")
+        assert counts() == {2}
+
+
 def test_where_nothing_has_to_move_nobody_is_asked(root):
     before = json.loads(done("ring", "status", root, "--json"))
     assert "nothing has to move" in done("ring", "continue", root)

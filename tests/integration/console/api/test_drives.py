@@ -4,6 +4,7 @@ import shutil
 
 import pytest
 
+from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.consistency import sync_state
 from objstore.ring.formats.ring_file import load
 
@@ -27,6 +28,16 @@ def test_a_plan_changes_nothing_and_is_carried_out_when_the_rings_are_the_same(a
     assert 'author="cluster:admin" did="drive add n1 d2"' in directory.log_file("changes", "-").read_text()
 
 
+def test_the_replica_count_is_raised_like_any_other_change(ask, directory):
+    wanted = {"action": "replicas", "replicas": 2}
+    assert "2 replicas need 2 drives" in ask("POST", "drive-plans", wanted)[1]["refusals"][0]
+    ask("POST", "drive-changes", {**NEW, "version": 1})
+    plan = ask("POST", "drive-plans", wanted)[1]
+    assert (plan["refusals"], plan["command"]) == ([], f"objstore ring replicas {directory.root} 2")
+    assert ask("POST", "drive-changes", {**wanted, "version": plan["version"]})[0] == 200
+    assert RingCoordinator(directory.etc).following().replicas["object"] == 2
+
+
 def test_a_refusal_is_part_of_the_plan(ask):
     status, plan = ask("POST", "drive-plans", {"action": "remove", "node": "n1", "drive": "d1"})
     assert status == 200 and "drain it first" in plan["refusals"][0]
@@ -39,6 +50,7 @@ def test_a_refusal_is_part_of_the_plan(ask):
         ({"node": "n9"}, 409, "no node has that name"),
         ({"drive": "../d2"}, 409, "expected the name of a drive"),
         ({"drive": 2}, 400, "drive"),
+        ({"action": "replicas", "replicas": 0}, 400, "replicas"),
         ({"action": "replace"}, 400, "by"),
         ({"action": "remove", "is_lost": "yes"}, 400, "is_lost"),
     ],
