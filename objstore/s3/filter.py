@@ -30,7 +30,13 @@ from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.throttle import THROTTLE
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.concurrency import cohorts
-from objstore.s3.auth.authentication import AUTHENTICATION, Authentication, check_rate_limits, check_unsigned, payload_of
+from objstore.s3.auth.authentication import (
+    AUTHENTICATION,
+    Authentication,
+    check_rate_limits,
+    check_unsigned,
+    payload_of,
+)
 from objstore.s3.call import S3Call
 from objstore.s3.failures import TARGET, as_slow_down, failure_response
 from objstore.s3.forms.upload import FormUpload
