@@ -42,7 +42,7 @@ def test_the_first_screen_of_the_readme_uploads_a_file(machine):
     assert process.wait(COMMANDS_S) == 0
 
 
-def test_coming_from_minio_moves_a_bucket_and_takes_over_the_port(machine):
+def test_coming_from_minio_moves_a_bucket_and_a_user_and_takes_over_the_port(machine):
     programs({"curl": "curl"})
     machine.path[1:1] = [tools.from_conda_forge("minio", MINIO).parent, tools.from_conda_forge("mc", MC).parent]
     body = os.urandom(20_000_000)
@@ -55,13 +55,19 @@ def test_coming_from_minio_moves_a_bucket_and_takes_over_the_port(machine):
         mc mb --with-versioning before/photos
         mc anonymous set download before/photos
         mc ilm rule add --noncurrent-expire-days 30 before/photos
+        mc quota set before/photos --size 10GiB
+        mc admin user add before app app-secret
+        mc admin policy attach before readwrite --user app
         mc cp --attr 'Animal=cat' ~/cat.jpg before/photos/2024/cat.jpg
     """)
 
     *before, last = [block for blocks in command_blocks("doc/coming-from-minio.md").values() for block in blocks]
     assert "objstore down" in last
     stop_minio = f"kill {minio.pid}; while curl --silent --output /dev/null http://127.0.0.1:9000/; do :; done\n"
-    check = "mc stat old/photos/2024/cat.jpg; curl --fail -o ~/back.jpg http://127.0.0.1:9000/photos/2024/cat.jpg\n"
+    check = """
+        MC_HOST_app=http://app:app-secret@127.0.0.1:9000 mc stat app/photos/2024/cat.jpg
+        curl --fail -o ~/back.jpg http://127.0.0.1:9000/photos/2024/cat.jpg
+    """
     printed = machine.run(
         "".join([*before, stop_minio, last, check, "objstore bucket show photos; mc ilm rule export old/photos"])
     )
