@@ -47,7 +47,7 @@ def admin_response(
     try:
         return _run(app, environ, authentication, settings, clock.now().seconds)
     except Exception as error:  # This is the request boundary. A client of this API gets JSON for every failure.
-        refused, request_id = _refusal_of(environ, error), environ.get(TRANSACTION_ID, "")
+        refused, request_id = refusal_of(environ, error), environ.get(TRANSACTION_ID, "")
     notes_of(environ).error = refused.code
     path = environ["PATH_INFO"].encode("latin-1").decode("utf-8", "replace")
     fields = {"Code": refused.code, "Message": refused.message, "Resource": path}
@@ -90,7 +90,7 @@ def _run(
     return response
 
 
-def _refusal_of(environ: Environ, error: Exception) -> AdminRefused:
+def refusal_of(environ: Environ, error: Exception) -> AdminRefused:
     if isinstance(error, AdminRefused):
         return error
     if isinstance(error, AccessKeyTaken):

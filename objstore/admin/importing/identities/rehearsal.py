@@ -35,7 +35,7 @@ from objstore.http.wsgi.response import Response
 from objstore.proxy.identities.store import DIRECTORY_BYTES_MAX
 from objstore.s3.iam.caller import IamCaller
 from objstore.s3.minio_admin.call import AdminCall
-from objstore.s3.minio_admin.endpoint import _refusal_of as refusal_of
+from objstore.s3.minio_admin.endpoint import refusal_of
 from objstore.s3.minio_admin.messages import AdminFields
 from objstore.s3.minio_admin.routes import ROUTES
 from objstore.s3.protocol.query import Query
@@ -79,7 +79,7 @@ class RehearsedAdmin(MinioAdmin):
         unused: Any = None
         call = _PlainCall(
             unused, {}, S3Settings.from_pairs({})[0], cast(IdentityService, self), key, caller, found.action,
-            Query.parse(urlencode(query)), body, int(time.time()), is_authorized=True,
+            Query.parse(urlencode(query)), body, int(time.time()), lambda: key, is_authorized=True,
         )  # fmt: skip
         try:
             found.run(call)
