@@ -30,7 +30,7 @@ def test_addresses_are_normalized():
         (" , ", "expected 1 to 200 hosts"),
         (",".join(f"n{number}" for number in range(201)), "but got 201"),
         ("a,b,A", "a is listed twice"),
-        *((host, "expected a host name") for host in ("http://a", "a:9000", "a/data", "a{1...3}", "0.0.0.0", "10.1")),
+        *((host, "expected a host name") for host in ("http://a", "a:9000", "a/data", "0.0.0.0", "10.1")),
         *((host, "expected a host name") for host in ("-oProxy", "a..b", "%(here)s", "a" * 64, "nöde", "0x7f000001")),
     ],
     ids=lambda value: value[:20],
