@@ -1,6 +1,6 @@
 """Measures what the audit log adds to the CPU time of a small S3 request.
 
-    python -m benchmarks.audit_log [--seconds N] [--method PUT] [--off NAME=VALUE] [--before COMMAND]
+    python -m benchmarks.audit_log [--seconds N] [--method PUT] [--set NAME=VALUE] [--before COMMAND]
 
 One cluster runs for each variant, with one node and one replica, which makes a request as cheap as it can be. The
 clusters take turns at a batch of requests of 4 KiB, so that other load affects all equally. A turn is charged the CPU
@@ -39,18 +39,20 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.audit_log", description=(__doc__ or "").split("\n")[0])
     parser.add_argument("--seconds", type=float, default=120, help="the duration of the measurement")
     parser.add_argument("--method", choices=("GET", "PUT"), default="GET")
-    parser.add_argument("--off", action="append", default=[], help="a setting of the first variant, such as usage=no")
+    parser.add_argument(
+        "--set", action="append", default=[], help="a further setting of the variants with an audit log"
+    )
     parser.add_argument("--before", metavar="COMMAND", help="the objstore command of another commit, as a variant")
     options = parser.parse_args(argv)
     with ExitStack() as stack:
         folder, hook = Path(stack.enter_context(tempfile.TemporaryDirectory())), stack.enter_context(Webhook())
-        variants = {**VARIANTS, "everything off": options.off, **({"other commit": ()} if options.before else {})}
+        variants = {**VARIANTS, **({"other commit": ()} if options.before else {})}
         sites = {}
         for number, (name, settings) in enumerate(variants.items()):
             program = shlex.split(options.before) if name == "other commit" else TODAY
             cluster = Cluster(folder / str(number), nodes=1, replicas=1, program=program, reads_drives=True)
             if settings:
-                _command(cluster.init(), "config", "set", *settings)
+                _command(cluster.init(), "config", "set", *settings, *options.set)
             sites[name] = Site(stack.enter_context(cluster), 1.0)
         _command(sites["audit webhook"].cluster, "events", "add", "hook", hook.url)
         for site in sites.values():
