@@ -3,21 +3,25 @@
     python -m benchmarks.audit_log [--seconds N] [--method PUT] [--set NAME=VALUE] [--before COMMAND]
 
 One cluster runs for each variant, with one node and one replica, which makes a request as cheap as it can be. The
-clusters take turns at a batch of requests of 4 KiB, so that other load affects all equally. A turn is charged the CPU
-time of all processes of its cluster until the next one, which includes writing and delivering the records. The output
-is the median time of a request, and the median ratio to the first variant with a 95 % confidence interval.
+clusters take turns at a batch of requests of 4 KiB, so that other load affects all equally. Between its turns a cluster
+is frozen, so it behaves as under constant load. A turn is charged the CPU time of all processes of its cluster, which
+includes writing and delivering the records. The output is the median time of a request, and the median ratio to the
+first variant with a 95 % confidence interval.
 """
 
 from __future__ import annotations
 
 import argparse
+import os
 import shlex
+import signal
 import statistics
 import sys
 import tempfile
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import ExitStack
+from itertools import chain
 from pathlib import Path
 from typing import TextIO
 
@@ -88,15 +92,26 @@ def _measured(sites: Mapping[str, Site], method: str, seconds: float) -> dict[st
     loads = {name: site.s3(method, _names(), BODY if method == "PUT" else b"") for name, site in sites.items()}
     readings: dict[str, list[float]] = {name: [] for name in sites}
     until_s = time.monotonic() + seconds
-    while time.monotonic() < until_s or min(map(len, readings.values())) < 4:
-        for name, load in loads.items():
-            readings[name].append(sum(map(cpu_s, pids[name])))
-            run(load)
+    try:
+        _signal(chain(*pids.values()), signal.SIGSTOP)
+        while time.monotonic() < until_s or min(map(len, readings.values())) < 4:
+            for name, load in loads.items():
+                readings[name].append(sum(map(cpu_s, pids[name])))
+                _signal(pids[name], signal.SIGCONT)
+                run(load)
+                _signal(pids[name], signal.SIGSTOP)
+    finally:
+        _signal(chain(*pids.values()), signal.SIGCONT)
     # The first turn is a warm-up.
     return {
         name: [(after - before) / REQUESTS * 1e6 for before, after in zip(own[1:], own[2:], strict=False)]
         for name, own in readings.items()
     }
+
+
+def _signal(pids: Iterable[int], number: int) -> None:
+    for pid in pids:
+        os.kill(pid, number)
 
 
 if __name__ == "__main__":
