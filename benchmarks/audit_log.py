@@ -1,6 +1,6 @@
 """Measures what the audit log adds to the CPU time of a small S3 request.
 
-    python -m benchmarks.audit_log [--seconds N] [--method PUT] [--set NAME=VALUE] [--before COMMAND]
+    python -m benchmarks.audit_log [--seconds N] [--requests N] [--method PUT] [--set NAME=VALUE] [--before COMMAND]
 
 One cluster runs for each variant, with one node and one replica, which makes a request as cheap as it can be. The
 clusters take turns at a batch of requests of 4 KiB, so that other load affects all equally. Between its turns a cluster
@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import random
 import shlex
 import signal
 import statistics
@@ -31,7 +32,7 @@ from benchmarks.s3 import BODY, Site
 from tests.support.cluster import TODAY, Cluster, until
 from tests.support.events import Webhook
 
-REQUESTS, KEYS = 2000, 100
+KEYS = 100
 VARIANTS: Mapping[str, Sequence[str]] = {
     "everything off": (),
     "audit file": ("audit_file=audit.log",),
@@ -42,6 +43,7 @@ VARIANTS: Mapping[str, Sequence[str]] = {
 def main(argv: Sequence[str], *, stdout: TextIO) -> int:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.audit_log", description=(__doc__ or "").split("\n")[0])
     parser.add_argument("--seconds", type=float, default=120, help="the duration of the measurement")
+    parser.add_argument("--requests", type=int, default=2000, help="per turn; fewer suit a busy machine")
     parser.add_argument("--method", choices=("GET", "PUT"), default="GET")
     parser.add_argument(
         "--set", action="append", default=[], help="a further setting of the variants with an audit log"
@@ -60,13 +62,13 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
             sites[name] = Site(stack.enter_context(cluster), 1.0)
         _command(sites["audit webhook"].cluster, "events", "add", "hook", hook.url)
         for site in sites.values():
-            run(site.s3("PUT", _names()[:KEYS], BODY))
+            run(site.s3("PUT", _names(KEYS), BODY))
         until(lambda: hook.audit_records, "the webhook receives records")
-        costs = _measured(sites, options.method, options.seconds)
-        count = REQUESTS * len(costs["audit webhook"])
+        costs = _measured(sites, options.method, options.requests, options.seconds)
+        count = options.requests * len(costs["audit webhook"])
         until(lambda: len(hook.audit_records) >= count, "the webhook has received all records")
     first = next(iter(costs.values()))
-    print(f"{options.method} of 4 KiB, {len(first)} turns of {REQUESTS} requests", file=stdout)
+    print(f"{options.method} of 4 KiB, {len(first)} turns of {options.requests} requests", file=stdout)
     for name, own in costs.items():
         # The interval is rank-based, so turns that another process has disturbed do not move the median.
         ranked, half = sorted(100 * (one / other - 1) for one, other in zip(own, first, strict=True)), len(own) / 2
@@ -82,20 +84,20 @@ def _command(cluster: Cluster, command: str, action: str, *words: str) -> None:
     assert code == 0, error
 
 
-def _names() -> list[str]:
-    return [f"/small/{number % KEYS:04d}" for number in range(REQUESTS)]
+def _names(count: int) -> list[str]:
+    return [f"/small/{number % KEYS:04d}" for number in range(count)]
 
 
-def _measured(sites: Mapping[str, Site], method: str, seconds: float) -> dict[str, list[float]]:
+def _measured(sites: Mapping[str, Site], method: str, count: int, seconds: float) -> dict[str, list[float]]:
     """Returns the microseconds of CPU time for a request, in each turn of each variant."""
     pids = {name: site.cluster.pids() for name, site in sites.items()}
-    loads = {name: site.s3(method, _names(), BODY if method == "PUT" else b"") for name, site in sites.items()}
+    loads = {name: site.s3(method, _names(count), BODY if method == "PUT" else b"") for name, site in sites.items()}
     readings: dict[str, list[float]] = {name: [] for name in sites}
     until_s = time.monotonic() + seconds
     try:
         _signal(chain(*pids.values()), signal.SIGSTOP)
         while time.monotonic() < until_s or min(map(len, readings.values())) < 4:
-            for name, load in loads.items():
+            for name, load in random.sample(list(loads.items()), len(loads)):
                 readings[name].append(sum(map(cpu_s, pids[name])))
                 _signal(pids[name], signal.SIGCONT)
                 run(load)
@@ -104,7 +106,7 @@ def _measured(sites: Mapping[str, Site], method: str, seconds: float) -> dict[st
         _signal(chain(*pids.values()), signal.SIGCONT)
     # The first turn is a warm-up.
     return {
-        name: [(after - before) / REQUESTS * 1e6 for before, after in zip(own[1:], own[2:], strict=False)]
+        name: [(after - before) / count * 1e6 for before, after in zip(own[1:], own[2:], strict=False)]
         for name, own in readings.items()
     }
 
