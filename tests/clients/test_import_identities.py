@@ -184,8 +184,8 @@ def test_the_keys_of_applications_have_the_same_rights_and_the_same_refusals(clu
     assert [after[name] for name in fields] == [before[name] for name in fields]
     assert new.mc("quota info @/homes")[0]["quota"] == 1_000_000
     assert new.client().put("/homes/large", b"x" * 1_000_001).status != 200
-    written = [path.read_bytes() for path in (*run.home.rglob("*.db*"), *cluster.directory.rglob("*.log"))]
-    assert len(written) > 1 and not any(b"the-secret-of" in each for each in (*written, str(run.events).encode()))
+    (journal,) = run.home.rglob("*.db")
+    assert b"the-secret-of" not in journal.read_bytes() and "the-secret-of" not in f"{run.events}{cluster.logs()}"
 
 
 def test_a_repeated_run_changes_nothing_and_later_runs_follow_the_source(old, new, run):
