@@ -35,6 +35,10 @@ def assert_refused_after_the_lease(peer, user, since_s):
     until(is_refused, f"{peer.name} refuses {user}", LEASE_S + PATIENCE_S, 0.2)
 
 
+def status_reasons(peer):
+    return [each["text"] for each in json.loads(peer.objstore("status", peer.directory.root, "--json")[1])["reasons"]]
+
+
 def assert_converged(peers):
     for peer in peers:
         until(lambda: peer.objstore("config", "diff", peer.directory.root)[0] == 0, "the nodes agree", poll_s=1)  # noqa: B023
@@ -103,8 +107,7 @@ def test_a_wrong_clock_neither_keeps_a_removed_user_nor_reorders_changes(tmp_pat
         done(second, "config", "set", "token_life=600")
         until(lambda: "token_life = 600" in wrong.directory.proxy_conf.read_text(), "n3 has the setting")
         if abs(ahead_s) > 90:
-            reasons = json.loads(first.objstore("status", first.directory.root, "--json")[1])["reasons"]
-            assert [each for each in reasons if "clock" in each["text"]], reasons
+            until(lambda: any("clock" in text for text in status_reasons(first)), "status names the clock", poll_s=1)
 
         wrong.stop()
         wrong.set_clock(0)
