@@ -167,6 +167,7 @@ def grown_from_one_drive(patient):
         (patient.root / name).mkdir()
         assert objstore("drive", "add", patient.directory, "n1", patient.root / name, "--yes")[0] == 0
     assert "Advice:   The cluster has 3 drives, but keeps only 1 replica." in objstore("status", patient.directory)[1]
+    assert objstore("ring", "continue", patient.directory, "--plan")[0] == 0
 
 
 def readable_secrets(patient):
