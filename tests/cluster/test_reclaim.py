@@ -6,7 +6,7 @@ from contextlib import closing
 import pytest
 
 from tests.support.healing import OneDirectory, Scene, prepared
-from tests.support.network_cluster import _with_clock
+from tests.support.network_cluster import with_clock
 from tests.support.packed import LARGE
 from tests.support.rounds import Part, Rounds
 
@@ -26,7 +26,7 @@ class LaterSite(OneDirectory):
 
     def rounds(self, nodes=()):
         self.ahead_s += self.step_s
-        return Rounds([Part(self.cluster.directory.root, tuple(nodes), tuple(_with_clock(self.ahead_s)))])
+        return Rounds([Part(self.cluster.directory.root, tuple(nodes), tuple(with_clock(self.ahead_s)))])
 
 
 @pytest.mark.parametrize(
@@ -60,7 +60,7 @@ def test_deletions_wait_for_a_node_that_is_away_for_a_month(tmp_path, options):
         scene.round(others, ("object-updater", "container-updater"))
         cluster.stop()
 
-        cluster.within = tuple(_with_clock(MONTH_S + 30 * HOUR_S))
+        cluster.within = tuple(with_clock(MONTH_S + 30 * HOUR_S))
         cluster._tokens.clear()
         cluster.start("--no-daemons")
         scene.site = LaterSite(cluster)
