@@ -4,6 +4,7 @@ import os
 
 import pytest
 
+from objstore.cli.cluster import up
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.identity import drive_problem, inspecting_guards
 from objstore.cluster.recovery.drive_places import node_places
@@ -102,3 +103,11 @@ def test_a_drive_of_minio_in_the_place_of_a_drive_is_not_adopted(tmp_path, minio
     link.unlink()
     link.symlink_to(minios)
     assert "objstore import" in drive_problem(inspecting_guards(node_places(directory)[0].servers), "a")
+
+
+@pytest.mark.parametrize("has_dir", [False, True])
+def test_server_warns_if_the_drives_hold_the_key_of_encrypted_objects(tmp_path, monkeypatch, has_dir):
+    monkeypatch.setattr(up, "run", lambda *arguments: 0)
+    environ = {"MINIO_ADDRESS": "127.0.0.1:0", "MINIO_KMS_AUTO_ENCRYPTION": "on"}
+    code, _, error = objstore("server", tmp_path / "d", *["--dir", tmp_path / "own"] * has_dir, environ=environ)
+    assert code == 0 and ("also hold the key" in error) != has_dir

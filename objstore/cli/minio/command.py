@@ -103,6 +103,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
     declaration = settings.declaration_of(variables)
     declaration.prepare = place.record if place else None
+    if place and "encryption.encrypt" in declaration.settings:
+        warn("warning: the drives also hold the key of the encrypted objects; keep it on another volume with --dir")
     openid.declare(variables, declaration, warn)
     folders = map(InitialBucket, volumes.folder_buckets(drives, warn, has_peers=bool(given.peers)))
     buckets = [*folders, *settings.default_buckets(variables, declaration), *options.buckets]
