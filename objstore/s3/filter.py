@@ -254,7 +254,8 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
         allow_multipart_uploads=True,
         min_segment_size=settings.min_segment_size,
         s3_acl=True,
-        aws_bucket_defaults=settings.aws_bucket_defaults,
-        websites=bool(settings.website_domain),
+        # A dry run of the import needs these two. They are left out while they have their defaults.
+        **({"aws_bucket_defaults": True} if settings.aws_bucket_defaults else {}),
+        **({} if settings.website_domain else {"websites": False}),
     )
     return lambda app: S3(app, settings)
