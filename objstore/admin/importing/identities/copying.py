@@ -28,11 +28,11 @@ from objstore.admin.importing.identities.ledger import IdentityLedger
 from objstore.admin.importing.identities.stores import as_on_minio, built_in_policy, service_account_in
 from objstore.admin.importing.identities.writes import remove_entry, set_user_status, write_entry
 from objstore.admin.importing.minio_admin import MinioAdmin
-from objstore.admin.importing.minio_policies import has_denial
 from objstore.admin.importing.model import NotImportable
 from objstore.admin.importing.passes import ImportObserver
 from objstore.admin.importing.report import ImportCounts, ImportProblem
 from objstore.authz.iam.aws_policies import MINIO_POLICIES
+from objstore.authz.policy.minio_policies import has_denial
 
 _DIFFERENT = "the destination has a different one of this name, which the import does not replace; remove it there"
 _OTHER_SECRET = "the destination has it with another secret key, which the import does not replace; remove it there"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from objstore.admin.importing.minio_policies import PolicyJson
+from objstore.authz.policy.minio_policies import PolicyJson
 
 POLICY, GROUP, USER, SERVICE_ACCOUNT = "policy", "group", "user", "service account"
 ROOT = ""

@@ -27,8 +27,8 @@ from objstore.admin.importing.identities.entries import (
     StoreIdentities,
 )
 from objstore.admin.importing.minio_admin import MinioAdmin, parsing
-from objstore.admin.importing.minio_policies import PolicyJson, effect_of, identity_policy
 from objstore.authz.iam.aws_policies import MINIO_POLICIES
+from objstore.authz.policy.minio_policies import PolicyJson, effect_of, identity_policy
 from objstore.client.errors import ClientError, RequestRefused
 
 _TABLES = ("policies", "users", "groups", "svcaccts", "user_mappings", "group_mappings", "stsuser_mappings")

@@ -7,7 +7,7 @@ import zipfile
 import pytest
 
 from objstore.admin.importing.identities.stores import parse_export
-from objstore.admin.importing.minio_policies import bucket_policy, identity_policy
+from objstore.authz.policy.minio_policies import bucket_policy, identity_policy
 from objstore.client.errors import ClientError
 from tests.support.iam import allow, deny
 
