@@ -8,6 +8,8 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 
+from objstore.authz.policy.minio_policies import with_supplements
+
 AWS_POLICY_ARN = "arn:aws:iam::aws:policy/"
 _S3_READS = ("s3:Get*", "s3:List*", "s3:Describe*")
 _IAM_READS = ("iam:Get*", "iam:List*")
@@ -20,8 +22,8 @@ def _policy(effect: str, *actions: str) -> str:
 
 def _of_minio(*actions: str, without_resource: tuple[str, ...] = ()) -> str:
     statements = [{"Effect": "Allow", "Action": [action]} for action in without_resource]
-    statements.append({"Effect": "Allow", "Action": actions, "Resource": ["arn:aws:s3:::*"]})
-    return json.dumps({"Version": "2012-10-17", "Statement": statements}, indent=2)
+    statements.append({"Effect": "Allow", "Action": list(actions), "Resource": ["arn:aws:s3:::*"]})
+    return json.dumps(with_supplements({"Version": "2012-10-17", "Statement": statements}), indent=2)
 
 
 _DIAGNOSTICS = "BandwidthMonitor ConsoleLog OBDInfo Profiling Prometheus ServerInfo ServerTrace TopLocksInfo"

@@ -38,6 +38,11 @@ def read_identity_policy(text: str, owner: str, providers: Collection[str] | Non
     return policy
 
 
+def check_syntax(text: str, owner: str) -> None:
+    """Like read_identity_policy(), but accepts statements that have no effect."""
+    _parsed(text, owner, _identity_statement)
+
+
 def read_trust_policy(text: str, owner: str, providers: Collection[str] | None = None) -> AccessPolicy:
     """Like read_identity_policy(), for the policy that states who may assume a role. A provider's name is its ARN."""
     policy = _parsed(text, owner, _trust_statement)

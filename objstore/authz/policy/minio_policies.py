@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from fnmatch import fnmatchcase
+from itertools import pairwise
 from typing import Any
 
 from objstore.authz.policy.actions import BUCKET_ACTIONS
@@ -32,6 +33,36 @@ def identity_policy(content: Mapping[str, Any]) -> PolicyJson:
     """Returns a policy with the same effect, in a form that does not depend on the order in which MinIO lists sets."""
     statements = [_sorted(_with_versions(_with_buckets(each))) for each in _items(content.get("Statement"))]
     return {**content, "Version": content.get("Version") or "2012-10-17", "Statement": statements}
+
+
+def with_supplements(content: Mapping[str, Any]) -> PolicyJson:
+    """Like identity_policy(), but a statement stays as it is written, and is followed by its wider form.
+
+    without_supplements() can then show a client its own policy. A statement with NotAction or NotResource is replaced,
+    because it becomes narrower.
+    """
+    statements = []
+    for statement in _items(content.get("Statement")):
+        supplement = _supplement(statement)
+        if supplement is None:
+            statements.append(statement)
+        elif "NotAction" in statement or "NotResource" in statement:
+            statements.append({**statement, **supplement})
+        else:
+            statements += [statement, supplement]
+    return {**content, "Statement": statements}
+
+
+def without_supplements(statements: list[PolicyJson]) -> list[PolicyJson]:
+    return statements[:1] + [each for before, each in pairwise(statements) if each != _supplement(before)]
+
+
+def _supplement(statement: Mapping[str, Any]) -> PolicyJson | None:
+    """Returns the statement with its effect on MinIO and without its Sid, or None if it has that effect already."""
+    rewritten = _sorted(_with_versions(_with_buckets(statement)))
+    return (
+        None if rewritten == _sorted(statement) else {name: each for name, each in rewritten.items() if name != "Sid"}
+    )
 
 
 def bucket_policy(content: Mapping[str, Any]) -> tuple[PolicyJson, list[str]]:

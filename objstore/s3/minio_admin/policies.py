@@ -9,7 +9,8 @@ from typing import Any
 from objstore.authz.iam.aws_policies import AWS_POLICY_ARN, MINIO_POLICIES
 from objstore.authz.iam.directory import AWS_MANAGED, POLICY, IamDirectory, IamIdentity, IamPolicyVersion, ManagedPolicy
 from objstore.authz.policy.document import POLICY_BYTES_MAX
-from objstore.authz.policy.identity_policy import read_identity_policy
+from objstore.authz.policy.identity_policy import check_syntax, read_identity_policy
+from objstore.authz.policy.minio_policies import identity_policy, with_supplements, without_supplements
 from objstore.core.errors import BadRequest
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
@@ -24,18 +25,21 @@ from objstore.s3.minio_admin.messages import AdminRefused, invalid, json_respons
 
 
 def checked_policy(call: AdminCall, data: bytes, bytes_max: int) -> str:
-    """Returns the text of a valid identity policy. Raises AdminRefused."""
+    """Returns the text of a valid identity policy with the effect that it has on MinIO. Raises AdminRefused."""
     if len(data) > bytes_max:
         raise AdminRefused("XMinioMalformedIAMPolicy", f"The policy exceeds the limit of {bytes_max} bytes.")
     try:
         text = data.decode().removeprefix("\ufeff")
         providers = {provider_name(each).lower() for each in call.settings.openid_issuers}
-        read_identity_policy(text, call.caller.owner, providers)
+        check_syntax(text, call.caller.owner)
+        content = json.loads(text)
+        read_identity_policy(json.dumps(identity_policy(content)), call.caller.owner, providers)
     except UnicodeDecodeError:
         raise AdminRefused("XMinioMalformedIAMPolicy", "The policy is not valid UTF-8.") from None
     except BadRequest as error:
         raise AdminRefused("XMinioMalformedIAMPolicy", error.reason) from None
-    return text
+    stored = with_supplements(content)
+    return text if stored == content else json.dumps(stored, separators=(",", ":"))
 
 
 def document_of(policy: ManagedPolicy) -> dict[str, object]:
@@ -45,7 +49,8 @@ def document_of(policy: ManagedPolicy) -> dict[str, object]:
 def minio_form(text: str) -> dict[str, Any]:
     """Returns a policy with lists for its statements, actions and resources, as MinIO does and its clients expect."""
     content = json.loads(text)
-    statements = content["Statement"] if isinstance(content["Statement"], list) else [content["Statement"]]
+    given = content["Statement"]
+    statements = without_supplements(given if isinstance(given, list) else [given])
     for statement in statements:
         for name in ("Action", "NotAction", "Resource", "NotResource"):
             if isinstance(statement.get(name), str):
