@@ -55,7 +55,8 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
         variants = {**VARIANTS, **({"other commit": ()} if options.before else {})}
         sites = {}
         for number, (name, settings) in enumerate(variants.items()):
-            program = shlex.split(options.before) if name == "other commit" else TODAY
+            # With TODAY itself, Cluster would start these clusters in another way than that of another commit.
+            program = shlex.split(options.before) if name == "other commit" else list(TODAY)
             cluster = Cluster(folder / str(number), nodes=1, replicas=1, program=program, reads_drives=True)
             if settings:
                 _command(cluster.init(), "config", "set", *settings, *options.set)
