@@ -87,7 +87,8 @@ def test_a_cut_off_node_refuses_a_removed_user_and_the_changes_of_both_sides_con
 
 @pytest.mark.parametrize("ahead_s", [60, -60, 3600, -3600])
 def test_a_wrong_clock_neither_keeps_a_removed_user_nor_reorders_changes(tmp_path, ahead_s):
-    """Agents refuse each other's requests if their clocks are more than 90 s apart."""
+    """Agents refuse each other's requests if their clocks are more than 90 s apart, or if a request seems to precede
+    their own start. Such a node learns of changes only by polling."""
     with three_peers(tmp_path) as peers:
         first, second, wrong = peers
         wait_until_settled(peers)
@@ -100,6 +101,7 @@ def test_a_wrong_clock_neither_keeps_a_removed_user_nor_reorders_changes(tmp_pat
         assert_refused_after_the_lease(wrong, "a:gone", time.monotonic())
 
         done(second, "user", "add", "a:bob", "--key", "k")
+        wait_for_logins(peers, {("a:bob", "k"): 200})
         for turn, peer in enumerate((wrong, first, wrong)):
             code, _, error = peer.objstore("user", "passwd", peer.directory.root, "a:bob", "--key", f"key{turn}")
             assert code == 0 or "did not receive the change" in error, error
