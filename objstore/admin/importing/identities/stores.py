@@ -30,6 +30,7 @@ from objstore.admin.importing.minio_admin import MinioAdmin, parsing
 from objstore.authz.iam.aws_policies import MINIO_POLICIES
 from objstore.authz.policy.minio_policies import PolicyJson, effect_of, identity_policy
 from objstore.client.errors import ClientError, RequestRefused
+from objstore.s3.minio_admin.policies import minio_form
 
 _TABLES = ("policies", "users", "groups", "svcaccts", "user_mappings", "group_mappings", "stsuser_mappings")
 _TABLE_BYTES_MAX = 64 << 20
@@ -145,7 +146,7 @@ def as_on_minio(policy: ImportedPolicy) -> ImportedPolicy:
 
 
 def built_in_policy(name: str) -> ImportedPolicy:
-    return _policy(json.loads(MINIO_POLICIES[name]))
+    return _policy(minio_form(MINIO_POLICIES[name]))
 
 
 def _service_account(fields: Mapping[str, Any], parent: str, policy: PolicyJson | None) -> ImportedServiceAccount:
