@@ -19,6 +19,7 @@ from urllib.parse import urlsplit
 
 from objstore.admin.users.user_file import UserFile
 from objstore.cli.endpoint import endpoint
+from objstore.cli.environment import value_of
 from objstore.cli.terminal import FAILED, USAGE, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.connections import TlsTrust
@@ -74,9 +75,9 @@ def environment(terminal: Terminal) -> dict[str, str]:
 def _login(arguments: argparse.Namespace, environ: Mapping[str, str]) -> tuple[Login, TlsTrust]:
     """Returns the login method and the default TLS settings for its cluster."""
     auth = arguments.auth
-    directory = arguments.cluster or (Path(environ["OBJSTORE_CLUSTER"]) if environ.get("OBJSTORE_CLUSTER") else None)
-    if auth is None and directory is not None:
-        return _directory_login(ClusterDirectory.named(directory), arguments)
+    directory = arguments.cluster or value_of(environ, "OBJSTORE_CLUSTER")
+    if auth is None and directory:
+        return _directory_login(ClusterDirectory.named(Path(directory)), arguments)
     auth = auth or environ.get("ST_AUTH", "")
     if auth:
         user, key = arguments.user or environ.get("ST_USER", ""), arguments.key or environ.get("ST_KEY", "")

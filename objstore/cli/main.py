@@ -122,6 +122,9 @@ def main(
     def run() -> int:
         use_default_cluster(parser, argv[1:], terminal.environ)
         arguments = parse(parser, argv[1:])
+        if hasattr(command, "settle_directory"):
+            # The parser alone cannot tell which cluster this command works on, and the audit record needs to know.
+            command.settle_directory(arguments, terminal.environ)
         if argv[0].partition(" ")[0] in _UNRECORDED:
             return int(command.run(arguments, terminal))
         from objstore.cli import recording  # The import is deferred, so that health checks start quickly.

@@ -18,6 +18,7 @@ from objstore.admin import journal
 from objstore.cli.environment import value_of
 from objstore.cli.terminal import FAILED, INTERRUPTED, CommandError, Terminal
 from objstore.cluster.activity.node_records import NodeRecords
+from objstore.cluster.directory import ClusterDirectory
 from objstore.config.cluster import FILE_NAME, RecordingSettings, load_cluster
 from objstore.config.errors import EX_CONFIG, ConfigError
 from objstore.core.activity.json_lines import json_lines
@@ -42,8 +43,8 @@ def swift_dir_of_command(arguments: argparse.Namespace, environ: Mapping[str, st
         given = Path(default)
     if not isinstance(given, Path):
         return None
-    path = Path(os.path.expanduser(given))
-    return next((place for place in (path / "etc", path) if _has_swift_conf(place)), None)
+    directory = ClusterDirectory.named(given)
+    return next((place for place in (directory.etc, directory.root) if _has_swift_conf(place)), None)
 
 
 def shown_arguments(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> str:

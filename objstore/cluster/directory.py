@@ -44,7 +44,7 @@ class ClusterDirectory:
 
         The path of a drive stands for the directory that `objstore server` uses for it.
         """
-        root = path.expanduser().resolve()
+        root = Path(os.path.realpath(os.path.expanduser(path)))
         return cls((root / ON_DRIVE).resolve() if os.path.isdir(root / ON_DRIVE / "etc") else root)
 
     @property

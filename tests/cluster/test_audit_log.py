@@ -16,6 +16,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from objstore.cli.ring_builder.command import main as ring_builder
+from objstore.cluster.directory import ON_DRIVE
 from objstore.middleware.signed.tempurl_signature import signed_query
 from tests.s3.client import Client
 from tests.s3.signing import Signer
@@ -173,6 +174,27 @@ def test_the_files_that_a_command_of_root_creates_belong_to_the_nodes_owner():
         assert objstore("trace", folder, "--last", 1)[::2] == (0, "")
         created = [stopped.directory.log / "audit.log", *stopped.directory.recent_records.iterdir()]
         assert [path.stat().st_uid for path in created] == [65534] * 3
+
+
+@pytest.mark.parametrize(
+    ("words", "action"),
+    [
+        ("user list DRIVE", "user list"),
+        ("user list", "user list"),
+        ("limit list DRIVE", "limit list"),
+        ("env DRIVE aws", "env"),
+        ("env aws", "env"),
+        ("traffic DRIVE", "traffic"),
+        ("engine files --policy absent", "engine"),
+        ("server DRIVE --address no-port", "server"),
+    ],
+)
+def test_a_command_is_recorded_if_a_drive_or_the_variable_names_the_cluster(cluster, tmp_path, words, action):
+    (tmp_path / ON_DRIVE).symlink_to(cluster.directory.root)
+    environ = {} if "DRIVE" in words else {"OBJSTORE_CLUSTER": str(tmp_path)}
+    before = len(matching(log_text(cluster).splitlines(), api="command"))
+    objstore(*(tmp_path if word == "DRIVE" else word for word in words.split()), environ=environ)
+    assert [each["action"] for each in matching(log_text(cluster).splitlines(), api="command")[before:]] == [action]
 
 
 def test_losses_are_a_metric(cluster):

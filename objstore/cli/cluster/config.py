@@ -25,7 +25,7 @@ from objstore.cli.cluster.status import table
 from objstore.cli.environment import value_of
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import EX_CONFIG, FAILED, OK, USAGE, CommandError, Terminal
-from objstore.cluster.directory import ON_DRIVE, ClusterDirectory
+from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import read_server
 from objstore.cluster.strict_json import Fields
 from objstore.config.server import ROLE_PORTS
@@ -229,7 +229,7 @@ def _samples(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _check(path: Path, terminal: Terminal) -> int:
-    directory = ClusterDirectory.named(path) if (path / ON_DRIVE).is_dir() else ClusterDirectory(path)
+    directory = ClusterDirectory.named(path)
     if path.is_dir() and directory.exists:
         lines, notes = all_problems(directory)
         for line in lines:

@@ -6,7 +6,7 @@ import argparse
 import json
 import shlex
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -53,8 +53,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--json", action="store_true", help="print the resulting state as JSON")
 
 
+def settle_directory(arguments: argparse.Namespace, environ: Mapping[str, str]) -> None:
+    settle_directory_or_conf(arguments, environ, "engine", OFFERED_ENGINES)
+
+
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    settle_directory_or_conf(arguments, terminal.environ, "engine", OFFERED_ENGINES)
     try:
         return _run_on_cluster(arguments, terminal) if arguments.conf is None else _run_on_conf(arguments, terminal)
     except DomainError as error:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import re
+from collections.abc import Mapping
 from pathlib import Path
 
 from objstore.cli.cluster import credentials
@@ -44,11 +45,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
+def settle_directory(arguments: argparse.Namespace, environ: Mapping[str, str]) -> None:
     lone = str(arguments.directory)
-    if arguments.client is None and lone in FOR_SHELL and not ClusterDirectory(Path(lone)).exists:
+    if arguments.client is None and lone in FOR_SHELL and not ClusterDirectory.named(Path(lone)).exists:
         arguments.directory, arguments.client = None, lone
-    directory_or_default(arguments, terminal.environ)
+    directory_or_default(arguments, environ)
+
+
+def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     renderers = FOR_FILE if arguments.file else FOR_SHELL
     if arguments.file and arguments.client not in renderers:
         raise CommandError(f"--file needs one of these clients: {', '.join(renderers)}", code=USAGE)

@@ -86,7 +86,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    directory = ClusterDirectory(arguments.dir.expanduser().resolve())
+    directory = ClusterDirectory.named(arguments.dir)
     if directory.exists:
         raise CommandError(f"{directory.root}: already contains a node; start it with: objstore up {directory.root}")
     try:

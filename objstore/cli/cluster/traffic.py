@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import ipaddress
 import json
+from collections.abc import Mapping
 
 from objstore.admin import journal
 from objstore.admin.traffic import NodeSettings, TrafficAdmin, TrafficStage
@@ -48,8 +49,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--json", action="store_true", help="print the resulting settings as JSON")
 
 
+def settle_directory(arguments: argparse.Namespace, environ: Mapping[str, str]) -> None:
+    settle_directory_or_conf(arguments, environ, "mode", _MODES)
+
+
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    settle_directory_or_conf(arguments, terminal.environ, "mode", _MODES)
     try:
         found = _run_on_cluster(arguments, terminal) if arguments.conf is None else _run_on_conf(arguments)
     except (DomainError, RingFileError) as error:

@@ -75,13 +75,25 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         add(flag, *["-C"] * (flag == "--config-dir"), help=argparse.SUPPRESS)
 
 
+def settle_directory(arguments: argparse.Namespace, environ: Mapping[str, str]) -> None:
+    """Sets `directory` to --dir, or to a drive that stands for an existing cluster. Raises CommandError."""
+    given = _volumes(arguments, MinioVariables.load(environ))
+    drives = [drive for of_host in given.drives.values() for drive in of_host]
+    in_use = (each for each in drives if os.path.isdir(ClusterDirectory.named(each).etc))
+    arguments.directory = arguments.dir or next(in_use, drives[0])
+
+
+def _volumes(arguments: argparse.Namespace, variables: MinioVariables) -> MinioVolumes:
+    from_variable = variables.text("MINIO_VOLUMES").split()
+    return volumes.parse_volumes(arguments.volumes or from_variable)
+
+
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     for flag, reason in _REFUSED.items():
         if getattr(arguments, flag[2:]) is not None:
             raise CommandError(f"{flag} is not supported: {reason}", code=USAGE)
     variables, warn = MinioVariables.load(terminal.environ), terminal.report_problem
-    from_variable = variables.text("MINIO_VOLUMES").split()
-    given = volumes.parse_volumes(arguments.volumes or from_variable)
+    given = _volumes(arguments, variables)
     drives = given.own_drives(option_value(terminal.environ, "OBJSTORE_PEER_NAME"))
     place = None if arguments.dir else directory_place.place_for(drives, terminal.environ)
     directory = place.directory if place else ClusterDirectory.named(arguments.dir)
