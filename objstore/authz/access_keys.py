@@ -73,6 +73,8 @@ class AccessKey:
     """Whether the key may manage the account's identities without a policy: it is an owner's and does not expire."""
     trust_digest: str = ""
     """For the key of a role, a value that changes with its trust policy and the providers that this policy names."""
+    stands_for: str = ""
+    """For a service account of an owner, that owner as account:user."""
 
 
 class AccessKeys(Protocol):

@@ -18,6 +18,7 @@ import pytest
 
 from objstore.config.cluster import load_cluster
 from objstore.middleware.monitoring.metrics import metrics_token
+from objstore.runtime.minio_bodies import BodyAlgorithm, encrypt_body
 from tests.cluster.test_configuration import config_reasons, three_peers
 from tests.cluster.test_iam import iam
 from tests.s3.client import Client
@@ -34,7 +35,7 @@ def cluster(tmp_path_factory):
     root = tmp_path_factory.mktemp("limits") / "cluster"
     cluster = Cluster(root, nodes=1, replicas=1, proxy_workers=2, has_console=True).init()
     cluster.configure("container-updater", "interval", 1, kind="container")
-    for user in ("team:alice", "team:bob", "team:dave", "other:eve", "counted:carol"):
+    for user in ("team:alice", "team:bob", "team:dave", "other:eve", "counted:carol", "keyed:fay"):
         cluster.add_user(user, "key", ".admin")
     with cluster:
         assert s3(cluster, "team:alice").ask("PUT", "/photos").status == 200
@@ -183,6 +184,24 @@ def test_an_iam_user_is_limited_also_in_a_role(cluster):
     with limited(cluster, "user", "admin:app"):
         for signer in (key, role):
             assert refusal(lambda name: Client(cluster.address, signer).ask("GET", f"/absent/{name}")).code  # noqa: B023
+
+
+def service_account(cluster, user, key_id):
+    """Creates a service account of an owner, as `mc admin user svcacct add` does, and returns its client."""
+    fields = json.dumps({"accessKey": key_id, "secretKey": "a-long-secret"}).encode()
+    body = encrypt_body("key", fields, BodyAlgorithm.PBKDF2_AES)
+    assert s3(cluster, user).ask("PUT", "/minio/admin/v3/add-service-account", body).status == 200
+    return s3(cluster, key_id, "a-long-secret")
+
+
+def test_the_service_accounts_of_an_owner_count_as_the_owner(cluster):
+    service = service_account(cluster, "keyed:fay", "sahome")
+    assert service.ask("PUT", "/home").status == service.ask("PUT", "/home/file", bytes(70)).status == 200
+    with limited(cluster, "user", "keyed:fay"):
+        assert refusal(lambda key: service.ask("GET", f"/home/{key}")).code == "SlowDown"
+    until(lambda: usage(cluster).get("keyed:fay", {}).get("throttled"), "the refusals are counted")
+    until(lambda: usage(cluster)["keyed:fay"]["stored_bytes"] == 70, "the stored bytes are counted")
+    assert "keyed:fay+keys" not in usage(cluster)
 
 
 def test_only_a_cluster_administrator_sees_usage_and_changes_limits(cluster):

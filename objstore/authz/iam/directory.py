@@ -209,7 +209,10 @@ class IamDirectory:
         arn = self.arn_of(USER, user)
         values = {"aws:principalarn": (arn,), **_tag_values(user)}
         policy = self._policy_of([(USER, user), *((GROUP, self.groups[name]) for name in user.groups)])
-        return IamPrincipal(self.account, names, arn, policy, self._boundary_of(user), values, is_external=False)
+        boundary = self._boundary_of(user)
+        return IamPrincipal(
+            self.account, names, arn, policy, boundary, values, is_external=False, stands_for=user.stands_for
+        )
 
     def key_principal(self, user: IamIdentity, key_id: str) -> IamPrincipal:
         """Like user_principal(), with the policy that the key has if it is a service account."""

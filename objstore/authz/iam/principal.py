@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from objstore.authz.policy.document import AccessPolicy, PolicyRequest, PolicyStatement
 
@@ -41,6 +41,7 @@ class IamPrincipal:
     values: Its condition values, by lower-case key.
     is_external: Whether it is an ExternalUser, who keeps the rights that the auth filter grants.
     key_policy: The policy of the service account that signed, which acts as a second boundary, or None.
+    stands_for: The owner whose service accounts this user holds, or "". Limits and usage count it as that owner.
     """
 
     account: str
@@ -51,6 +52,7 @@ class IamPrincipal:
     values: Mapping[str, tuple[str, ...]]
     is_external: bool
     key_policy: AccessPolicy | None = None
+    stands_for: str = ""
 
     def decisive(self, request: PolicyRequest) -> PolicyStatement | None:
         """Returns the Deny or the Allow that decides a request, or None if the principal has no permission for it."""
@@ -67,6 +69,12 @@ class IamPrincipal:
 
     def is_within_boundaries(self, request: PolicyRequest) -> bool:
         return all(each.verdict(request) for each in (self.boundary, self.key_policy) if each is not None)
+
+
+def represented_user(environ: Mapping[str, Any]) -> str:
+    """Returns the owner, as account:user, whose service account made a request, or ""."""
+    principal: IamPrincipal | None = environ.get(PRINCIPAL)
+    return "" if principal is None else principal.stands_for
 
 
 def user_in(groups: str) -> str:

@@ -65,6 +65,7 @@ class RequestRecord(NamedTuple):
     detail: What else identifies the action, such as the user that it creates or the name that a failed login claimed.
     items: The further objects that it acted on. They add no requests and no bytes.
     access_log: It is None unless a bucket of the request has an access log.
+    counts_as: For a service account of an owner, that owner, whose usage includes the request. No log shows it.
     """
 
     at_s: float
@@ -91,6 +92,7 @@ class RequestRecord(NamedTuple):
     detail: str = ""
     items: tuple[RequestItem, ...] = ()
     access_log: AccessLogFacts | None = None
+    counts_as: str = ""
 
     def item_records(self) -> Iterator[RequestRecord]:
         """Yields a record for each item, which has the request's ID and caller, and names its action in `detail`."""

@@ -33,14 +33,14 @@ class NotedItem(NamedTuple):
 class RequestNotes:
     """The notes about one request. A text that is left empty is derived from the request itself.
 
-    api, action, bucket, key, user, access_key, error, rule, detail: As in RequestRecord.
+    api, action, bucket, key, user, access_key, error, rule, detail, counts_as: As in RequestRecord.
     groups: The REMOTE_USER of the first subrequest that had one when it was authorized.
     decisions: The reason, if there is one, of the first grant and of the first refusal of each path, by
         (path, is_allowed).
     logged: The stored logging settings of the request's buckets, by (account, bucket).
     """
 
-    api = action = bucket = key = user = access_key = error = rule = detail = groups = ""
+    api = action = bucket = key = user = access_key = error = rule = detail = counts_as = groups = ""
     omitted_count = 0
     items: list[NotedItem] | None = None
     logged: dict[tuple[str, str], str] | None = None

@@ -89,9 +89,10 @@ class UsageMeter:
                     existing.add((account, bucket))
                 elif not (account and bucket) or len(counts) >= _UNCONFIRMED_MAX:
                     account = bucket = ""
-            row = counts.get((record.user, account, bucket))
+            user = record.counts_as or record.user
+            row = counts.get((user, account, bucket))
             if row is None:
-                row = counts[record.user, account, bucket] = [0, 0, 0, 0]
+                row = counts[user, account, bucket] = [0, 0, 0, 0]
             row[0] += 1
             if record.error == "SlowDown":
                 row[1] += 1

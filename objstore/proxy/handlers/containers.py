@@ -7,7 +7,7 @@ from functools import partial
 from objstore.authz import swift_acl
 from objstore.authz.bucket_access import ACL, OLD_ACL
 from objstore.authz.check import denial, is_owner
-from objstore.authz.iam.principal import user_in
+from objstore.authz.iam.principal import represented_user, user_in
 from objstore.core.constraints import check_metadata, check_name
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import environ_key, title
@@ -121,7 +121,7 @@ class ContainerHandlers:
 
     def _creator(self, environ: Environ, account: str, container: str) -> Headers:
         """Returns the header that records who creates a new container, whose stored bytes then count as that user's."""
-        user = user_in(environ.get(REMOTE_USER) or "")
+        user = represented_user(environ) or user_in(environ.get(REMOTE_USER) or "")
         if not user or container.startswith(RESERVED):
             return []
         is_new = self._infos.container(environ, account, container).status == HTTPStatus.NOT_FOUND

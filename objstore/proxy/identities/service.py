@@ -23,6 +23,7 @@ from objstore.authz.identity import IDENTITY, SERVICE_IDENTITY
 from objstore.authz.key_tokens import LIMITED
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import REMOTE_USER, RESELLER, Environ, InfoService, WSGIApp
+from objstore.http.wsgi.request_notes import notes_of
 from objstore.proxy.identities.cache import CachedDirectory, DirectoryCache
 from objstore.proxy.identities.key_index import ChosenKeyIndex
 from objstore.proxy.identities.store import MARK, DirectoryStore
@@ -138,7 +139,15 @@ class StoredIdentities:
         session_key = _derived(self._sessions_key, f"{key_id}\0{secret}")
         owner, user, identify = directory.owner, principal.names[1], partial(_identify, principal)
         key = AccessKey(
-            key_id, secret, directory.account, owner, user, identify, lambda: session_key, trust_digest=trust
+            key_id,
+            secret,
+            directory.account,
+            owner,
+            user,
+            identify,
+            lambda: session_key,
+            trust_digest=trust,
+            stands_for=principal.stands_for,
         )
         cached.keys[key_id] = key
         return key
@@ -273,5 +282,7 @@ def _identify(principal: IamPrincipal, environ: Environ) -> None:
         environ.pop(key, None)
     owner, name = principal.names[:2]
     environ[PRINCIPAL] = principal
+    if principal.stands_for:
+        notes_of(environ).counts_as = principal.stands_for
     # With an empty reseller prefix, the group that has the account's name would own the account.
     environ[REMOTE_USER] = f"{name},{LIMITED}" if owner == principal.account else f"{owner},{name},{LIMITED}"

@@ -269,7 +269,7 @@ class Authentication:
             parent = self._find_key(parent_id)
             if parent is None or parent.session_key is None or sessions.fingerprint(parent) != fingerprint:
                 raise S3Error("InvalidToken")
-            return replace(key, identify=partial(_identify_assumed, key, parent.user))
+            return replace(key, identify=partial(_identify_assumed, key, parent.stands_for or parent.user))
         return key
 
     def _find_key(self, key_id: str) -> AccessKey | None:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache
 
 from objstore.authz.evaluation import is_signed_with_account_key
-from objstore.authz.iam.principal import EXTERNAL_USER, user_in
+from objstore.authz.iam.principal import EXTERNAL_USER, represented_user, user_in
 from objstore.authz.request_parser import visible_container
 from objstore.authz.s3_acl import owner_of
 from objstore.core.rate_limits import ACCOUNT, BUCKET, LimitSubject
@@ -72,7 +72,8 @@ class RequestThrottle:
             account = owner_of(path.account or "") if path else ""
             return self._admits([(ACCOUNT, account), *self._bucket_of(environ)])
         external = environ.get(EXTERNAL_USER)
-        return self._admits(_subjects(groups, external.owner if external else "", environ.get(ASSUMED_BY, "")))
+        also = environ.get(ASSUMED_BY) or represented_user(environ)
+        return self._admits(_subjects(groups, external.owner if external else "", also))
 
     def admits_to_bucket(self, environ: Environ) -> bool:
         is_admitted = self._admits(self._bucket_of(environ))
@@ -170,8 +171,12 @@ class RequestThrottle:
 
 
 @lru_cache(maxsize=4096)
-def _subjects(groups: str, owner: str, assumed_by: str) -> tuple[tuple[str, str], ...]:
-    """Returns the users and the accounts whose limits apply to a caller. `owner` is a Keystone user's project."""
-    users = [user for user in (user_in(groups), assumed_by) if user]
+def _subjects(groups: str, owner: str, also: str) -> tuple[tuple[str, str], ...]:
+    """Returns the users and the accounts whose limits apply to a caller.
+
+    owner: A Keystone user's project.
+    also: A further user as whom the caller counts, or "".
+    """
+    users = [user for user in (user_in(groups), also) if user]
     accounts = {owner} if owner else {user.partition(":")[0] for user in users}
     return (*map(LimitSubject.of_user, users), *((ACCOUNT, account) for account in sorted(accounts)))

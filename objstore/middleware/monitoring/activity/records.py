@@ -96,6 +96,7 @@ def record_of(
         detail[:_PATH_MAX],
         tuple(_item(each, notes.decisions) for each in notes.items) if notes.items else (),
         access_log,
+        notes.counts_as,
     )
 
 
