@@ -6,14 +6,13 @@ that are down or join later, and needs only swift.conf, the rings and a quorum o
 
 from __future__ import annotations
 
-import logging
 import time
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, TypeVar
 
-from objstore.cluster.local.identity import identity_of
+from objstore.admin.internal_proxy import internal_proxy
 from objstore.config.cluster import load_cluster
 from objstore.container.passes.notify.addresses import TargetAddress, seal, unseal
 from objstore.container.passes.notify.daemon import TAKEOVER_S
@@ -22,11 +21,8 @@ from objstore.container.passes.notify.senders.table import sender_for
 from objstore.core.errors import DomainError
 from objstore.core.events.record import probe_message
 from objstore.core.events.targets import DROP, REFUSE, EventTarget, is_target_name
-from objstore.http.client.peer_identity import calling_as
 from objstore.http.wsgi.events import EVENTS, EventService
 from objstore.http.wsgi.internal_client import InternalClient
-from objstore.proxy.app import ProxyApp, make_services
-from objstore.proxy.settings import ProxySettings
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.process import shutdown
@@ -35,8 +31,6 @@ from objstore.wire.event_queue import DeliveryReport, TargetRegistry, target_row
 T = TypeVar("T")
 _TIMEOUT_S = 10.0
 _DISCARDED_AT_ONCE = 5000
-_QUIET = logging.Logger("objstore.event_targets", logging.CRITICAL)
-"""The caller reports the outcome once, instead of each refused connection."""
 
 
 class TargetChangeRefused(DomainError):
@@ -49,9 +43,8 @@ class EventTargets:
     def __init__(self, swift_dir: Path) -> None:
         """Raises ConfigError or RingFileError."""
         cluster = load_cluster(swift_dir)
-        settings = ProxySettings.from_pairs({"read_local_drives": "no"})[0].of_cluster(cluster.is_strong)
-        with calling_as(identity_of(cluster)), shutdown.collecting() as self._hooks:
-            proxy = ProxyApp(make_services(cluster, settings, {}, _QUIET))
+        with shutdown.collecting() as self._hooks:
+            proxy = internal_proxy(cluster)
         self._secrets = cluster.secrets
         self._clock = SystemClock()
         self._environ = InternalClient(proxy.at_the_edge(proxy), "objstore events").services()

@@ -12,9 +12,12 @@ from typing import Any
 from objstore.admin.configuration.catalog import SettingRefused
 from objstore.admin.configuration.settings import store_entry
 from objstore.admin.reports.stored_buckets import cluster_buckets
+from objstore.admin.users.lookup import UserLookup, look_up_user
 from objstore.cluster.configuration.document import ClusterConfig
 from objstore.cluster.configuration.record import read_record
 from objstore.cluster.directory import ClusterDirectory
+from objstore.config.errors import ConfigError
+from objstore.core.errors import DomainError
 from objstore.core.rate_limits import (
     ACCOUNT,
     BUCKET,
@@ -38,13 +41,16 @@ def list_limits(directory: ClusterDirectory) -> dict[str, Any]:
 def change_limit(
     directory: ClusterDirectory, kind: str, name: str, rates: Mapping[str, int], author: str
 ) -> dict[str, Any]:
-    """Changes some rates of a limit, and removes it if all are 0. Returns the `limit`, the `version` and the `nodes`.
+    """Changes some rates of a limit, and removes it if all are 0.
+
+    Returns the `limit`, the `version`, the `nodes` and the `warnings`.
 
     rates: New values for fields of RateLimit.
     """
     if problem := RateLimit(**rates).problem():
         raise SettingRefused(problem)
     subject = _subject(directory, kind, name)
+    warnings = _check_user(directory, name) if kind == USER and any(rates.values()) else []
 
     def value(config: ClusterConfig) -> str | None:
         limits = _limits_of(config)
@@ -60,7 +66,7 @@ def change_limit(
     )
     time.sleep(CHECK_INTERVAL_S)  # The proxies then have the change.
     limit = _limits_of(read_record(directory).config).get(subject, RateLimit())
-    return result | {"limit": subject._asdict() | limit._asdict()}
+    return result | {"limit": subject._asdict() | limit._asdict(), "warnings": warnings}
 
 
 def _limits_of(config: ClusterConfig) -> dict[LimitSubject, RateLimit]:
@@ -81,6 +87,26 @@ def _subject(directory: ClusterDirectory, kind: str, name: str) -> LimitSubject:
             raise SettingRefused(f"{name}: expected an account, which is the part of ACCOUNT:USER before the colon")
         return LimitSubject(ACCOUNT, name)
     return LimitSubject(BUCKET, _full_name(directory, name))
+
+
+def _check_user(directory: ClusterDirectory, name: str) -> list[str]:
+    """Returns the warnings about a name that may be nobody's. Raises SettingRefused if it is only an access key."""
+    try:
+        found = look_up_user(directory, name)
+    except (ConfigError, DomainError, OSError):
+        found = UserLookup(False, may_be_elsewhere=True, is_iam_unread=True)
+    if found.is_user:
+        return []
+    if found.key_holder:
+        advice = (
+            f"{name.partition(':')[2]} is an access key, and limits apply to users; name {found.key_holder} instead"
+        )
+        if not found.may_be_elsewhere:
+            raise SettingRefused(advice)
+        return [advice]
+    if found.is_iam_unread:
+        return [f"{name} could not be looked up, so check that it is a user's name as objstore usage shows it"]
+    return [f"no user {name} was found; the limit has no effect until one exists here, in LDAP or in Keystone"]
 
 
 def _full_name(directory: ClusterDirectory, bucket: str) -> str:

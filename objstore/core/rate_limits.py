@@ -29,8 +29,11 @@ class LimitSubject(NamedTuple):
 
     @classmethod
     def of_user(cls, user: str) -> LimitSubject:
-        """IAM ignores the case of user names, so a user cannot escape a limit by changing it."""
-        account, _, name = user.partition(":")
+        """IAM ignores the case of user names, so a user cannot escape a limit by changing it.
+
+        A role is ACCOUNT::role/NAME in requests and in the usage. It may also be written with one colon.
+        """
+        account, _, name = user.replace("::role/", ":role/", 1).partition(":")
         return cls(USER, f"{account}:{name.lower()}")
 
     @property

@@ -16,8 +16,10 @@ from dataclasses import replace
 
 import pytest
 
+from objstore.admin.users.access_key_file import AccessKeyFile
 from objstore.config.cluster import load_cluster
 from objstore.middleware.monitoring.metrics import metrics_token
+from objstore.runtime.disk.fs import Fs
 from objstore.runtime.minio_bodies import BodyAlgorithm, encrypt_body
 from tests.cluster.test_configuration import config_reasons, three_peers
 from tests.cluster.test_iam import iam
@@ -202,6 +204,41 @@ def test_the_service_accounts_of_an_owner_count_as_the_owner(cluster):
     until(lambda: usage(cluster).get("keyed:fay", {}).get("throttled"), "the refusals are counted")
     until(lambda: usage(cluster)["keyed:fay"]["stored_bytes"] == 70, "the stored bytes are counted")
     assert "keyed:fay+keys" not in usage(cluster)
+
+
+def test_a_limit_on_an_access_key_names_its_user_and_one_on_an_unknown_name_warns(cluster):
+    service_account(cluster, "keyed:fay", "sawork")
+    iam(cluster, "CreateUser", UserName="Tool")
+    iam(cluster, "CreateRole", RoleName="Job", AssumeRolePolicyDocument=trusting({"AWS": "arn:aws:iam::admin:root"}))
+    of_tool = iam(cluster, "CreateAccessKey", UserName="Tool").signer.access
+    configured = next(
+        each.id for each in AccessKeyFile.open(cluster.directory, Fs()).pairs() if each.identity == "team:bob"
+    )
+    remote = {"ST_USER": "cluster:admin", "ST_KEY": cluster.key("cluster:admin")}
+
+    def limit(action, name, *rates, place=cluster.directory.root):
+        return objstore("limit", action, place, "--user", name, *rates, environ=remote)[::2]
+
+    for key, user in (
+        ("keyed:sawork", "keyed:fay"),
+        (f"admin:{of_tool}", "admin:Tool"),
+        (f"team:{configured}", "team:bob"),
+    ):
+        for place in (cluster.directory.root, cluster.console_url):
+            code, error = limit("set", key, "--requests", 2, place=place)
+            assert code == 1 and f"name {user} instead" in error
+    assert "no limits" in done(cluster, "limit", action=["list"])
+    for name, is_known in (("team:BOB", True), ("admin:tool", True), ("admin:role/job", True), ("team:bbo", False)):
+        code, error = limit("set", name, "--requests", 900)
+        assert limit("remove", name) == (0, "")
+        assert code == 0 and (error == "" if is_known else f"warning: no user {name} was found" in error), (name, error)
+
+
+def test_a_stopped_cluster_accepts_a_limit_on_a_user_that_it_cannot_look_up(tmp_path):
+    stopped = Cluster(tmp_path, nodes=1, replicas=1).init()
+    code, _, error = objstore("limit", "set", tmp_path, "--user", "admin:app", "--requests", 2)
+    stopped.close()
+    assert code == 0 and "could not be looked up" in error
 
 
 def test_only_a_cluster_administrator_sees_usage_and_changes_limits(cluster):

@@ -52,13 +52,21 @@ class AccessKeyFile:
 
     def check_user(self, identity: str) -> None:
         """Raises UserError if the user cannot exist. With ldapauth, any name is assumed to be a directory user."""
-        if not self.has_user(identity) and self._sections == [self._tempauth]:
-            known = ", ".join(user.identity for user in self._users())
+        if not self.has_user(identity) and not self.has_ldap:
+            known = ", ".join(self.user_names())
             raise UserError(f"no user {identity}; known users: {known or 'none'}")
 
     def has_user(self, identity: str) -> bool:
         """Returns whether tempauth has this user."""
-        return any(user.identity == identity for user in self._users())
+        return identity in self.user_names()
+
+    def user_names(self) -> list[str]:
+        """Returns the users of tempauth as account:user."""
+        return [user.identity for user in self._users()]
+
+    @property
+    def has_ldap(self) -> bool:
+        return self._sections != [self._tempauth]
 
     def lines(self, identity: str = "") -> list[KeyPair]:
         """Returns the access keys that have a line in the file, including revoked ones, optionally for one user

@@ -70,6 +70,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         raise CommandError(printable(str(error)), code=FAILED) from None
     for line in [json.dumps(result, indent=2)] if arguments.json else map(printable, _lines(result)):
         terminal.say(line)
+    for warning in result.get("warnings", ()):
+        terminal.report_problem(printable(f"warning: {warning}"))
     return FAILED if any(node["state"] == "refused" for node in result.get("nodes", ())) else OK
 
 

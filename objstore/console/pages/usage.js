@@ -85,11 +85,12 @@ export function usageView(administration) {
             action: "Apply",
             isReady: () => (command.update(), name.value !== ""),
             run: async () => {
-                /** @type {{nodes: {name: string, text: string}[]}} */
-                const { nodes } = await administration.ask("POST", "limits", { kind: kind.value, name: name.value.trim(), ...rates() });
+                /** @type {{nodes: {name: string, text: string}[], warnings: string[]}} */
+                const { nodes, warnings } = await administration.ask("POST", "limits", { kind: kind.value, name: name.value.trim(), ...rates() });
                 announce("The limit is stored.");
                 await refresh();
                 content.prepend(...nodes.filter(({ text }) => text).map((node) => element("p", { class: "wrong" }, `${node.name}: ${node.text}`)));
+                content.prepend(...warnings.map((text) => element("p", { class: "wrong" }, `Warning: ${text}.`)));
             },
         });
     }

@@ -66,6 +66,8 @@ class Node:
         (ALICE, {"user": "team:bob"}, False),
         (ALICE, {"user": "other:alice"}, False),
         (ALICE, {"user": ""}, False),
+        (LimitSubject.of_user("team:role/job"), {"user": "team,team::role/Job"}, True),
+        (LimitSubject.of_user("team::role/job"), {"user": "team,team::role/Job"}, True),
         (TEAM, {"user": "team:bob"}, True),
         (TEAM, {"user": ".wsgi.tempurl"}, True),
         (TEAM, {"user": "other:bob"}, False),
