@@ -67,12 +67,16 @@ def read_confirmation(stdin: TextIO) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Terminal:
-    """The streams and the environment of a command. If stdin is None, prompts read the process's standard input."""
+    """The streams and the environment of a command. If stdin is None, prompts read the process's standard input.
+
+    problem_line: Returns the line that reports a warning or an error.
+    """
 
     stdout: TextIO
     stderr: TextIO
     environ: Mapping[str, str]
     stdin: TextIO | None = None
+    problem_line: Callable[[str], str] = "objstore: {}".format
 
     def say(self, text: str = "") -> None:
         print(text, file=self.stdout, flush=True)
@@ -85,7 +89,7 @@ class Terminal:
             return
 
     def report_problem(self, text: str) -> None:
-        print(f"objstore: {text}", file=self.stderr, flush=True)
+        print(self.problem_line(text), file=self.stderr, flush=True)
 
     @property
     def is_interactive(self) -> bool:

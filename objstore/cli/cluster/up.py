@@ -110,6 +110,8 @@ def _seconds(text: str) -> float:
 def run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declaration | None = None) -> int:
     """declaration: What `objstore server` has read from MinIO's variables, beyond the options."""
     tls_options.check(arguments)
+    if arguments.log_format == "json" and arguments.log == "stdout":
+        terminal = log_options.with_json_problems(terminal)
     if declaration is None and (unread := owner_key.other_minio_variables(terminal.environ)):
         terminal.report_problem(
             f"warning: up does not read {', '.join(unread)}; use objstore server for MinIO's variables"

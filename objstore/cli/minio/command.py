@@ -10,7 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from objstore.cli.cluster import init, up
-from objstore.cli.cluster.options import owner_key
+from objstore.cli.cluster.options import log_options, owner_key
 from objstore.cli.cluster.options.initial_buckets import InitialBucket
 from objstore.cli.cluster.options.peers import SECRET_VARIABLE, given_secret
 from objstore.cli.cluster.recovery import RECOVERY_VARIABLE
@@ -92,6 +92,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     for flag, reason in _REFUSED.items():
         if getattr(arguments, flag[2:]) is not None:
             raise CommandError(f"{flag} is not supported: {reason}", code=USAGE)
+    if arguments.json:
+        terminal = log_options.with_json_problems(terminal)
     variables, warn = MinioVariables.load(terminal.environ), terminal.report_problem
     given = _volumes(arguments, variables)
     drives = given.own_drives(option_value(terminal.environ, "OBJSTORE_PEER_NAME"))

@@ -1,5 +1,6 @@
 """The parts of `objstore server` that need no running cluster, ranges in --drives and --peers, and MinIO's drives."""
 
+import json
 import re
 import subprocess
 from pathlib import Path
@@ -14,6 +15,7 @@ from objstore.cluster.policies.guarantees import scheme_text
 from objstore.core.ellipses import expanded
 from objstore.s3.protocol.cors_rules import default_headers
 from objstore.s3.settings import S3Settings
+from tests.support.cluster import objstore
 from tests.support.minio_start import IMAGE
 
 
@@ -88,6 +90,17 @@ def test_variables_that_nothing_has_read_are_reported_without_those_of_kubernete
     assert variables.text("MINIO_SITE_REGION", "MINIO_REGION") == "x"
     assert variables.unread() == ["MINIO_KMS_SECRET_KEY", "MINIO_NEW"]
     assert "encryption.md" in equivalents.warning_for("MINIO_KMS_SECRET_KEY")
+
+
+def test_with_json_the_warnings_of_a_start_are_json_lines(tmp_path, monkeypatch):
+    monkeypatch.setattr("objstore.cli.cluster.up._run", lambda *arguments: arguments[1].report_problem("of up") or 0)
+    environ = {"MINIO_NEW": "x", "OBJSTORE_LOG": "files"}
+    words = ("--json", "--address", "127.0.0.1:9000", "--certs-dir", tmp_path / "certs")
+    code, _, error = objstore("server", tmp_path / "data", *words, environ=environ)
+    lines = [json.loads(line) for line in error.splitlines()]
+    assert code == 0 and {each["level"] for each in lines} == {"warning"}
+    assert lines[0]["message"].startswith("the root keys") and lines[-1]["message"] == "of up"
+    assert "MINIO_NEW" in lines[-2]["message"]
 
 
 def test_the_pages_that_warnings_name_exist():

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import argparse
+import logging
 from contextlib import AbstractContextManager
+from dataclasses import replace
 
-from objstore.cli.terminal import USAGE, CommandError
+from objstore.cli.terminal import USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.runtime.telemetry import logs
 from objstore.runtime.telemetry.log_stream import collected_on_stdout
@@ -27,6 +29,16 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         default="text",
         help="json writes one JSON object per line (default: %(default)s)",
     )
+
+
+def with_json_problems(terminal: Terminal) -> Terminal:
+    """Returns a terminal that reports warnings as lines of the JSON log."""
+    return replace(terminal, problem_line=_json_warning)
+
+
+def _json_warning(text: str) -> str:
+    record = logs.LineRecord("objstore.up", logging.WARNING, text.removeprefix("warning: "))
+    return logs.JsonFormatter("supervisor").format(record)
 
 
 def applied(arguments: argparse.Namespace, directory: ClusterDirectory) -> AbstractContextManager[None]:
