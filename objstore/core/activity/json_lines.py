@@ -42,7 +42,7 @@ def _line(record: RequestRecord, node: str) -> str:
     """Formats a record directly, which takes a third of the time of json.dumps()."""
     (
         at_s, request_id, api, action, account, bucket, key, version_id, user, access_key, client, status, error,
-        received, sent, duration_s, first_byte_s, rule, method, path, agent, detail, _, _,
+        received, sent, duration_s, first_byte_s, rule, method, path, agent, detail, _, _, _,
     ) = record  # fmt: skip
     return (
         f'{{"time":"{_second(int(at_s))}.{int(at_s % 1 * 1e6):06d}Z","node":{node},"request_id":{_text(request_id)},'
