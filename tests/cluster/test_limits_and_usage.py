@@ -16,8 +16,11 @@ from dataclasses import replace
 
 import pytest
 
+from objstore.admin.users.access_key_file import AccessKeyFile
 from objstore.config.cluster import load_cluster
 from objstore.middleware.monitoring.metrics import metrics_token
+from objstore.runtime.disk.fs import Fs
+from objstore.runtime.minio_bodies import BodyAlgorithm, encrypt_body
 from tests.cluster.test_configuration import config_reasons, three_peers
 from tests.cluster.test_iam import iam
 from tests.s3.client import Client
@@ -34,7 +37,7 @@ def cluster(tmp_path_factory):
     root = tmp_path_factory.mktemp("limits") / "cluster"
     cluster = Cluster(root, nodes=1, replicas=1, proxy_workers=2, has_console=True).init()
     cluster.configure("container-updater", "interval", 1, kind="container")
-    for user in ("team:alice", "team:bob", "team:dave", "other:eve", "counted:carol"):
+    for user in ("team:alice", "team:bob", "team:dave", "other:eve", "counted:carol", "keyed:fay"):
         cluster.add_user(user, "key", ".admin")
     with cluster:
         assert s3(cluster, "team:alice").ask("PUT", "/photos").status == 200
@@ -183,6 +186,59 @@ def test_an_iam_user_is_limited_also_in_a_role(cluster):
     with limited(cluster, "user", "admin:app"):
         for signer in (key, role):
             assert refusal(lambda name: Client(cluster.address, signer).ask("GET", f"/absent/{name}")).code  # noqa: B023
+
+
+def service_account(cluster, user, key_id):
+    """Creates a service account of an owner, as `mc admin user svcacct add` does, and returns its client."""
+    fields = json.dumps({"accessKey": key_id, "secretKey": "a-long-secret"}).encode()
+    body = encrypt_body("key", fields, BodyAlgorithm.PBKDF2_AES)
+    assert s3(cluster, user).ask("PUT", "/minio/admin/v3/add-service-account", body).status == 200
+    return s3(cluster, key_id, "a-long-secret")
+
+
+def test_the_service_accounts_of_an_owner_count_as_the_owner(cluster):
+    service = service_account(cluster, "keyed:fay", "sahome")
+    assert service.ask("PUT", "/home").status == service.ask("PUT", "/home/file", bytes(70)).status == 200
+    with limited(cluster, "user", "keyed:fay"):
+        assert refusal(lambda key: service.ask("GET", f"/home/{key}")).code == "SlowDown"
+    until(lambda: usage(cluster).get("keyed:fay", {}).get("throttled"), "the refusals are counted")
+    until(lambda: usage(cluster)["keyed:fay"]["stored_bytes"] == 70, "the stored bytes are counted")
+    assert "keyed:fay+keys" not in usage(cluster)
+
+
+def test_a_limit_on_an_access_key_names_its_user_and_one_on_an_unknown_name_warns(cluster):
+    service_account(cluster, "keyed:fay", "sawork")
+    iam(cluster, "CreateUser", UserName="Tool")
+    iam(cluster, "CreateRole", RoleName="Job", AssumeRolePolicyDocument=trusting({"AWS": "arn:aws:iam::admin:root"}))
+    of_tool = iam(cluster, "CreateAccessKey", UserName="Tool").signer.access
+    configured = next(
+        each.id for each in AccessKeyFile.open(cluster.directory, Fs()).pairs() if each.identity == "team:bob"
+    )
+    remote = {"ST_USER": "cluster:admin", "ST_KEY": cluster.key("cluster:admin")}
+
+    def limit(action, name, *rates, place=cluster.directory.root):
+        return objstore("limit", action, place, "--user", name, *rates, environ=remote)[::2]
+
+    for key, user in (
+        ("keyed:sawork", "keyed:fay"),
+        (f"admin:{of_tool}", "admin:Tool"),
+        (f"team:{configured}", "team:bob"),
+    ):
+        for place in (cluster.directory.root, cluster.console_url):
+            code, error = limit("set", key, "--requests", 2, place=place)
+            assert code == 1 and f"name {user} instead" in error
+    assert "no limits" in done(cluster, "limit", action=["list"])
+    for name, is_known in (("team:BOB", True), ("admin:tool", True), ("admin:role/job", True), ("team:bbo", False)):
+        code, error = limit("set", name, "--requests", 900)
+        assert limit("remove", name) == (0, "")
+        assert code == 0 and (error == "" if is_known else f"warning: no user {name} was found" in error), (name, error)
+
+
+def test_a_stopped_cluster_accepts_a_limit_on_a_user_that_it_cannot_look_up(tmp_path):
+    stopped = Cluster(tmp_path, nodes=1, replicas=1).init()
+    code, _, error = objstore("limit", "set", tmp_path, "--user", "admin:app", "--requests", 2)
+    stopped.close()
+    assert code == 0 and "could not be looked up" in error
 
 
 def test_only_a_cluster_administrator_sees_usage_and_changes_limits(cluster):
