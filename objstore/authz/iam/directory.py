@@ -66,6 +66,11 @@ class IamAccessKey:
     is_active: bool = True
     service: IamServiceAccount | None = None
 
+    @property
+    def is_limited(self) -> bool:
+        """Whether the key has a policy or an expiry."""
+        return self.service is not None and (bool(self.service.policy) or self.service.until_s is not None)
+
 
 @dataclass(slots=True, kw_only=True)
 class IamIdentity(IamEntry):
@@ -212,8 +217,8 @@ class IamDirectory:
         return IamPrincipal(self.account, names, arn, policy, self._boundary_of(user), values, is_external=False)
 
     def key_principal(self, user: IamIdentity, key_id: str) -> IamPrincipal:
-        """Like user_principal(), with the policy that the key has if it is a service account."""
-        principal, service = self.user_principal(user), user.keys[key_id].service
+        """Like user_principal(), with the key's ID, and its policy if it is a service account."""
+        principal, service = replace(self.user_principal(user), key_id=key_id), user.keys[key_id].service
         if service is None or not service.policy:
             return principal
         label = f"the policy of the access key {key_id}"

@@ -41,6 +41,7 @@ class IamPrincipal:
     values: Its condition values, by lower-case key.
     is_external: Whether it is an ExternalUser, who keeps the rights that the auth filter grants.
     key_policy: The policy of the service account that signed, which acts as a second boundary, or None.
+    key_id: The IAM access key that signed, or from which the user's session was made. Otherwise ''.
     """
 
     account: str
@@ -51,6 +52,7 @@ class IamPrincipal:
     values: Mapping[str, tuple[str, ...]]
     is_external: bool
     key_policy: AccessPolicy | None = None
+    key_id: str = ""
 
     def decisive(self, request: PolicyRequest) -> PolicyStatement | None:
         """Returns the Deny or the Allow that decides a request, or None if the principal has no permission for it."""

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from objstore.authz.access_keys import AccessKey
+from objstore.authz.access_keys import AccessKey, CredentialSession
 from objstore.authz.condition_values import ConditionValues
 from objstore.authz.evaluation import session_policy_of
+from objstore.authz.iam.directory import IamIdentity
 from objstore.authz.iam.principal import IamPrincipal
 from objstore.authz.iam.service import principal_of
 from objstore.authz.policy.document import PolicyRequest
@@ -16,9 +17,11 @@ from objstore.authz.s3_acl import arn_of
 from objstore.http.wsgi.environ import SESSION, Environ
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.s3.auth.authentication import check_rate_limits
+from objstore.s3.iam.query import QueryRefused
 
 ActionValues = Mapping[str, Sequence[str]]
 """The condition values that belong to an action, by lower-case key."""
+LIMITED_KEY_REFUSAL = "An access key that has a policy or expires cannot create or change the keys of its own user."
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +56,16 @@ class IamCaller:
     @property
     def is_temporary(self) -> bool:
         return SESSION in self.environ
+
+    def check_may_set_keys(self, user: IamIdentity) -> None:
+        """Raises QueryRefused if the caller has a limited key of the user, or a session that was made from one."""
+        session: CredentialSession | None = self.environ.get(SESSION)
+        if session is not None and session.parent is not None:
+            key = user.keys.get(session.parent[0])
+        else:
+            key = None if self.principal is None else user.keys.get(self.principal.key_id)
+        if key is not None and key.is_limited:
+            raise QueryRefused("AccessDenied", LIMITED_KEY_REFUSAL)
 
     def request(self, action: str, resource: str, values: ActionValues, owner: str = "") -> PolicyRequest:
         """Returns an action as policies see it. owner: The account of the resource, if it is not the caller's."""

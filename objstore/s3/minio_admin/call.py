@@ -112,7 +112,7 @@ class AdminCall:
         key = None if user is None or user.is_disabled else user.keys.get(self.key.id)
         if key is None or not key.is_active or key.secret != self.key.secret:
             return False
-        return key.service is None or (not key.service.policy and key.service.until_s is None)
+        return not key.is_limited
 
     def serves_itself(self, directory: IamDirectory) -> bool:
         """Returns whether the caller needs no policy for its own keys. A key from the IAM API still needs one."""

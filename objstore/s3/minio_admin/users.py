@@ -11,6 +11,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.s3.iam.actions.users import GROUPS_MAX, new_id
 from objstore.s3.iam.call import IDENTITY_NAME, check_limit
+from objstore.s3.iam.caller import LIMITED_KEY_REFUSAL
 from objstore.s3.iam.query import iso_time
 from objstore.s3.minio_admin.call import AdminCall, AdminRoute
 from objstore.s3.minio_admin.entries import check_new, group_named, members_of, policy_names, user_named, users_of
@@ -42,7 +43,8 @@ def is_disabling(status: str) -> bool:
 def check_may_issue(call: AdminCall, directory: IamDirectory, user: IamIdentity) -> None:
     """Refuses to set a credential of a user if the caller could gain rights by it that no policy has given."""
     if user is call.own_user(directory) and not call.has_full_key(directory):
-        raise denied("An access key that has a policy or expires cannot create or change the keys of its own user.")
+        raise denied(LIMITED_KEY_REFUSAL)
+    call.caller.check_may_set_keys(user)
     for name in {user.name, user.path[1:] + user.name}:
         if call.identities.is_external(identity := f"{directory.owner}:{name}"):
             raise AdminRefused(

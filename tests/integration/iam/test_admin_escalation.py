@@ -107,6 +107,28 @@ def test_threat_cve_2025_62506_a_limited_key_cannot_obtain_an_unlimited_one(site
     assert limited.code("PUT", "add-user", {"secretKey": "taken over"}, accessKey=user.access) == DENIED
 
 
+@pytest.mark.parametrize("limit", [{"policy": json.loads(policy(allow(["iam:*", "sts:*"])))}, {"expiration": LATER}])
+def test_a_limited_key_and_its_sessions_get_no_key_of_their_user_from_iam(site, admin, iam, limit):
+    name = admin.user(admin.policy(allow(["iam:*", "sts:*"]))).access
+    limited = Iam(site, admin.service_account(targetUser=name, **limit))
+    role = iam.role(trusting({"AWS": f"arn:aws:iam::main:user/{name}"}), allow(["iam:*", "admin:*"]))
+    of_role = limited.sts("AssumeRole", RoleArn=role).signer
+    for client in (limited, Iam(site, limited.sts("AssumeRole").signer), Iam(site, of_role)):
+        assert client.attempt("CreateAccessKey", UserName=name).code == DENIED
+        assert client.attempt("UpdateAccessKey", UserName=name, AccessKeyId=name, Status="Active").code == DENIED
+    assert Admin(site, of_role).code("PUT", "add-service-account", {"targetUser": name}) == DENIED
+    assert limited.attempt("CreateAccessKey").code == DENIED
+    assert limited.attempt("CreateAccessKey", UserName=admin.user().access).code == ""
+    assert Iam(site, admin.service_account(targetUser=name)).attempt("CreateAccessKey").code == ""
+
+
+def test_the_user_that_stands_for_an_owner_has_only_service_accounts(site, admin, iam):
+    expiring, full = admin.service_account(expiration=LATER), admin.service_account()
+    assert Iam(site, expiring).attempt("CreateAccessKey").code == DENIED
+    assert Iam(site, full).attempt("CreateAccessKey").code == "InvalidInput"
+    assert iam.attempt("CreateAccessKey", UserName="owner+keys").code == "InvalidInput"
+
+
 def test_a_user_manages_only_its_own_keys(site, admin, iam):
     user = admin.user()
     own = Admin(site, user)

@@ -191,6 +191,10 @@ def _named_key(call: IamCall) -> tuple[IamIdentity, str]:
 
 def _create_key(call: IamCall) -> Fields:
     user = call.user_or_caller()
+    call.caller.check_may_set_keys(user)
+    if user.stands_for:
+        why = f"The user {user.name} holds only the service accounts of {user.stands_for}."
+        raise QueryRefused("InvalidInput", f"{why} An owner adds one with: mc admin accesskey create")
     _check_not_external(call, user)
     _check_enabled(user)
     check_limit([key for key in user.keys.values() if key.service is None], _KEYS_MAX, "access keys for a user")
@@ -206,6 +210,7 @@ def _list_keys(call: IamCall) -> Fields:
 
 def _update_key(call: IamCall) -> None:
     user, key_id = _named_key(call)
+    call.caller.check_may_set_keys(user)
     user.keys[key_id].is_active = call.parameters.choice("Status", ("Active", "Inactive")) == "Active"
     if user.keys[key_id].is_active:
         _check_enabled(user)
