@@ -1,7 +1,8 @@
 """Service accounts, which are further chosen keys of an IAM user. Each can have a policy and an expiry.
 
 An owner of the account is not an IAM user. Its service accounts belong to a user that stands for it, has the name
-OWNER+keys, and has every permission in the account. They therefore never administer the cluster.
+OWNER+keys, and has every permission in the account. They therefore never administer the cluster. Because MinIO
+has one root user, an owner's listings include the service accounts of the other owners.
 """
 
 from __future__ import annotations
@@ -210,10 +211,13 @@ def _described(call: AdminCall, user: IamIdentity, key_id: str, service: IamServ
     }
 
 
-def _listed(call: AdminCall, user: IamIdentity | None) -> list[dict[str, object]]:
-    if user is None:
-        return []
-    return [_described(call, user, key_id, key.service) for key_id, key in sorted(user.keys.items()) if key.service]
+def _listed(call: AdminCall, directory: IamDirectory, user: IamIdentity | None) -> list[dict[str, object]]:
+    """user: The result of _parent()."""
+    holders = [] if user is None else [user]
+    if call.caller.is_administrator and (user is None or user.stands_for):
+        holders = [each for each in directory.users.values() if each.stands_for]
+    found = {key_id: (each, key.service) for each in holders for key_id, key in each.keys.items() if key.service}
+    return [_described(call, holder, key_id, service) for key_id, (holder, service) in sorted(found.items())]
 
 
 def _implied_policy(directory: IamDirectory, user: IamIdentity) -> dict[str, object]:
@@ -236,8 +240,9 @@ def _info(call: AdminCall) -> Response:
 
 
 def _list(call: AdminCall) -> Response:
-    user = _parent(call, call.directory(), call.parameter("user", ""))
-    return call.encrypted({"accounts": _listed(call, user)})
+    directory = call.directory()
+    user = _parent(call, directory, call.parameter("user", ""))
+    return call.encrypted({"accounts": _listed(call, directory, user)})
 
 
 def _list_by_user(call: AdminCall) -> Response:
@@ -254,7 +259,7 @@ def _list_by_user(call: AdminCall) -> Response:
             call.authorize()
             continue
         user = _parent(call, directory, name)
-        keys = _listed(call, user) if call.parameter("listType", "") != "sts-only" else []
+        keys = _listed(call, directory, user) if call.parameter("listType", "") != "sts-only" else []
         if keys or call.parameter("listType", "") not in ("sts-only", "svcacc-only"):
             found[call.key.id if user is None else _parent_name(call, user)] = {"serviceAccounts": keys, "stsKeys": []}
     return call.encrypted(found)

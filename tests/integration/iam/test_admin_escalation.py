@@ -155,6 +155,21 @@ def test_the_service_accounts_of_an_owner_are_for_owners_and_never_administer_th
         assert delegate.code("PUT", "add-service-account", {"targetUser": name}) == "XMinioAdminNoSuchUser"
 
 
+@pytest.mark.parametrize("who", ["main:owner", "main:second"])
+def test_an_owner_lists_and_removes_the_service_accounts_of_all_owners(site, admin, who):
+    def listings(client):
+        by_user = [client("GET", "list-access-keys-bulk", **query) for query in ({}, {"all": "true"})]
+        found = [[key for keys in each.values() for key in keys["serviceAccounts"]] for each in by_user]
+        found.append(client("GET", "list-service-accounts")["accounts"])
+        return [[each["parentUser"] for each in keys if each["accessKey"] == key_id] for keys in found]
+
+    owner, key_id = Admin(site, who), Admin(site, "main:root").service_account().access
+    assert listings(owner) == [["main:root"]] * 3
+    assert listings(Admin(site, admin.user("consoleAdmin"))) == listings(Admin(site, "alt:owner")) == [[]] * 3
+    owner("DELETE", "delete-service-account", accessKey=key_id)
+    assert listings(owner) == [[]] * 3
+
+
 def test_a_user_of_the_configuration_cannot_be_taken_over(admin, iam):
     assert admin.code("PUT", "add-user", {"secretKey": SECRET}, accessKey="second") == "XMinioInvalidIAMCredentials"
     iam("CreateUser", UserName="second")
