@@ -74,9 +74,11 @@ class IamCaller:
         return PolicyRequest(frozenset(names), action, resource, lambda key: values.get(key) or common(action, key))
 
     def verdict(self, request: PolicyRequest) -> bool | None:
+        """Like identity_verdict(), but False with a session policy, which can allow only actions of S3."""
+        return session_policy_of(self.environ) is None and self.identity_verdict(request)
+
+    def identity_verdict(self, request: PolicyRequest) -> bool | None:
         """Returns True if the caller's identity policies allow a request, False if they deny it, and otherwise None."""
-        if session_policy_of(self.environ) is not None:
-            return False  # A session policy can allow only actions of S3.
         statement = None if self.principal is None else self.principal.decisive(request)
         reason = NO_RULE if statement is None else (IDENTITY_POLICY, (statement.name,))
         notes_of(self.environ).rule = describe_reason(reason)

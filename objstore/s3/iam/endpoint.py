@@ -167,7 +167,11 @@ def _check_caller(caller: IamCaller) -> None:
 def check_credentials(caller: IamCaller) -> None:
     """Refuses the credentials and the accounts that cannot use IAM, whatever their policies. Raises QueryRefused."""
     if caller.is_temporary and ":role/" not in caller.arn:
-        raise QueryRefused("AccessDenied", "Temporary credentials can use IAM only if they are a role's.")
+        raise QueryRefused(
+            "AccessDenied",
+            "A user's temporary credentials cannot use IAM or the admin API, because they could create keys that "
+            "outlast them. Use the user's access key, or assume a role of IAM.",
+        )
     if _OWNER.fullmatch(caller.owner) is None or len(caller.owner.encode()) > OWNER_BYTES_MAX:
         raise invalid(
             f"The account {caller.owner[:80]!r} cannot use IAM. Its name must have at most {OWNER_BYTES_MAX} bytes of "

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple, TypeVar
 
 from objstore.authz.access_keys import AccessKey
+from objstore.authz.evaluation import session_policy_of
 from objstore.authz.iam.chosen_keys import is_chosen_id
 from objstore.authz.iam.directory import IamDirectory, IamIdentity
 from objstore.authz.iam.service import IdentityService
@@ -89,6 +90,8 @@ class AdminCall:
         verdict = self.verdict(action, bucket)
         if verdict is False or not (verdict or is_own):
             why = "A policy denies it." if verdict is False else "This needs a policy that names the action or admin:*."
+            if session_policy_of(self.environ) is not None:
+                why = "Credentials with a session policy cannot use the admin API."
             raise denied(f"{self.caller.arn} is not authorized to perform {action or self.action}. {why}")
         self.is_authorized = True
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from objstore.authz.access_keys import UserDirectoryUnavailable
 from objstore.authz.bucket_grants import granted_buckets
-from objstore.authz.evaluation import denial_by_session, denial_on_account
+from objstore.authz.evaluation import denial_by_session, denial_on_account, session_policy_of
 from objstore.authz.iam.chosen_keys import is_chosen_id
 from objstore.authz.iam.service import principal_of
 from objstore.authz.operation import GrantedBy, Permission
@@ -107,21 +107,30 @@ def _granted_names(call: S3Call) -> list[str]:
 
 
 def _rows_by_policy(call: S3Call, prefix: str, marker: str) -> list[dict[str, str]]:
-    """Returns the rows of the buckets that a chosen key may list or locate, which MinIO shows. Raises S3Error."""
+    """Returns the rows of the buckets that a chosen key or its session may list or locate. Raises S3Error."""
     assert call.signed is not None
     key, principal = call.signed.key, principal_of(call.environ)
-    if principal is None or principal.is_external or not is_chosen_id(key.id):
+    if principal is None or not is_chosen_id(principal.key_id):
         return []
     caller = IamCaller(call.environ, key.account, key.owner, key.user, False, principal)
-    if caller.verdict(caller.request("s3:ListAllMyBuckets", S3_ARN, {})) is False:
+    session_policy = session_policy_of(call.environ)
+
+    def verdicts(action: str, bucket: str) -> list[bool | None]:
+        by_session = session_policy is None or session_policy.verdict(caller.request(action, bucket, {}))
+        return [by_session, caller.identity_verdict(caller.request(action, S3_ARN + bucket, {}))]
+
+    if False in verdicts("s3:ListAllMyBuckets", ""):
         return []
     query = f"format=json&limit={_BUCKETS_MAX}&prefix={quoted(prefix)}&marker={quoted(marker)}"
-    response = call.request_account("GET", query=query, is_authorized=True)
+    # A session policy would refuse even an authorized subrequest. It is applied to each row instead.
+    environ = {name: value for name, value in call.environ.items() if name != keys.SESSION}
+    unconfined = call.repeated(environ, call.target, call.signed, key.account)
+    response = unconfined.request_account("GET", query=query, is_authorized=True)
     if not response.is_success:
         raise call.failure(response)
     turns, rows = TimeSlice(), []
     for row in call.json(response, LISTING_BYTES_MAX):
-        if any(caller.verdict(caller.request(action, S3_ARN + row["name"], {})) for action in _SHOWING_A_BUCKET):
+        if any(all(verdicts(action, row["name"])) for action in _SHOWING_A_BUCKET):
             rows.append(row)
         turns.give()
     return rows

@@ -57,6 +57,15 @@ def test_every_route_refuses_callers_without_its_action(site, admin, iam, victim
         assert allowed_routes(Admin(site, who), victim) == set(), name
 
 
+def test_a_session_is_told_why_it_is_refused(site, admin, iam):
+    user, limit = admin.user("consoleAdmin"), policy(allow("s3:*"))
+    role = iam.role(trusting({"AWS": f"arn:aws:iam::main:user/{user.access}"}), allow("admin:*"))
+    for arn, why in (("arn:xxx:xxx:xxx:xxxx", b"keys that outlast them"), (role, b"with a session policy")):
+        session = Iam(site, user).sts("AssumeRole", RoleArn=arn, Policy=limit).signer
+        answer = Admin(site, session).attempt("GET", "list-users")
+        assert answer.status == 403 and why in answer.body
+
+
 def test_an_action_allows_only_its_own_routes(site, admin, victim):
     client = Admin(site, admin.user(admin.policy(allow(["admin:ListGroups", "admin:EnableUser"], "arn:aws:s3:::*"))))
     assert allowed_routes(client, victim) == {"groups"}
