@@ -113,12 +113,13 @@ class _EventStream:
                 piece, events = self._lines(events), []
             except (WatchEnded, EventQueueError, S3Error) as error:
                 if self._ends_with(error):
-                    return
+                    break
                 piece = b""
                 green.sleep(TICK_S)
             if not piece and self._ping_s is not None and green.monotonic() - pinged_s >= self._ping_s:
                 piece, pinged_s = _PING, green.monotonic()
             yield piece or b" "
+        yield _PING  # MinIO's clients parse the last line even if it has only spaces.
 
     def close(self) -> None:
         self._watch.close()
