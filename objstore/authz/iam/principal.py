@@ -42,6 +42,7 @@ class IamPrincipal:
     is_external: Whether it is an ExternalUser, who keeps the rights that the auth filter grants.
     key_policy: The policy of the service account that signed, which acts as a second boundary, or None.
     stands_for: The owner whose service accounts this user holds, or "". Limits and usage count it as that owner.
+    key_id: The IAM access key that signed, or from which the user's session was made. Otherwise ''.
     """
 
     account: str
@@ -53,6 +54,7 @@ class IamPrincipal:
     is_external: bool
     key_policy: AccessPolicy | None = None
     stands_for: str = ""
+    key_id: str = ""
 
     def decisive(self, request: PolicyRequest) -> PolicyStatement | None:
         """Returns the Deny or the Allow that decides a request, or None if the principal has no permission for it."""

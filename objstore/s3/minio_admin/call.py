@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple, TypeVar
 
 from objstore.authz.access_keys import AccessKey
+from objstore.authz.evaluation import session_policy_of
 from objstore.authz.iam.chosen_keys import is_chosen_id
 from objstore.authz.iam.directory import IamDirectory, IamIdentity
 from objstore.authz.iam.service import IdentityService
@@ -89,6 +90,8 @@ class AdminCall:
         verdict = self.verdict(action, bucket)
         if verdict is False or not (verdict or is_own):
             why = "A policy denies it." if verdict is False else "This needs a policy that names the action or admin:*."
+            if session_policy_of(self.environ) is not None:
+                why = "Credentials with a session policy cannot use the admin API."
             raise denied(f"{self.caller.arn} is not authorized to perform {action or self.action}. {why}")
         self.is_authorized = True
 
@@ -112,7 +115,7 @@ class AdminCall:
         key = None if user is None or user.is_disabled else user.keys.get(self.key.id)
         if key is None or not key.is_active or key.secret != self.key.secret:
             return False
-        return key.service is None or (not key.service.policy and key.service.until_s is None)
+        return not key.is_limited
 
     def serves_itself(self, directory: IamDirectory) -> bool:
         """Returns whether the caller needs no policy for its own keys. A key from the IAM API still needs one."""

@@ -57,6 +57,15 @@ def test_every_route_refuses_callers_without_its_action(site, admin, iam, victim
         assert allowed_routes(Admin(site, who), victim) == set(), name
 
 
+def test_a_session_is_told_why_it_is_refused(site, admin, iam):
+    user, limit = admin.user("consoleAdmin"), policy(allow("s3:*"))
+    role = iam.role(trusting({"AWS": f"arn:aws:iam::main:user/{user.access}"}), allow("admin:*"))
+    for arn, why in (("arn:xxx:xxx:xxx:xxxx", b"keys that outlast them"), (role, b"with a session policy")):
+        session = Iam(site, user).sts("AssumeRole", RoleArn=arn, Policy=limit).signer
+        answer = Admin(site, session).attempt("GET", "list-users")
+        assert answer.status == 403 and why in answer.body
+
+
 def test_an_action_allows_only_its_own_routes(site, admin, victim):
     client = Admin(site, admin.user(admin.policy(allow(["admin:ListGroups", "admin:EnableUser"], "arn:aws:s3:::*"))))
     assert allowed_routes(client, victim) == {"groups"}
@@ -107,6 +116,28 @@ def test_threat_cve_2025_62506_a_limited_key_cannot_obtain_an_unlimited_one(site
     assert limited.code("PUT", "add-user", {"secretKey": "taken over"}, accessKey=user.access) == DENIED
 
 
+@pytest.mark.parametrize("limit", [{"policy": json.loads(policy(allow(["iam:*", "sts:*"])))}, {"expiration": LATER}])
+def test_a_limited_key_and_its_sessions_get_no_key_of_their_user_from_iam(site, admin, iam, limit):
+    name = admin.user(admin.policy(allow(["iam:*", "sts:*"]))).access
+    limited = Iam(site, admin.service_account(targetUser=name, **limit))
+    role = iam.role(trusting({"AWS": f"arn:aws:iam::main:user/{name}"}), allow(["iam:*", "admin:*"]))
+    of_role = limited.sts("AssumeRole", RoleArn=role).signer
+    for client in (limited, Iam(site, limited.sts("AssumeRole").signer), Iam(site, of_role)):
+        assert client.attempt("CreateAccessKey", UserName=name).code == DENIED
+        assert client.attempt("UpdateAccessKey", UserName=name, AccessKeyId=name, Status="Active").code == DENIED
+    assert Admin(site, of_role).code("PUT", "add-service-account", {"targetUser": name}) == DENIED
+    assert limited.attempt("CreateAccessKey").code == DENIED
+    assert limited.attempt("CreateAccessKey", UserName=admin.user().access).code == ""
+    assert Iam(site, admin.service_account(targetUser=name)).attempt("CreateAccessKey").code == ""
+
+
+def test_the_user_that_stands_for_an_owner_has_only_service_accounts(site, admin, iam):
+    expiring, full = admin.service_account(expiration=LATER), admin.service_account()
+    assert Iam(site, expiring).attempt("CreateAccessKey").code == DENIED
+    assert Iam(site, full).attempt("CreateAccessKey").code == "InvalidInput"
+    assert iam.attempt("CreateAccessKey", UserName="owner+keys").code == "InvalidInput"
+
+
 def test_a_user_manages_only_its_own_keys(site, admin, iam):
     user = admin.user()
     own = Admin(site, user)
@@ -131,6 +162,21 @@ def test_the_service_accounts_of_an_owner_are_for_owners_and_never_administer_th
     assert delegate.code("PUT", "add-user", {"secretKey": SECRET}, accessKey="root+keys") != ""
     for name in ("root+keys", "main:root", "root"):
         assert delegate.code("PUT", "add-service-account", {"targetUser": name}) == "XMinioAdminNoSuchUser"
+
+
+@pytest.mark.parametrize("who", ["main:owner", "main:second"])
+def test_an_owner_lists_and_removes_the_service_accounts_of_all_owners(site, admin, who):
+    def listings(client):
+        by_user = [client("GET", "list-access-keys-bulk", **query) for query in ({}, {"all": "true"})]
+        found = [[key for keys in each.values() for key in keys["serviceAccounts"]] for each in by_user]
+        found.append(client("GET", "list-service-accounts")["accounts"])
+        return [[each["parentUser"] for each in keys if each["accessKey"] == key_id] for keys in found]
+
+    owner, key_id = Admin(site, who), Admin(site, "main:root").service_account().access
+    assert listings(owner) == [["main:root"]] * 3
+    assert listings(Admin(site, admin.user("consoleAdmin"))) == listings(Admin(site, "alt:owner")) == [[]] * 3
+    owner("DELETE", "delete-service-account", accessKey=key_id)
+    assert listings(owner) == [[]] * 3
 
 
 def test_a_user_of_the_configuration_cannot_be_taken_over(admin, iam):
