@@ -37,8 +37,11 @@ class ExpiryEvents:
             return info.status in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
         # An unconditional task is a deletion that a client has deferred, such as that of a large object's segments.
         name = rules.DELETE if task.is_unconditional else rules.EXPIRED
-        queues: EventService = environ[EVENTS]
         now = self._clock.now()
+        marks = marks_in(info.sysmeta, now.seconds)
+        if not marks and rules.NOTIFICATIONS not in info.sysmeta:
+            return True
+        queues: EventService = environ[EVENTS]
         event = ObjectEvent(name, task.account, task.container, task.obj, "", task.at.internal, event_time(now))
         event = event._replace(request=environ[keys.TRANSACTION_ID])
         try:
@@ -50,6 +53,6 @@ class ExpiryEvents:
         except (EventQueueError, ValueError) as error:
             _log.warning("path=%r problem=%r: the event of the expiry is not queued; will retry", task.path, str(error))
             return False
-        if marks := marks_in(info.sysmeta, now.seconds):
+        if marks:
             queues.watches.publish(marks, event, waits=True)
         return True
