@@ -71,6 +71,8 @@ LOCKS_CAUGHT_BY = {"own clock ends retention": "1..10", "locks checked early": "
 """Mutations of object lock, and seeds."""
 MOVES_CAUGHT_BY = {"old replicas leave at once": "1..20"}
 """Mutations with which requests fail during a planned change, and seeds."""
+GROWTH_CAUGHT_BY = {"fewer replicas suffice": "left-behind"}
+"""Mutations with which a read misses a write while the replica count rises, and faults."""
 PACKED_CAUGHT_BY = {
     "batch unsynced": ("deep", "1..40"),
     "held rows dropped": ("deep", "1..20"),
@@ -331,8 +333,9 @@ def test_no_read_misses_an_acknowledged_write_while_the_replica_count_rises(engi
 
 
 @pytest.mark.long
-def test_a_proxy_whose_ring_has_too_few_replicas_is_noticed():
-    assert_heard("growth", "fewer replicas suffice", "left-behind")
+@pytest.mark.parametrize("mutation", GROWTH_CAUGHT_BY)
+def test_a_proxy_whose_ring_has_too_few_replicas_is_noticed(mutation):
+    assert_heard("growth", mutation, GROWTH_CAUGHT_BY[mutation])
 
 
 @pytest.mark.long
@@ -407,7 +410,7 @@ def test_the_directed_scenarios_expose_their_mutations(mutation):
 def test_every_mutation_is_tried():
     assert not CAUGHT_BY.keys() & CAUGHT_BY_MORE.keys()
     caught = CAUGHT_BY | CAUGHT_BY_MORE | PROMISE_CAUGHT_BY | RACE_CAUGHT_BY | MOVES_CAUGHT_BY | LOCKS_CAUGHT_BY
-    caught |= PACKED_CAUGHT_BY | FRAGMENTS_CAUGHT_BY | SCENARIO_CAUGHT_BY
+    caught |= PACKED_CAUGHT_BY | FRAGMENTS_CAUGHT_BY | SCENARIO_CAUGHT_BY | GROWTH_CAUGHT_BY
     source = "".join((ROOT / "tests/sim" / name).read_text() for name in ("mutations.py", "fragment_mutations.py"))
     known = re.findall(r'^    "(.+)": _\w+,$', source, re.MULTILINE)
     assert sorted(known) == sorted(caught)

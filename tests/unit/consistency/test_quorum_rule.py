@@ -15,8 +15,11 @@ OTHER_HALVES = {
     "cli/tools/drive_audit.py",
     "http/client/round_pacer.py",
     "replication/databases/sender.py",
+    "admin/reports/stored_buckets.py",
+    "core/activity/redaction.py",
+    "wire/audit_batch.py",
 }
-"""These modules count the drives of one node, batches or rows, and not the replicas of a partition."""
+"""These modules take a median, or halve the drives of one node, batches, rows or a text. None computes a quorum."""
 COUNT = re.compile(r"\b(len|sum)\(|count(?!\()|replicas|primaries|nodes|members|successes|expected")
 TWO = re.compile(r"[/*] 2\b|\b2 \*|>> 1\b")
 

@@ -19,7 +19,9 @@ RECORD = RequestRecord(
     1_800_000_000.25, "tx1", "s3", "GetObject", "AUTH_a", "photos", "2026/a b.jpg", "", "a:bob", "KEY1", "10.0.0.7",
     200, "", 0, 4096, 0.012, 0.004, "owns the account", "GET", "/photos/2026/a%20b.jpg", "curl/8", "", (), FACTS,
 )  # fmt: skip
-TEXTS = [name for name, value in RECORD._asdict().items() if isinstance(value, str) and name != "api"]
+TEXTS = [
+    name for name, value in RECORD._asdict().items() if isinstance(value, str) and name not in ("api", "counts_as")
+]
 ODD = '"\\\n\r\0\x1b []ü\u2028\ud800😀a-'
 AWS_FIELD = re.compile(r'\[[^\]]*\](?= )|"[^"]*"|\S+')
 

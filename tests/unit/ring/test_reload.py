@@ -92,6 +92,8 @@ def test_followers_of_a_file_share_its_ring_only_while_they_use_it(path, clock):
     save(make_ring(version=4712), path)
     assert (ReloadingRing(path).current.version, first.current.version) == (4712, 4711)
     clock.advance(15)
+    assert first.current is second.current
+    clock.advance(45)  # Until then, the servers must know how many replicas the proxies with the old ring expect.
     assert first.current is second.current and old() is None
 
 

@@ -36,6 +36,9 @@ def policy(*statements):
 class Users:
     """AccessKeys of two users."""
 
+    def find(self, key_id):
+        return None
+
     def named(self, user):
         if user == "away:user":
             raise UserDirectoryUnavailable
