@@ -95,6 +95,11 @@ def applicable_edits(
     }
 
 
+def without_revoked(edits: Mapping[str, str | None], lines: Mapping[str, str]) -> dict[str, str | None]:
+    """Returns the edits except those of keys that are revoked in `lines`, which the sender may have missed."""
+    return {name: value for name, value in edits.items() if not _is_revoked(name, lines.get(name))}
+
+
 def digest(value: str | None) -> str:
     return "" if value is None else hashlib.sha256(value.encode()).hexdigest()[:32]
 

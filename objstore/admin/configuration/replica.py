@@ -18,7 +18,13 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass, field, replace
 
 from objstore.admin.configuration import register
-from objstore.admin.configuration.credentials import ROOT_SECRET, applicable_edits, is_credential, is_valid
+from objstore.admin.configuration.credentials import (
+    ROOT_SECRET,
+    applicable_edits,
+    is_credential,
+    is_valid,
+    without_revoked,
+)
 from objstore.admin.configuration.node_files import LOCK_S, NodeFiles
 from objstore.admin.fan_out import query_other_nodes
 from objstore.cluster.agent.client import CoordinatorClient, connect, is_multi_node
@@ -163,8 +169,8 @@ def receive(directory: ClusterDirectory, body: bytes) -> bytes:
     if edits or (record.needs_reload and config.entries) or record.config.merged(config) != record.config:
         with files.locked():
             record = files.apply(config)
-            if edits := applicable_edits(edits, config, record.config):
-                previous = files.credentials().values
+            previous = files.credentials().values if edits else {}
+            if edits := without_revoked(applicable_edits(edits, config, record.config), previous):
                 files.note_edited({name: previous.get(name) for name in edits})
                 files.put_credentials(edits)
     files.wait_for_proxy()

@@ -14,6 +14,7 @@ from functools import partial
 from typing import Protocol
 
 from objstore.admin import journal
+from objstore.admin.configuration.node_files import NodeFiles
 from objstore.admin.users import token_keys
 from objstore.admin.users.access_key_file import AccessKeyFile
 from objstore.admin.users.propagation import send_access_keys, send_user
@@ -203,7 +204,9 @@ class LocalUsers:
                 send_user(self.directory, account, name, client, node)
             send_access_keys(self._keys().lines(identity), client, node)
 
-        names = [_entry_name(account, name)] * is_user
+        options = {pair.option for pair in self._keys().lines(identity)}
+        names = [each for each in NodeFiles(self.directory).credentials().values if each.partition(".")[2] in options]
+        names += [_entry_name(account, name)] * is_user
         outcome = edit_everywhere(
             self.directory, self.author, lambda: is_user and self.find(account, name), send, names
         )
