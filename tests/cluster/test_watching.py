@@ -32,7 +32,8 @@ def listening(machine, signer, target="/box?events=s3:ObjectCreated:*"):
         try:
             while piece := response.read1():
                 *lines, line = (line + piece).split(b"\n")
-                keys.extend(json.loads(each)["Records"][0]["s3"]["object"]["key"] for each in lines)
+                records = [record for each in lines for record in json.loads(each)["Records"] or ()]
+                keys.extend(record["s3"]["object"]["key"] for record in records)
         except (OSError, http.client.HTTPException) as error:
             keys.append(error)
 
