@@ -273,10 +273,11 @@ def names_in(place):
 
 
 def installed(place):
-    """Like names_in(). If the database is missing, the next complete_rsync must find the file and install it."""
+    """Like names_in(). If the database is missing, the next complete_rsync must be able to install the file."""
     found = names_in(place)
     if found is None:
-        assert install(broker_at(place).database, copy_of(place), None)
+        (left,) = (each for each in Path(copy_of(place)).parent.iterdir() if not each.name.endswith("-journal"))
+        assert install(broker_at(place).database, str(left), None)
         assert names_in(place) == ["a", "b"]
     return found
 

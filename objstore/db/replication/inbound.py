@@ -12,6 +12,7 @@ import time
 import uuid
 from collections.abc import Callable
 from contextlib import closing
+from itertools import count
 from typing import Any, TypeVar
 
 from objstore.db import metadata as meta
@@ -33,6 +34,7 @@ _STAT = {ACCOUNTS: "account_stat", CONTAINERS: "container_info"}
 _ROWS = {ACCOUNTS: "container", CONTAINERS: "object"}
 _COPIED_AT_ONCE = 1000
 T = TypeVar("T")
+_serials = count()
 
 
 def merge_remote_state(connection: sqlite3.Connection, datadir: str, remote: DatabaseState, now: str) -> None:
@@ -148,12 +150,15 @@ def install(database: Database, arrived: str, final_name: str | None) -> bool:
     if database.exists or not database.read_in_thread(os.path.isfile, arrived):
         return False
     target = f"{location.directory}/{final_name}" if final_name else location.new_path
+    own = _own_path(arrived)
 
     def prepare() -> bool:
+        if not _take(fs, arrived, own):
+            return False
         try:
-            _change_file(fs, arrived, lambda connection: assign_new_id(connection, location.datadir, location.device))
+            _change_file(fs, own, lambda connection: assign_new_id(connection, location.datadir, location.device))
         except sqlite3.OperationalError:
-            if os.path.exists(arrived):
+            if os.path.isdir(os.path.dirname(own)):
                 raise
             return False  # The drive was removed after the check above.
         fs.make_directories(location.directory)
@@ -161,8 +166,9 @@ def install(database: Database, arrived: str, final_name: str | None) -> bool:
 
     def move() -> bool:
         if location.current() is not None:
+            fs.unlink(own)
             return False
-        fs.rename_durable(arrived, target)
+        fs.rename_durable(own, target)
         return True
 
     return database.shared.threads.run(location.device_path, prepare) and database.locked(move)
@@ -180,27 +186,50 @@ def install_merged(database: Database, arrived: str, now: str) -> bool:
     if current is None or not database.read_in_thread(os.path.isfile, arrived):
         return False
     identity = database.read_in_thread(identity_of, current)
+    own = _own_path(arrived)
 
-    def prepare() -> int:
+    def prepare() -> int | None:
+        if not _take(fs, arrived, own):
+            return None
+
         def change(connection: sqlite3.Connection) -> int:
             assign_new_id(connection, location.datadir, location.device)
             return _absorb_rows(connection, other, location.datadir, -1)
 
         with closing(retry_while_busy(lambda: connect(current), time.sleep)) as other:
-            return _change_file(fs, arrived, change)
+            return _change_file(fs, own, change)
 
-    def replace() -> bool:
+    def replace(after: int) -> bool:
         if location.current() != current or identity_of(current) != identity:
+            fs.unlink(own)
             return False
         with closing(retry_while_busy(lambda: connect(current), time.sleep)) as other:
             _change_file(
-                fs, arrived, lambda connection: merge_database_file(connection, other, location.datadir, now, after)
+                fs, own, lambda connection: merge_database_file(connection, other, location.datadir, now, after)
             )
-        fs.rename_durable(arrived, current)
+        fs.rename_durable(own, current)
         return True
 
-    after = database.shared.threads.run(location.device_path, prepare)
-    return database.locked(replace)
+    merged = database.shared.threads.run(location.device_path, prepare)
+    return merged is not None and database.locked(lambda: replace(merged))
+
+
+def _own_path(arrived: str) -> str:
+    """Returns the path to which one request moves a received file.
+
+    A replicator and a read repair that send a database at the same time use the same name. Under that name, one request
+    could still be writing to a file that the other has installed.
+    """
+    return f"{arrived}.{os.getpid()}.{next(_serials)}"
+
+
+def _take(fs: Fs, arrived: str, own: str) -> bool:
+    """Returns False if another request has taken the file."""
+    try:
+        fs.rename(arrived, own)
+    except FileNotFoundError:
+        return False
+    return True
 
 
 def _change_file(fs: Fs, path: str, change: Callable[[sqlite3.Connection], T]) -> T:
@@ -212,6 +241,9 @@ def _change_file(fs: Fs, path: str, change: Callable[[sqlite3.Connection], T]) -
         connection.execute("BEGIN IMMEDIATE")
         value = change(connection)
         connection.execute("COMMIT")
+    except (sqlite3.Error, OSError):
+        fs.unlink(path)  # A later transfer has another name, so failed ones would fill the drive.
+        raise
     finally:
         connection.close()
     fd = os.open(path, os.O_RDONLY)

@@ -8,6 +8,7 @@ import pytest
 
 from objstore.db.container.broker import ContainerBroker
 from objstore.db.container.sync_links import linked
+from objstore.db.replication import inbound
 from objstore.db.replication.policy_conflict import PolicyClaim, winner
 from objstore.db.sync_points import sync_points
 from objstore.runtime import green
@@ -161,6 +162,18 @@ def test_complete_rsync_never_replaces_a_database(app, tmp_path):
     arrive(tmp_path, "sdb1")
     assert rpc(app, "complete_rsync", "sender-id").status == 404
     assert os.listdir(tmp_path / "sdb1" / "tmp") == ["sender-id"]
+
+
+def test_a_second_request_for_a_received_file_cannot_take_it_from_the_first(app, tmp_path, monkeypatch):
+    put_rows(app, "a")
+    flushed(app)
+    arrive(tmp_path)
+    assign, names = inbound.assign_new_id, []
+    monkeypatch.setattr(
+        inbound, "assign_new_id", lambda *given: names.extend(os.listdir(tmp_path / "sdb2" / "tmp")) or assign(*given)
+    )
+    assert rpc(app, "complete_rsync", "sender-id", path=f"/sdb2/7/{HASH}").status == 204
+    assert names and "sender-id" not in names
 
 
 def test_rsync_then_merge_keeps_rows_of_both(app, tmp_path):
