@@ -26,10 +26,12 @@ from objstore.cluster.rebalance.changes import (
     RemoveNode,
     ReplaceDrive,
 )
+from objstore.cluster.rebalance.drive_groups import group_of
 from objstore.cluster.rebalance.local_drives import DriveInspection
 from objstore.cluster.rebalance.node_addresses import devices_of, name_of
 from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
 from objstore.cluster.setup.new_rings import WEIGHT
+from objstore.config.cluster import load_cluster
 from objstore.core.errors import DomainError
 from objstore.ring.model import Device
 
@@ -62,7 +64,7 @@ class ChangeRequest:
     is_lost: For replace, remove and remove-node, the old data is permanently lost.
     may_have_data: For add and replace, the new drive may already contain data.
     weight, zone: For add. None means the same as the node's other drives.
-    replicas, policy: For replicas, the fields of RaiseReplicas.
+    replicas, policy: For replicas, the fields of RaiseReplicas. For add, `policy` is the field of AddDrives.
     """
 
     action: str
@@ -101,7 +103,9 @@ def resolve_change(rings: RingAdmin, request: ChangeRequest) -> ResolvedChange:
     match request.action:
         case "add":
             zone = _zone(rings, node, request.zone)
-            return add(rings, node, drive, zone, request.weight, may_have_data=request.may_have_data)
+            return add(
+                rings, node, drive, zone, request.weight, may_have_data=request.may_have_data, policy=request.policy
+            )
         case "drain":
             return drain(rings, node, drive)
         case "replace":
@@ -142,6 +146,7 @@ def add(
     weight: float | None = None,
     *,
     may_have_data: bool = False,
+    policy: str = "",
 ) -> ResolvedChange:
     """Returns the change that adds a drive.
 
@@ -149,9 +154,9 @@ def add(
     weight: The drive's relative weight, or None for the cluster's usual weighting.
     """
     look = rings.inspect_drives(node, new=drive)
-    new = NewDrive(drive, weight or _weight(rings, node, look))
+    new = NewDrive(drive, weight or _weight(rings, node, look, policy))
     return ResolvedChange(
-        AddDrives(node, zone[1], (new,), zone[0]),
+        AddDrives(node, zone[1], (new,), zone[0], policy),
         look.usage.merged_with(rings.usage()),
         lambda: rings.prepare(node, drive, may_have_data=may_have_data),
     )
@@ -236,8 +241,8 @@ def drives_of(plan: ChangePlan, nodes: Mapping[str, NodeAddress]) -> list[Planne
 def command_words(change: Change) -> list[str]:
     """Returns the words of the equivalent command, without `objstore` and DIR."""
     match change:
-        case AddDrives(node=node, drives=drives):
-            return ["drive", "add", node.name, *(drive.name for drive in drives)]
+        case AddDrives(node=node, drives=drives, policy=policy):
+            return ["drive", "add", node.name, *(drive.name for drive in drives), *_policy(policy)]
         case DrainDrive(node=node, drive=drive):
             return ["drive", "drain", node.name, drive]
         case ReplaceDrive(node=node, drive=drive, by=by, is_lost=is_lost):
@@ -249,7 +254,7 @@ def command_words(change: Change) -> list[str]:
         case RemoveNode(node=node, is_lost=is_lost):
             return ["node", "remove", node.name, *_lost(is_lost)]
         case RaiseReplicas(count=count, policy=policy):
-            return ["ring", "replicas", str(count), *(["--policy", policy] if policy else [])]
+            return ["ring", "replicas", str(count), *_policy(policy)]
         case _:
             return ["ring", "continue"]
 
@@ -258,17 +263,27 @@ def _lost(is_lost: bool) -> list[str]:
     return ["--lost"] if is_lost else []
 
 
+def _policy(name: str) -> list[str]:
+    return ["--policy", name] if name else []
+
+
 def _devices(rings: RingAdmin, node: NodeAddress) -> list[Device]:
     return [device for name, ring in rings.rings.items() for device in devices_of(ring, name.partition("-")[0], node)]
 
 
-def _weight(rings: RingAdmin, node: NodeAddress, look: DriveInspection) -> float:
+def _weight(rings: RingAdmin, node: NodeAddress, look: DriveInspection, policy: str) -> float:
     """Returns the default weight of a new drive.
 
     The weight follows the drive's size if the cluster weights by size and the drive has its own file system. Otherwise
-    it is the average of the node's other drives.
+    it is the average of the node's other drives in the same group, or of the whole group if the node has none.
     """
     if look.weight is not None and rings.client is not None and rings.client.members.weights_by_size:
         return float(look.weight)
-    weights = [device.weight for device in _devices(rings, node) if device.weight > 0]
+    named = load_cluster(rings.directory.etc).policies.by_name(policy) if policy else None
+    ring = None if named is None else rings.rings.get(named.ring_name)
+    group = "" if ring is None else group_of(ring.devices)
+    peers = [device for device in _devices(rings, node) if group_of([device]) == group]
+    if ring is not None and not peers:
+        peers = [device for device in ring.devices if device is not None]
+    weights = [device.weight for device in peers if device.weight > 0]
     return sum(weights) / len(weights) if weights else WEIGHT

@@ -11,12 +11,13 @@ from __future__ import annotations
 
 import os
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from pathlib import Path
 
+from objstore.admin.drive_changes import ResolvedChange
 from objstore.admin.fan_out import query_other_nodes
 from objstore.admin.reloads import ClusterMachines, MachineRequest, refuse
 from objstore.admin.reports.cluster_report import RESPONSE_TIMEOUT_S, validate_report
@@ -37,8 +38,17 @@ from objstore.cluster.policies.advice import suitable_schemes
 from objstore.cluster.policies.definition import PolicyDefinition
 from objstore.cluster.policies.guarantees import PolicyGuarantees, guarantees_of, ring_replicas
 from objstore.cluster.policies.layout import RingLayout, measured_layout, predicted_layout
+from objstore.cluster.rebalance.changes import AddDrives
 from objstore.cluster.rebalance.coordinator import RingCoordinator
-from objstore.cluster.rebalance.new_policy import checked_policy, create_policy, model_ring, weighted_devices
+from objstore.cluster.rebalance.drive_groups import group_of
+from objstore.cluster.rebalance.new_policy import (
+    checked_policy,
+    create_policy,
+    model_ring,
+    policy_devices,
+    weighted_devices,
+)
+from objstore.cluster.rebalance.node_addresses import name_of
 from objstore.cluster.rebalance.plan import Place
 from objstore.cluster.state.members import NODES_MAX
 from objstore.config.cluster import load_cluster
@@ -63,13 +73,15 @@ class PolicyListing:
 
     is_pending: Whether its addition has not finished on this machine.
     database_replicas: The replicas that the databases have, and those that they are gaining; or None if they have
-    enough.
+    enough. They gain at most one for each of their drives.
+    own_drives: The drives of the policy's group as NODE/DRIVE, or none if it uses the common drives.
     """
 
     policy: Policy
     guarantees: PolicyGuarantees
     is_pending: bool = False
     database_replicas: tuple[int, int] | None = None
+    own_drives: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -99,7 +111,11 @@ class PolicyAdmin:
                 is_strong=policy.ring_name in self._strong_rings,
             )
             is_pending = policy_settings.is_pending(text, policy.index)
-            found.append(PolicyListing(policy, guarantees, is_pending, self._database_growth(policy)))
+            found.append(
+                PolicyListing(
+                    policy, guarantees, is_pending, self._database_growth(policy), self._own_drives(ring.devices)
+                )
+            )
         return found
 
     def recommendations(self) -> list[PolicyGuarantees]:
@@ -107,32 +123,48 @@ class PolicyAdmin:
         devices = weighted_devices(model_ring(self.directory.etc, self.policies))
         return suitable_schemes(devices, self._sizes_of(devices))
 
-    def plan(self, wanted: PolicyDefinition) -> PolicyListing:
-        """Returns a new policy as it would be once the databases have enough replicas. Raises PolicyRefused."""
-        policy = checked_policy(self.directory.etc, self.policies, wanted)
+    def plan(self, wanted: PolicyDefinition, own: Sequence[ResolvedChange] = ()) -> PolicyListing:
+        """Returns a new policy as it would be once the databases have enough replicas. Raises PolicyRefused.
+
+        own: The additions of the policy's own drives.
+        """
+        policy = checked_policy(self.directory.etc, self.policies, wanted, _additions(own))
         assert wanted.scheme is not None, "checked"
-        devices = weighted_devices(model_ring(self.directory.etc, self.policies))
+        devices = policy_devices(self.directory.etc, self.policies, wanted.name, _additions(own))
+        free = {place: size for each in own for place, size in each.usage.room.items()}
         self._check_members(devices)
         guarantees = guarantees_of(
             wanted.scheme,
             predicted_layout(devices, ring_replicas(wanted.scheme)),
             [self._grown_layout(name, policy) for name in _DATABASES],
-            self._sizes_of(devices),
+            self._sizes_of(devices, free),
             has_erasure_coding=self.policies.has_erasure_coding or policy.erasure is not None,
             is_strong="container" in self._strong_rings,
         )
-        return PolicyListing(policy, guarantees, database_replicas=self._database_growth(policy))
+        return PolicyListing(policy, guarantees, False, self._database_growth(policy), self._own_drives(devices))
 
-    def add(self, wanted: PolicyDefinition, on_step: Callable[[str], None], *, is_default: bool = False) -> Policy:
+    def add(
+        self,
+        wanted: PolicyDefinition,
+        on_step: Callable[[str], None],
+        *,
+        is_default: bool = False,
+        own: Sequence[ResolvedChange] = (),
+    ) -> Policy:
         """Adds a policy, or completes an earlier attempt. on_step() receives a description of each step."""
-        policy = self.plan(wanted).policy
+        policy = self.plan(wanted, own).policy
         self._check_machines(policy)
+        for each in own if self.policies.by_index(policy.index) is None else ():
+            assert each.prepare is not None, "an addition"
+            each.prepare()
         on_step("creating the ring")
         wanted, client = wanted._replace(engine=policy.engine), self._rings.client
         if client is None:
-            index = create_policy(self.directory.etc, RingCoordinator(self.directory.etc), wanted, Fs())
+            index = create_policy(
+                self.directory.etc, RingCoordinator(self.directory.etc), wanted, Fs(), _additions(own)
+            )
         else:
-            index = client.create_policy(wanted)
+            index = client.create_policy(wanted, _additions(own))
             client.push(is_forced=False)
         policy = replace(policy, index=index)
         last = DEFAULT if is_default else OFFER
@@ -206,18 +238,30 @@ class PolicyAdmin:
 
     def _database_growth(self, policy: Policy) -> tuple[int, int] | None:
         present = min(int(self._rings.rings[name].replica_count) for name in _DATABASES)
-        needed = database_replicas_for([policy.erasure])
+        needed = self._database_replicas(policy)
         return (present, needed) if present < needed else None
 
+    def _database_replicas(self, policy: Policy) -> int:
+        drives = min(len(weighted_devices(self._rings.rings[name])) for name in _DATABASES)
+        return min(drives, database_replicas_for([policy.erasure]))
+
+    def _own_drives(self, devices: Sequence[Device | None]) -> tuple[str, ...]:
+        found = [device for device in devices if device is not None] if group_of(devices) else []
+        return tuple(sorted(f"{name_of((each.ip, each.port), self._rings.nodes)}/{each.device}" for each in found))
+
     def _grown_layout(self, name: str, policy: Policy) -> RingLayout:
-        ring, needed = self._rings.rings[name], database_replicas_for([policy.erasure])
+        ring, needed = self._rings.rings[name], self._database_replicas(policy)
         return (
             measured_layout(ring) if ring.replica_count >= needed else predicted_layout(weighted_devices(ring), needed)
         )
 
-    def _sizes_of(self, devices: Iterable[Device | None]) -> dict[int, float]:
+    def _sizes_of(
+        self, devices: Iterable[Device | None], free: Mapping[Place, float] | None = None
+    ) -> dict[int, float]:
+        """Returns the sizes by device ID. `free` has the free bytes of drives that are in no ring yet."""
+        sizes = {**(free or {}), **self._sizes}
         places = {(device.ip, device.port, device.device): device.id for device in devices if device is not None}
-        return {places[place]: size for place, size in self._sizes.items() if place in places}
+        return {places[place]: size for place, size in sizes.items() if place in places}
 
     @cached_property
     def _sizes(self) -> Mapping[Place, float]:
@@ -251,6 +295,10 @@ class PolicyAdmin:
                             drive.number("size_bytes") / sharing
                         )
         return sizes
+
+
+def _additions(own: Sequence[ResolvedChange]) -> list[AddDrives]:
+    return [each.change for each in own if isinstance(each.change, AddDrives)]
 
 
 def _file_system(path: Path) -> tuple[int, int] | None:

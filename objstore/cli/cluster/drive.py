@@ -41,6 +41,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="add: the drive's relative weight (default: 1 per gigabyte, or the same as the node's other drives)",
     )
     parser.add_argument("--zone", type=int, help="add: the failure domain of a node without drives")
+    parser.add_argument("--policy", metavar="NAME", help="add: make it one of this policy's own drives")
     parser.add_argument(
         "--keep-data", action="store_true", help="add, replace: accept a new drive that already contains data"
     )
@@ -61,6 +62,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         may_have_data=arguments.keep_data,
         weight=arguments.weight,
         zone=arguments.zone,
+        policy=arguments.policy or "",
     )
     return request_change(request, arguments, terminal)
 
@@ -70,7 +72,7 @@ def _check_usage(arguments: argparse.Namespace) -> None:
         raise CommandError(
             "drive replace takes DIR NODE OLD NEW, or OLD alone; other actions take one DRIVE", code=USAGE
         )
-    for option, action in (("weight", "add"), ("zone", "add")):
+    for option, action in (("weight", "add"), ("zone", "add"), ("policy", "add")):
         if getattr(arguments, option) is not None and arguments.action != action:
             raise CommandError(f"--{option} applies only to drive {action}", code=USAGE)
     if arguments.keep_data and arguments.action not in ("add", "replace"):

@@ -8,12 +8,16 @@ from collections.abc import Iterator
 from typing import Any
 
 from objstore.admin import journal
+from objstore.admin.drive_changes import ResolvedChange
 from objstore.admin.policies import PolicyAdmin, PolicyListing
+from objstore.admin.rings import RingAdmin
 from objstore.cli.cluster.arguments import add_directory, existing_directory
 from objstore.cli.cluster.init import policy_definition
+from objstore.cli.cluster.own_drives import own_drives
 from objstore.cli.cluster.policy_view import listing_lines
 from objstore.cli.cluster.ring_changes import as_command_errors, confirm_change
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
+from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.policies.advice import suitable_schemes, uniform_devices
 from objstore.cluster.policies.guarantees import PolicyGuarantees, describe_scheme, scheme_text
 from objstore.core.sizes import parse_size
@@ -24,6 +28,7 @@ example:
   objstore policy recommend ~/cluster            recommend a scheme for the cluster's drives
   objstore policy recommend --nodes 3 --drives 2 --size 8TB      the same for a cluster that does not exist yet
   objstore policy add ~/cluster cold:4+2         add an erasure-coded policy on all nodes, without downtime
+  objstore policy add ~/cluster cold:4+2 --own-drives hdd1 hdd2  give it these new drives of every node
   objstore policy add ~/cluster gold:3:files --default
   objstore policy default ~/cluster cold         use this policy for new buckets that request none
 
@@ -42,6 +47,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "policy", metavar="NAME[:SCHEME[:ENGINE]]", type=policy_definition, nargs="?", help="for add and default"
     )
     parser.add_argument("--default", action="store_true", help="add: also make it the default policy")
+    parser.add_argument(
+        "--own-drives", nargs="+", default=[], metavar="[NODE/]DRIVE", help="add: store it only on these new drives"
+    )
     parser.add_argument("--plan", action="store_true", help="add: show what the policy would tolerate, and stop")
     parser.add_argument("--yes", action="store_true", help="add: do not prompt for confirmation")
     parser.add_argument("--json", action="store_true", help="print the result as JSON")
@@ -62,8 +70,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         )
     if (arguments.policy is not None) != (action in ("add", "default")):
         raise CommandError("policy add and policy default take DIR and a policy; the others take only DIR", code=USAGE)
-    if action != "add" and (arguments.default or arguments.plan):
-        raise CommandError("--default and --plan apply only to policy add", code=USAGE)
+    if action != "add" and (arguments.default or arguments.plan or arguments.own_drives):
+        raise CommandError("--own-drives, --default and --plan apply only to policy add", code=USAGE)
     with as_command_errors():
         return _ACTIONS[action](arguments, terminal)
 
@@ -77,7 +85,7 @@ def _list(arguments: argparse.Namespace, terminal: Terminal) -> int:
     for listing in listings:
         for line in listing_lines(listing, is_default=listing.policy == admin.policies.default):
             terminal.say(line)
-    if len(listings) > 1:
+    if len(listings) > len({listing.own_drives for listing in listings}):
         terminal.say("The policies share the drives, so each capacity is that of a cluster with no other data.")
     return OK
 
@@ -113,15 +121,23 @@ def _add(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if arguments.json and not (arguments.yes or arguments.plan):
         raise CommandError("--json cannot prompt for confirmation: add --yes, or --plan for a preview", code=USAGE)
     directory = existing_directory(arguments)
+    with own_drives(RingAdmin(directory), arguments.own_drives) as own:
+        return _add_on(directory, own, arguments, terminal)
+
+
+def _add_on(
+    directory: ClusterDirectory, own: list[ResolvedChange], arguments: argparse.Namespace, terminal: Terminal
+) -> int:
     admin, say = PolicyAdmin(directory), (lambda _: None) if arguments.json else terminal.say
-    planned = admin.plan(arguments.policy)
+    planned = admin.plan(arguments.policy, own)
     for line in listing_lines(planned, is_default=arguments.default, is_planned=True):
         say(line)
     if not arguments.plan:
         if not confirm_change(arguments, terminal):
             return FAILED
-        name = admin.add(arguments.policy, say, is_default=arguments.default).name
+        name = admin.add(arguments.policy, say, is_default=arguments.default, own=own).name
         words = ["policy", "add", str(arguments.policy), *["--default"] * arguments.default]
+        words += ["--own-drives", *planned.own_drives] if own else []
         journal.note(directory, journal.current_author(terminal.environ), *words)
         say(f"done; create a bucket in it with: objstore bucket create BUCKET --policy {name}")
     if arguments.json:
@@ -149,6 +165,7 @@ def _to_json(listing: PolicyListing, is_default: bool) -> dict[str, Any]:
         "is_default": is_default,
         "is_deprecated": policy.is_deprecated,
         "is_pending": listing.is_pending,
+        "own_drives": listing.own_drives,
         **listing.guarantees.to_json(),
     }
 

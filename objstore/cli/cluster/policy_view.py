@@ -7,6 +7,8 @@ from collections.abc import Iterator
 from objstore.admin.policies import PolicyListing
 from objstore.cluster.policies.guarantees import describe_scheme
 
+_DRIVES_SHOWN = 12
+
 
 def listing_lines(listing: PolicyListing, *, is_default: bool, is_planned: bool = False) -> Iterator[str]:
     """Yields a heading and the guarantees. A planned policy has the guarantees that it will eventually have."""
@@ -14,6 +16,9 @@ def listing_lines(listing: PolicyListing, *, is_default: bool, is_planned: bool 
     state = "unfinished" if listing.is_pending else "deprecated" if policy.is_deprecated else "default" * is_default
     name = f"{policy.name} ({state})" if state and not (is_planned and policy.is_deprecated) else policy.name
     yield f"{name}: {describe_scheme(guarantees.scheme)}, {policy.engine} engine"
+    if drives := listing.own_drives:
+        more = f" and {len(drives) - _DRIVES_SHOWN} more" if len(drives) > _DRIVES_SHOWN else ""
+        yield f"  Own drives: {', '.join(drives[:_DRIVES_SHOWN])}{more}"
     yield from guarantees.lines()
     if listing.is_pending:
         yield "  Clients cannot choose it yet. Repeat `objstore policy add` to finish."

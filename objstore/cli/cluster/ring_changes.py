@@ -69,9 +69,15 @@ def change_of(request: ChangeRequest, arguments: argparse.Namespace, terminal: T
             yield RemoteChange(console, request)
             return
         rings = RingAdmin(existing_directory(arguments))
-        with with_linked_names(rings, request) as linked:
-            named = replace(linked, drive=_name(linked.drive, rings, linked), by=_name(linked.by, rings, linked))
+        with with_drive_names(rings, request) as named:
             yield LocalChange(rings, drive_changes.resolve_change(rings, named), current_author(terminal.environ))
+
+
+@contextmanager
+def with_drive_names(rings: RingAdmin, request: ChangeRequest) -> Iterator[ChangeRequest]:
+    """Yields the request with the names of its drives instead of their paths."""
+    with with_linked_names(rings, request) as linked:
+        yield replace(linked, drive=_name(linked.drive, rings, linked), by=_name(linked.by, rings, linked))
 
 
 @contextmanager

@@ -181,10 +181,12 @@ class NodeAdmission:
 
     def _drives(self, applicant: Applicant, node: ClusterMember) -> AddDrives | None:
         """Returns the change that adds the applicant's drives that are in no ring yet, or None if there are none."""
+        servers = {(node.ip, node.ports[kind]) for kind in STORAGE_KINDS}
         present = {
             device.device
-            for device in load(self._directory.etc / "account.ring.gz").devices
-            if device is not None and (device.ip, device.port) == (node.ip, node.ports["account"])
+            for path in self._directory.etc.glob("*.ring.gz")
+            for device in load(path).devices
+            if device is not None and (device.ip, device.port) in servers
         }
         new = tuple(NewDrive(name, float(weight)) for name, weight in applicant.drives.items() if name not in present)
         return AddDrives(address_of(node), node.zone_number, new) if new else None

@@ -90,6 +90,7 @@ ROUTES = {
     ("GET", "/v1/engines"): _Route(Agent.engines, 0),
     ("PUT", "/v1/engines"): _Route(Agent.put_engines, 1 << 17),
     ("POST", "/v1/policies"): _Route(Agent.create_policy, _SMALL),
+    ("POST", "/v1/policies/own-drives"): _Route(Agent.create_policy, _CHANGE),
     ("PUT", "/v1/policies"): _Route(Agent.put_policy, _SMALL),
     ("PUT", "/v1/users"): _Route(Agent.change_user, 1 << 15),
     ("PUT", "/v1/access-keys"): _Route(Agent.put_access_keys, 1 << 19),

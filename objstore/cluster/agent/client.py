@@ -23,7 +23,7 @@ from objstore.cluster.agent.rpc import (
 from objstore.cluster.agent.service import own_membership
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.policies.definition import PolicyDefinition
-from objstore.cluster.rebalance.changes import Change
+from objstore.cluster.rebalance.changes import AddDrives, Change, to_json
 from objstore.cluster.rebalance.local_drives import DriveInspection
 from objstore.cluster.rebalance.messages import encode_request, plan_of
 from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
@@ -94,11 +94,13 @@ class CoordinatorClient:
             )
         return unpacked(response)[1]
 
-    def create_policy(self, wanted: PolicyDefinition) -> int:
+    def create_policy(self, wanted: PolicyDefinition, own: Sequence[AddDrives] = ()) -> int:
         """Creates the ring of a policy unless it exists, and returns the policy's index."""
-        body = json.dumps({"policy": str(wanted)}).encode()
+        body = json.dumps({"policy": str(wanted), "drives": [to_json(each) for each in own]}).encode()
+        # The coordinator of an earlier release would ignore the drives, so they have a path that it refuses.
+        path = "/v1/policies/own-drives" if own else "/v1/policies"
         with self._at_coordinator() as coordinator:
-            response = self._calls.body_of(coordinator, "POST", "/v1/policies", body, timeout_s=PLAN_S)
+            response = self._calls.body_of(coordinator, "POST", path, body, timeout_s=PLAN_S)
         return Fields.parse(response, "response").number("index")
 
     def facts(self, timeout_s: float = REQUEST_TIMEOUT_S) -> ClusterView:

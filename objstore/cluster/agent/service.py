@@ -36,6 +36,7 @@ from objstore.cluster.health.backfill import NodeDriveMonitor
 from objstore.cluster.health.convergence import Convergence
 from objstore.cluster.local import engine_state, policy_state, traffic_settings
 from objstore.cluster.policies.definition import PolicyDefinition
+from objstore.cluster.rebalance.changes import AddDrives, from_json
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.foreign_nodes import ForeignNodes
 from objstore.cluster.rebalance.local_drives import LocalDrives
@@ -62,6 +63,7 @@ from objstore.cluster.trust.cluster_key import parse as parse_key
 from objstore.cluster.trust.signature import Verifier
 from objstore.cluster.trust.token_store import TokenStore
 from objstore.config.errors import ConfigError
+from objstore.core.ellipses import NAMES_MAX
 from objstore.core.errors import DomainError
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.concurrency.timed_calls import call_on_drives
@@ -265,13 +267,18 @@ class Agent:
         return packed(rings, members.term)
 
     def create_policy(self, body: bytes) -> bytes:
-        """Creates the ring of the policy in a body {"policy": "cold:4+2:packed"}, and returns {"index"}."""
+        """Creates the ring of the policy in a body {"policy": "cold:4+2", "drives": []}, and returns {"index"}."""
+        fields = Fields.parse(body, "body")
         try:
-            wanted = PolicyDefinition.parse(Fields.parse(body, "body").text("policy"))
+            wanted = PolicyDefinition.parse(fields.text("policy"))
+            changes = (
+                [from_json(each.plain()) for each in fields.objects("drives", NAMES_MAX)] if "drives" in fields else []
+            )
         except ValueError as error:
             raise BadFields(f"policy: {error}") from None
+        own = [each for each in changes if isinstance(each, AddDrives)]
         with self._as_coordinator():
-            index = create_policy(self._directory.etc, self._coordinator, wanted, self._fs)
+            index = create_policy(self._directory.etc, self._coordinator, wanted, self._fs, own)
         self.wake()
         return json.dumps({"index": index}).encode()
 

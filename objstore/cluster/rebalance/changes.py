@@ -58,13 +58,17 @@ class NewDrive:
 
 @dataclass(frozen=True, slots=True)
 class AddDrives:
-    """The addition of drives to all rings. The node may be new. `zone` is the failure domain of all the node's
-    drives."""
+    """The addition of drives. The node may be new.
+
+    zone: The failure domain of all the node's drives.
+    policy: A policy whose group the drives join (drive_groups.py), or "" for the common drives.
+    """
 
     node: NodeAddress
     zone: int
     drives: tuple[NewDrive, ...]
     region: int = 1
+    policy: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,6 +162,8 @@ def to_json(change: Change) -> dict[str, Any]:
         fields["node"] = address_to_json(fields["node"])
     if "drives" in fields:
         fields["drives"] = [{"name": drive.name, "weight": drive.weight} for drive in fields["drives"]]
+        if not fields["policy"]:
+            del fields["policy"]  # The coordinators of earlier releases refuse this field.
     return {"change": _NAMES[type(change)], **fields}
 
 
@@ -177,7 +183,8 @@ def from_json(value: object) -> Change:
     node = address_from_json(fields.get("node"))
     if kind is AddDrives:
         drives = tuple(_new_drive(each) for each in fields.list_of("drives", DRIVES_MAX))
-        return AddDrives(node, fields.integer("zone", 0, _NUMBER_MAX), drives, fields.integer("region", 0, _NUMBER_MAX))
+        zone, region = (fields.integer(name, 0, _NUMBER_MAX) for name in ("zone", "region"))
+        return AddDrives(node, zone, drives, region, "" if fields.get("policy") is None else fields.text("policy"))
     if kind is DrainDrive:
         return DrainDrive(node, fields.text("drive"))
     if kind is ReplaceDrive:

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Protocol
 
 from objstore.cluster.rebalance.changes import Change, Continue, RaiseReplicas, RemoveNode
-from objstore.cluster.rebalance.device_changes import ChangeRefused, is_affected, unknown_target_message
+from objstore.cluster.rebalance.device_changes import ChangeRefused, affected_rings, unknown_target_message
 from objstore.cluster.rebalance.placement import RingPlacement, place
 from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
 from objstore.cluster.rebalance.replica_growth import plan_growth
@@ -315,7 +315,10 @@ class RingCoordinator:
             return _Decision(ChangePlan(snapshot.manifest.version, (), (str(error.problems[0]),)), {}, ())
         if isinstance(change, RaiseReplicas):
             return self._decide_growth(change, snapshot, policies, usage)
-        affected = [name for name, builder in builders.items() if is_affected(name, builder, change)]
+        try:
+            affected = affected_rings(change, builders, policies)
+        except ChangeRefused as error:
+            return _Decision(ChangePlan(snapshot.manifest.version, (), error.reasons), {}, ())
         if not affected and not refusals:
             if builders and isinstance(change, RemoveNode):
                 note = f"{change.node.name} has no drives in the rings, so the rings do not change"

@@ -19,6 +19,8 @@ from objstore.cluster.rebalance.changes import (
     RemoveNode,
     ReplaceDrive,
 )
+from objstore.cluster.rebalance.drive_groups import drives_in_use, group_of, meta_of, receiving_rings
+from objstore.core.policy import Policies
 from objstore.ring.builder.new_device import NewDevice, normal_host
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.model import Device
@@ -40,6 +42,20 @@ def kind_of(ring: str) -> str:
 def is_affected(ring: str, builder: RingBuilder, change: DriveChange) -> bool:
     """Returns whether a change affects this ring. A drive need not be in every ring."""
     return isinstance(change, AddDrives | Continue) or bool(affected_devices(ring, builder, change))
+
+
+def affected_rings(change: DriveChange, builders: Mapping[str, RingBuilder], policies: Policies) -> list[str]:
+    """Returns the names of the rings that a change affects. Raises ChangeRefused."""
+    if not builders or not isinstance(change, AddDrives):
+        return [name for name, builder in builders.items() if is_affected(name, builder, change)]
+    rings = {name: builder.devices for name, builder in builders.items()}
+    try:
+        names = receiving_rings(change, rings, policies)
+    except ValueError as error:
+        raise ChangeRefused(str(error)) from None
+    if used := drives_in_use(change, {name: rings[name] for name in rings if name not in names}):
+        raise ChangeRefused(f"{used[0]} is already in the ring of another policy; see: objstore policy list")
+    return names
 
 
 def unknown_target_message(change: DriveChange, builders: Mapping[str, RingBuilder]) -> str:
@@ -122,8 +138,8 @@ def _add(builder: RingBuilder, ring: str, change: AddDrives) -> list[str]:
                 f"run: objstore drive replace DIR {node.name} {drive.name}"
             )
         known.add(drive.name)
-        port = node.port(kind_of(ring))
-        builder.add_device(NewDevice(change.zone, node.ip, port, drive.name, drive.weight, region=change.region))
+        port, meta = node.port(kind_of(ring)), meta_of(group_of(builder.devices))
+        builder.add_device(NewDevice(change.zone, node.ip, port, drive.name, drive.weight, change.region, meta=meta))
     return [f"{node.name}/{drive.name} gets weight {drive.weight:g}{_beside(before)}" for drive in change.drives]
 
 

@@ -17,8 +17,11 @@ from objstore.cluster.local.traffic_settings import replace_swift_conf
 from objstore.cluster.policies.advice import refusal_with_advice
 from objstore.cluster.policies.definition import PolicyDefinition
 from objstore.cluster.policies.guarantees import erasure_of, ring_replicas
+from objstore.cluster.rebalance.changes import AddDrives
 from objstore.cluster.rebalance.coordinator import RingCoordinator
+from objstore.cluster.rebalance.drive_groups import drives_in_use, group_devices, group_of
 from objstore.cluster.setup.new_rings import RingPlan, first_builder
+from objstore.cluster.state.ring_manifest import RING_SUFFIX
 from objstore.config.cluster import load_cluster
 from objstore.core.policy import LEGACY_NAME, POLICY_NAME, Policies, Policy, policy_directory
 from objstore.ring.formats.ring_file import load
@@ -26,27 +29,31 @@ from objstore.ring.model import Device, Ring
 from objstore.runtime.disk.fs import Fs
 
 
-def create_policy(etc: Path, coordinator: RingCoordinator, wanted: PolicyDefinition, fs: Fs) -> int:
+def create_policy(
+    etc: Path, coordinator: RingCoordinator, wanted: PolicyDefinition, fs: Fs, own: Sequence[AddDrives] = ()
+) -> int:
     """Creates a policy's ring and its pending section unless they exist, and returns its index.
+
+    own: The drives of a new group (drive_groups.py). Without any, the policy gets the drives of the default policy.
 
     Raises PolicyRefused, ConfigError, and the errors of RingCoordinator.
     """
     with swift_conf_lock(etc, fs):
         known = load_cluster(etc).policies
-        policy = checked_policy(etc, known, wanted)
+        policy = checked_policy(etc, known, wanted, own)
         if known.by_index(policy.index) is None:
             assert wanted.scheme is not None, "checked"
-            model = model_ring(etc, known)
-            plan = RingPlan(ring_replicas(wanted.scheme), model.part_power)
+            plan = RingPlan(ring_replicas(wanted.scheme), model_ring(etc, known).part_power)
+            builder = first_builder(policy.ring_name, plan, policy_devices(etc, known, wanted.name, own))
             # The ring comes first, because a node does not start with a policy that has none.
-            coordinator.add_ring(policy.ring_name, first_builder(policy.ring_name, plan, weighted_devices(model)))
+            coordinator.add_ring(policy.ring_name, builder)
             text = policy_settings.with_pending_policy(policy_settings.read_text(etc), known, policy)
             replace_swift_conf(etc, text, fs)
         coordinator.schedule_database_growth()
         return policy.index
 
 
-def checked_policy(etc: Path, known: Policies, wanted: PolicyDefinition) -> Policy:
+def checked_policy(etc: Path, known: Policies, wanted: PolicyDefinition, drives: Sequence[AddDrives] = ()) -> Policy:
     """Returns the policy that exists with this definition, or the one that would be added.
 
     Raises PolicyRefused or RingFileError.
@@ -58,6 +65,7 @@ def checked_policy(etc: Path, known: Policies, wanted: PolicyDefinition) -> Poli
     engine = wanted.engine or known.default.convert_to or known.default.engine
     scheme, replicas = erasure_of(wanted.scheme), ring_replicas(wanted.scheme)
     policy = new_policy(_free_index(etc, known), wanted.name, scheme, engine)
+    devices = policy_devices(etc, known, wanted.name, drives)
     if (own := same_policy(known, policy)) is not None:
         found = load(etc / f"{own.ring_name}.ring.gz").replica_count
         if abs(found - replicas) > 0.01 or wanted.engine not in ("", own.engine):
@@ -65,7 +73,6 @@ def checked_policy(etc: Path, known: Policies, wanted: PolicyDefinition) -> Poli
                 f"the policy {own.name} exists with other replicas or another engine; choose another name"
             )
         return own
-    devices = weighted_devices(model_ring(etc, known))
     if scheme is not None and (refusal := refusal_with_advice(scheme, devices)):
         raise PolicyRefused(refusal)
     if not 1 <= replicas <= len(devices):
@@ -73,8 +80,29 @@ def checked_policy(etc: Path, known: Policies, wanted: PolicyDefinition) -> Poli
     return policy
 
 
+def policy_devices(etc: Path, known: Policies, name: str, own: Sequence[AddDrives]) -> Sequence[Device]:
+    """Returns the drives that a policy has or would get. Raises PolicyRefused or RingFileError."""
+    if (present := known.by_name(name)) is not None:
+        ring = load(etc / f"{present.ring_name}{RING_SUFFIX}")
+        grouped = {present.ring_name: ring.devices} if group_of(ring.devices) else {}
+        if any(len(drives_in_use(each, grouped)) < len(each.drives) for each in own):
+            raise PolicyRefused(
+                f"the policy {present.name} exists with other drives; choose another name, or add a drive to its own "
+                f"ones with: objstore drive add DIR NODE DRIVE --policy {present.name}"
+            )
+        return weighted_devices(ring)
+    rings = "account", "container", *(policy.ring_name for policy in known)
+    devices = {each: load(etc / f"{each}{RING_SUFFIX}").devices for each in rings} if own else {}
+    if used := [drive for each in own for drive in drives_in_use(each, devices)]:
+        raise PolicyRefused(
+            f"{', '.join(used[:5])}: a policy's own drives must not be in use; free each one with objstore drive drain "
+            "and objstore drive remove"
+        )
+    return group_devices(name, own) or weighted_devices(model_ring(etc, known))
+
+
 def model_ring(etc: Path, known: Policies) -> Ring:
-    """Returns the ring whose drives and partition power a new policy gets. Raises RingFileError."""
+    """Returns the ring whose partition power and, by default, drives a new policy gets. Raises RingFileError."""
     return load(etc / f"{known.default.ring_name}.ring.gz")
 
 

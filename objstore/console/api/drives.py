@@ -65,8 +65,8 @@ def _request(fields: Fields) -> ChangeRequest:
         raise BadFields(f"action: expected {', '.join(ACTIONS[:-1])} or {ACTIONS[-1]}")
     if action == "continue":
         return ChangeRequest(action)
+    policy = fields.text("policy", _NAME_MAX) if "policy" in fields else ""
     if action == "replicas":
-        policy = fields.text("policy", _NAME_MAX) if "policy" in fields else ""
         return ChangeRequest(action, replicas=fields.number("replicas", 1, REPLICAS_MAX), policy=policy)
     return ChangeRequest(
         action,
@@ -77,6 +77,7 @@ def _request(fields: Fields) -> ChangeRequest:
         may_have_data="may_have_data" in fields and fields.truth("may_have_data"),
         weight=_weight(fields),
         zone=fields.number("zone") if "zone" in fields else None,
+        policy=policy,
     )
 
 
