@@ -90,7 +90,7 @@ def _subject(directory: ClusterDirectory, kind: str, name: str) -> LimitSubject:
 
 
 def _check_user(directory: ClusterDirectory, name: str) -> list[str]:
-    """Returns the warnings about a name that may be nobody's. Raises SettingRefused if it is only an access key."""
+    """Returns the warnings about a name that may be unknown. Raises SettingRefused if it is only an access key."""
     try:
         found = look_up_user(directory, name)
     except (ConfigError, DomainError, OSError):

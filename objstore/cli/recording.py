@@ -6,12 +6,11 @@ A command line can contain secrets, so a record shows the values of only those a
 from __future__ import annotations
 
 import argparse
-import os
 import shlex
 import time
 import uuid
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, suppress
 from pathlib import Path
 
 from objstore.admin import journal
@@ -24,6 +23,7 @@ from objstore.config.errors import EX_CONFIG, ConfigError
 from objstore.core.activity.json_lines import json_lines
 from objstore.core.activity.record import COMMAND, RequestRecord
 from objstore.core.activity.redaction import REDACTED
+from objstore.runtime.process.current import acting_as
 
 _SHOWN_ARGUMENTS = frozenset(
     """
@@ -89,20 +89,9 @@ def recorded(run: Callable[[], int], swift_dir: Path | None, action: str, detail
             _store(record, swift_dir, before, terminal)
 
 
-@contextmanager
-def as_owner_of(swift_dir: Path) -> Iterator[None]:
+def as_owner_of(swift_dir: Path) -> AbstractContextManager[None]:
     """Makes root act as the owner of swift.conf, so that the servers can append to the files that a command creates."""
-    owner, group = (swift_dir / FILE_NAME).stat(), os.getegid()
-    if os.geteuid() != 0 or owner.st_uid == 0:
-        yield
-        return
-    os.setegid(owner.st_gid)
-    os.seteuid(owner.st_uid)
-    try:
-        yield
-    finally:
-        os.seteuid(0)
-        os.setegid(group)
+    return acting_as((swift_dir / FILE_NAME).stat())
 
 
 def _words(values: Mapping[str, object]) -> Iterator[str]:

@@ -12,7 +12,7 @@ contains one of them.
 The source and the destination of a moving replica share a slot (joint_quorum.py). Neither counts until both have
 responded. A server that lists one of them lists the slot, because its ring is the one before the move or the one after.
 
-A ring that gains a replica omits nobody, and its majorities need not meet those of a ring with fewer:
+A ring that gains a replica omits no drive, and its majorities need not meet those of a ring with fewer:
 
     this proxy's ring   A
     a newer ring        A B C      B and C are a majority

@@ -8,8 +8,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable, Collection, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
 from objstore.cluster.local.conversion_report import DriveReport, remove_report
@@ -21,6 +20,7 @@ from objstore.config.inifile import DEFAULT
 from objstore.daemon.settings import RECON_DIRECTORY
 from objstore.node.converter import NodeConverter
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.process.current import acting_as
 from objstore.runtime.process.table import ONCE, ProcessInfo, objstore_processes
 
 _SERVER_FILES = ("object-server.conf", "object-server.conf.d", "object-server/*.conf*", "*/object-server.conf")
@@ -76,7 +76,7 @@ def _convert(
 ) -> None:
     cluster = load_cluster(etc)
     converter = NodeConverter(cluster, server, _cache_of(server), policies)
-    with _as_owner_of(server.devices):
+    with acting_as(_owner_of(server.devices)):
         try:
             for drives in converter.run():
                 on_progress(drives)
@@ -86,22 +86,10 @@ def _convert(
             converter.stop()
 
 
-@contextmanager
-def _as_owner_of(devices: Path) -> Iterator[None]:
-    """Makes root write as the owner of the objects, because the servers could not change the files of root."""
+def _owner_of(devices: Path) -> os.stat_result | None:
+    """Returns the status of a directory of objects that belongs to a user other than root."""
     found = [path.stat() for path in devices.glob("*/objects*")] if os.geteuid() == 0 else []
-    owner = next((each for each in found if each.st_uid), None)
-    if owner is None:
-        yield
-        return
-    group = os.getegid()
-    os.setegid(owner.st_gid)
-    os.seteuid(owner.st_uid)
-    try:
-        yield
-    finally:
-        os.seteuid(0)
-        os.setegid(group)
+    return next((each for each in found if each.st_uid), None)
 
 
 def _cache_of(server: ServerFile) -> Path:

@@ -40,7 +40,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     subject = parser.add_mutually_exclusive_group()
     subject.add_argument("--user", metavar="ACCOUNT:USER", help="a user of any kind, or ACCOUNT:role/NAME")
     subject.add_argument("--account", help="all its users and temporary URLs together")
-    subject.add_argument("--bucket", help="a bucket, whoever uses it")
+    subject.add_argument("--bucket", help="all users of a bucket together")
     parser.add_argument("--requests", metavar="N", type=int, help="requests per second, or 0")
     parser.add_argument("--bandwidth", metavar="SIZE", type=_size, help="bytes per second, in and out together, or 0")
     parser.add_argument("--json", action="store_true", help="print one JSON object")

@@ -122,7 +122,7 @@ def _read_key(drive: Path) -> tuple[str, str] | None:
 
 
 def _drives_in_use(directory: ClusterDirectory) -> Iterator[Path]:
-    """Yields the node's drives as their operator names them, unless they are absent or belong to somebody else."""
+    """Yields the node's drives as their operator names them, unless they are absent or belong to another user."""
     own_id = cluster_id(load_cluster(directory.etc).secrets)
     for node in node_places(directory):
         mount_check = any(server.settings.mount_check for server in node.servers)

@@ -4,7 +4,7 @@
     DIR/cache/records/watched       its modification time is that of the last trace or search
     DIR/cache/records/NAME.cursor   the first line that is not yet queued for the audit target NAME
 
-The node's proxy workers, its console and its commands append to the spool while the audit log is on or somebody is
+The node's proxy workers, its console and its commands append to the spool while the audit log is on or a user is
 watching. Traces, searches and audit targets read from it. Methods block and raise OSError, unless they say otherwise.
 """
 

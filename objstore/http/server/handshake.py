@@ -55,7 +55,7 @@ class ConnectionAdmission:
     admits_address: Returns whether a caller's address suffices while the policy requires no proof.
     is_public: Returns whether a request needs no admission at all.
     is_other_server: Takes the address that a caller dialled and the local address of its connection, and returns
-    whether the caller meant another server. Whoever holds that server's port must not be able to relay a handshake.
+    whether the caller meant another server. A process on that server's port must not be able to relay a handshake.
     """
 
     source: TrafficSource

@@ -25,7 +25,7 @@ _NO_HEADERS: Mapping[str, str] = {}
 class ReceivedRecord:
     """One received record. The function that commits it sets `method`, `status` and `headers`.
 
-    is_held: Whether the server awaits the caller's confirmation. Whoever sets it must call release() in the end.
+    is_held: Whether the server awaits the caller's confirmation. Code that sets it must call release() in the end.
     """
 
     __slots__ = ("channel", "id", "fields", "body", "received_s", "method", "status", "headers", "is_held")

@@ -14,7 +14,8 @@ import signal
 import socket
 import sys
 import warnings
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from functools import cache
 
 from setproctitle import setproctitle
@@ -44,6 +45,22 @@ os.register_at_fork(after_in_child=own_pid.cache_clear)
 def set_title(role: str, node: str, directory: str) -> None:
     """Makes `ps` show this process as "objstore <role> <node> <DIR>"."""
     setproctitle(f"objstore {role} {node} {directory}")
+
+
+@contextmanager
+def acting_as(owner: os.stat_result | None) -> Iterator[None]:
+    """Makes root act as the owner of a file, so that servers which run as that user can change what it creates."""
+    if owner is None or os.geteuid() != 0 or owner.st_uid == 0:
+        yield
+        return
+    group = os.getegid()
+    os.setegid(owner.st_gid)
+    os.seteuid(owner.st_uid)
+    try:
+        yield
+    finally:
+        os.seteuid(0)
+        os.setegid(group)
 
 
 def die_with_parent(parent_pid: int) -> None:

@@ -7,7 +7,7 @@ A transaction holds the log's lock, and commits in this order:
 3. The head is overwritten, which shows the records to all readers.
 4. If the tail is full, it is merged into the index. A busy server avoids that with merge_beside_writes().
 
-Whoever finds the volume longer than the head says runs recovery first, so a crash at any step is harmless.
+A process that finds the volume longer than the head says runs recovery first, so a crash at any step is harmless.
 
 The index has a lock of its own, whose holder never waits for the log's lock.
 """

@@ -159,7 +159,7 @@ class IdentityImport:
             self._observer.identity_changed(kind, name, is_removed=False)
 
     def _is_unused_built_in(self, kind: str, name: str) -> bool:
-        """Returns whether a policy is a built-in one that the source may redefine, because nobody here has it."""
+        """Returns whether a policy is a built-in one that the source may redefine, because it is not attached here."""
         here = self._destination
         if kind != POLICY or name not in MINIO_POLICIES or here.policies[name] != built_in_policy(name):
             return False

@@ -31,7 +31,7 @@ class NodeRecorder:
         self._writers = [_Writer(name, write, self._node, buffer_bytes_max) for name, write in writes.items()]
 
     def add(self, records: Sequence[RequestRecord]) -> None:
-        """Takes records, and keeps them if the audit log is on or somebody is watching. It is a RecordConsumer."""
+        """Takes records, and keeps them if the audit log is on or a trace is running. It is a RecordConsumer."""
         if self.is_wanted():
             lines = json_lines(records, self._node)
             for writer in self._writers:
