@@ -30,6 +30,7 @@ from objstore.core.events.targets import is_target_name
 from objstore.core.hashing import HashSecrets
 from objstore.core.limits import Limits
 from objstore.core.policy import (
+    CLASS_NAME,
     EC_TYPES,
     ERASURE_CODING,
     FILE_ENGINE,
@@ -179,6 +180,9 @@ class PolicySettings(Settings):
     )
     deprecated: bool = setting(
         "no", boolean, "Refuse new containers with this policy. Existing ones stay readable and writable."
+    )
+    storage_classes: tuple[str, ...] = setting(
+        "", names, "The S3 storage classes whose objects this policy stores. Change them with `objstore policy`."
     )
     diskfile_module: str = setting(
         "",
@@ -339,6 +343,7 @@ def _policy(ini: IniFile, section: str, problems: list[ConfigProblem]) -> Policy
         engine,
         settings.convert_to,
         scheme,
+        settings.storage_classes,
     )
 
 
@@ -373,6 +378,9 @@ def _name_problems(settings: PolicySettings, index: int) -> list[tuple[str, str,
             invalid.append((key, name, "letters, digits and dashes"))
         elif name.lower() == LEGACY_NAME.lower() and index != LEGACY_INDEX:
             invalid.append((key, name, f"another name: {LEGACY_NAME} belongs to index {LEGACY_INDEX}"))
+    for name in settings.storage_classes:
+        if not CLASS_NAME.fullmatch(name):
+            invalid.append(("storage_classes", name, "up to 64 capital letters, digits, _ and -, but not STANDARD"))
     if settings.diskfile_module not in _ENGINES:
         invalid.append(
             (

@@ -14,6 +14,10 @@ from functools import lru_cache
 LEGACY_INDEX = 0
 LEGACY_NAME = "Policy-0"
 POLICY_NAME = re.compile(r"[A-Za-z0-9-]+")
+STANDARD_CLASS = "STANDARD"
+"""The storage class of objects that are in their bucket's own policy."""
+CLASS_NAME = re.compile(rf"(?!{STANDARD_CLASS}\Z)[A-Z][A-Z0-9_-]{{0,63}}")
+"""The storage classes that can be mapped to a policy."""
 FILE_ENGINE, PACKED_ENGINE, UNPACKING_ENGINE, MEMORY_ENGINE = "files", "packed", "unpacking", "memory"
 """The names of the storage engines (storage/engines.py). The unpacking one reads packed objects, but writes files."""
 OFFERED_ENGINES = (PACKED_ENGINE, FILE_ENGINE)
@@ -87,6 +91,8 @@ class Policy:
     """The engine to which the policy's objects are being converted, or ""."""
     erasure: ErasureScheme | None = None
     """The scheme if policy_type is erasure_coding, and None otherwise."""
+    storage_classes: tuple[str, ...] = ()
+    """The storage classes whose new objects this policy stores (core/stubs.py)."""
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -115,13 +121,17 @@ class Policies:
     """The immutable set of a cluster's policies."""
 
     def __init__(self, policies: Iterable[Policy]) -> None:
-        """Raises ValueError if two policies share a name, index 0 is missing, or there is not exactly one default."""
+        """Raises ValueError if two policies share a name or a class, index 0 is missing, or there is no one default."""
         self._by_index = {policy.index: policy for policy in policies}
         self._by_name = {name.lower(): policy for policy in self for name in policy.names}
         if LEGACY_INDEX not in self._by_index:
             raise ValueError("no [storage-policy:0]: index 0 must be defined")
         if len(self._by_name) != sum(len(set(map(str.lower, policy.names))) for policy in self):
             raise ValueError("two storage policies share a name or an alias")
+        self.by_class = {name: policy for policy in self for name in policy.storage_classes}
+        """The policy of each storage class that has one."""
+        if len(self.by_class) != sum(len(set(policy.storage_classes)) for policy in self):
+            raise ValueError("two storage policies have the same storage class")
         defaults = [policy for policy in self if policy.is_default]
         if len(self._by_index) == 1 and not defaults:
             defaults = list(self)

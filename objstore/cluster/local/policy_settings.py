@@ -7,7 +7,7 @@ deprecated, so that no client can choose it. It is offered to clients once all p
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from objstore.cluster.local.engine_settings import SECTION, EngineStage, with_stages
@@ -69,6 +69,22 @@ def with_default(text: str, index: int) -> str:
         return replaced if count or own != index else re.sub(_entry("name"), lambda name: name[0] + line, body, count=1)
 
     return _with_bodies(text, marked)
+
+
+def with_classes(text: str, known: Policies, index: int, classes: Sequence[str]) -> str:
+    """Returns the text of swift.conf, which defines `known`, with exactly these storage classes for one policy.
+
+    Other policies lose them. Objects stay where they are, because each one names the policy of its body.
+    """
+
+    def mapped(own: int, body: str) -> str:
+        policy = known.by_index(own)
+        kept = [name for name in policy.storage_classes if name not in classes] if policy is not None else []
+        names = ", ".join(classes if own == index else kept)
+        line = f"storage_classes = {names}\n" if names else ""
+        return re.sub(_entry("name"), lambda name: name[0] + line, _without(body, "storage_classes"), count=1)
+
+    return _with_bodies(with_stages(text, {}), mapped)
 
 
 def _with_bodies(text: str, change: Callable[[int, str], str]) -> str:
