@@ -27,6 +27,7 @@ from objstore.cluster.local import policy_settings
 from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.local.policy_state import (
     CHECK,
+    CLASSES,
     DEFAULT,
     INTRODUCE,
     OFFER,
@@ -176,6 +177,18 @@ class PolicyAdmin:
 
     def make_default(self, name: str) -> Policy:
         """Makes a policy the one that new buckets get unless they request another."""
+        policy = self._offered(name)
+        self._take_step(DEFAULT, policy)
+        return policy
+
+    def set_classes(self, name: str, classes: Sequence[str]) -> Policy:
+        """Makes a policy store the new objects of exactly these storage classes."""
+        policy = replace(self._offered(name), storage_classes=tuple(classes))
+        self._take_step(CLASSES, policy)
+        return policy
+
+    def _offered(self, name: str) -> Policy:
+        """Returns a policy that all machines offer to clients."""
         policy = self.policies.by_name(name)
         if policy is None:
             raise PolicyRefused(
@@ -192,7 +205,6 @@ class PolicyAdmin:
                 if policy.index not in own.stages
             }
         )
-        self._take_step(DEFAULT, policy)
         return policy
 
     @cached_property

@@ -66,6 +66,20 @@ def test_a_drive_cannot_be_in_two_groups(stopped):
     assert {path.name: path.read_bytes() for path in (stopped / "etc").glob("*.ring.gz")} == before
 
 
+def test_a_storage_class_belongs_to_one_policy(stopped):
+    def classes():
+        return [each["storage_classes"] for each in json.loads(succeed("policy", "list", stopped, "--json"))]
+
+    succeed("policy", "classes", stopped, "cold", "--class", "cold", "--class", "GLACIER")
+    assert classes() == [[], ["COLD", "GLACIER"]]
+    succeed("policy", "add", stopped, "archive:2", "--class", "GLACIER", "--yes")
+    assert classes() == [[], ["COLD"], ["GLACIER"]]
+    succeed("policy", "classes", stopped, "cold")
+    assert classes() == [[], [], ["GLACIER"]]
+    for name in ("standard", "a,b", "x\nname = y"):
+        assert objstore("policy", "classes", stopped, "cold", "--class", name)[0] == 2
+
+
 def test_the_drives_of_one_node_are_named_by_their_paths(tmp_path):
     root, paths = tmp_path / "cluster", [tmp_path / name for name in ("ssd1", "ssd2", "hdd1", "hdd2")]
     for path in paths:
@@ -110,7 +124,8 @@ def test_any_machine_gives_a_policy_drives_of_all_machines(tmp_path):
         wait_until_healthy(machines)
         for machine in machines.all:
             machine.device_path("", "h1").mkdir()
-        command(second, "policy", "add", "cold:3", "--own-drives", "h1", "--yes")
+        command(second, "policy", "add", "cold:3", "--own-drives", "h1", "--class", "COLD", "--yes")
+        assert all("storage_classes = COLD" in each.directory.swift_conf.read_text() for each in machines.all)
         assert third.request("PUT", "/cold", headers=COLD)[0] == 201
         assert third.request("PUT", "/cold/o", b"data")[0] == 201
         third.stop()

@@ -1,10 +1,11 @@
-"""objstore policy list|recommend|add|default: shows and adds storage policies, and states what they tolerate."""
+"""objstore policy list|recommend|add|default|classes: shows and adds storage policies, and states what they tolerate."""
 
 from __future__ import annotations
 
 import argparse
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Any
 
 from objstore.admin import journal
@@ -18,8 +19,10 @@ from objstore.cli.cluster.policy_view import listing_lines
 from objstore.cli.cluster.ring_changes import as_command_errors, confirm_change
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.local.policy_state import CLASSES_MAX
 from objstore.cluster.policies.advice import suitable_schemes, uniform_devices
 from objstore.cluster.policies.guarantees import PolicyGuarantees, describe_scheme, scheme_text
+from objstore.core.policy import CLASS_NAME
 from objstore.core.sizes import parse_size
 
 EXAMPLE = """\
@@ -28,9 +31,10 @@ example:
   objstore policy recommend ~/cluster            recommend a scheme for the cluster's drives
   objstore policy recommend --nodes 3 --drives 2 --size 8TB      the same for a cluster that does not exist yet
   objstore policy add ~/cluster cold:4+2         add an erasure-coded policy on all nodes, without downtime
-  objstore policy add ~/cluster cold:4+2 --own-drives hdd1 hdd2  give it these new drives of every node
+  objstore policy add ~/cluster cold:4+2 --own-drives hdd1 hdd2 --class COLD     on these new drives of every node
   objstore policy add ~/cluster gold:3:files --default
   objstore policy default ~/cluster cold         use this policy for new buckets that request none
+  objstore policy classes ~/cluster cold --class GLACIER_IR      store exactly these storage classes in it
 
 A scheme is a number of replicas, or K+M for erasure coding with K data and M parity fragments. A policy cannot be
 changed or removed later. If add is interrupted, repeat it.
@@ -44,11 +48,24 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("action", choices=_ACTIONS)
     add_directory(parser, unless=("nodes", "drives", "size"))
     parser.add_argument(
-        "policy", metavar="NAME[:SCHEME[:ENGINE]]", type=policy_definition, nargs="?", help="for add and default"
+        "policy",
+        metavar="NAME[:SCHEME[:ENGINE]]",
+        type=policy_definition,
+        nargs="?",
+        help="for add, default and classes",
     )
     parser.add_argument("--default", action="store_true", help="add: also make it the default policy")
     parser.add_argument(
         "--own-drives", nargs="+", default=[], metavar="[NODE/]DRIVE", help="add: store it only on these new drives"
+    )
+    parser.add_argument(
+        "--class",
+        dest="classes",
+        type=_class,
+        action="append",
+        default=[],
+        metavar="CLASS",
+        help="add, classes: a storage class that it stores (may be repeated)",
     )
     parser.add_argument("--plan", action="store_true", help="add: show what the policy would tolerate, and stop")
     parser.add_argument("--yes", action="store_true", help="add: do not prompt for confirmation")
@@ -68,8 +85,14 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         raise CommandError(
             f"policy {action} needs DIR" + ", or --nodes and --drives" * (action == "recommend"), code=USAGE
         )
-    if (arguments.policy is not None) != (action in ("add", "default")):
-        raise CommandError("policy add and policy default take DIR and a policy; the others take only DIR", code=USAGE)
+    if (arguments.policy is not None) != (action in ("add", "default", "classes")):
+        raise CommandError(
+            "policy add, default and classes take DIR and a policy; the others take only DIR", code=USAGE
+        )
+    if action in ("default", "classes") and arguments.policy.scheme is not None:
+        raise CommandError(f"{arguments.policy}: policy {action} takes only the name of a policy", code=USAGE)
+    if len(arguments.classes) > (CLASSES_MAX if action in ("add", "classes") else 0):
+        raise CommandError(f"--class applies only to policy add and classes, up to {CLASSES_MAX} times", code=USAGE)
     if action != "add" and (arguments.default or arguments.plan or arguments.own_drives):
         raise CommandError("--own-drives, --default and --plan apply only to policy add", code=USAGE)
     with as_command_errors():
@@ -130,6 +153,8 @@ def _add_on(
 ) -> int:
     admin, say = PolicyAdmin(directory), (lambda _: None) if arguments.json else terminal.say
     planned = admin.plan(arguments.policy, own)
+    classes = tuple(dict.fromkeys([*planned.policy.storage_classes, *arguments.classes]))
+    planned = replace(planned, policy=replace(planned.policy, storage_classes=classes))
     for line in listing_lines(planned, is_default=arguments.default, is_planned=True):
         say(line)
     if not arguments.plan:
@@ -139,6 +164,8 @@ def _add_on(
         words = ["policy", "add", str(arguments.policy), *["--default"] * arguments.default]
         words += ["--own-drives", *planned.own_drives] if own else []
         journal.note(directory, journal.current_author(terminal.environ), *words)
+        if arguments.classes:
+            _set_classes(directory, name, planned.policy.storage_classes, terminal)
         say(f"done; create a bucket in it with: objstore bucket create BUCKET --policy {name}")
     if arguments.json:
         terminal.say(json.dumps({"applied": not arguments.plan, **_to_json(planned, arguments.default)}, indent=2))
@@ -146,14 +173,34 @@ def _add_on(
 
 
 def _default(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    if arguments.policy.scheme is not None:
-        raise CommandError(f"{arguments.policy}: policy default takes only the name of a policy", code=USAGE)
     directory = existing_directory(arguments)
     name = PolicyAdmin(directory).make_default(arguments.policy.name).name
     journal.note(directory, journal.current_author(terminal.environ), "policy", "default", name)
     text = f"new buckets now get the policy {name}; existing buckets keep theirs"
     terminal.say(json.dumps({"default": name}) if arguments.json else text)
     return OK
+
+
+def _classes(arguments: argparse.Namespace, terminal: Terminal) -> int:
+    classes = list(dict.fromkeys(arguments.classes))
+    name = _set_classes(existing_directory(arguments), arguments.policy.name, classes, terminal)
+    text = f"the policy {name} now stores {', '.join(classes) or 'no storage class'}; existing objects do not move"
+    terminal.say(json.dumps({"name": name, "storage_classes": classes}) if arguments.json else text)
+    return OK
+
+
+def _set_classes(directory: ClusterDirectory, name: str, classes: Sequence[str], terminal: Terminal) -> str:
+    """Returns the policy's name as the cluster spells it."""
+    name = PolicyAdmin(directory).set_classes(name, classes).name
+    options = (f"--class={each}" for each in classes)
+    journal.note(directory, journal.current_author(terminal.environ), "policy", "classes", name, *options)
+    return name
+
+
+def _class(text: str) -> str:
+    if not CLASS_NAME.fullmatch(text.upper()):
+        raise argparse.ArgumentTypeError("expected a name such as COLD or GLACIER_IR, but not STANDARD")
+    return text.upper()
 
 
 def _to_json(listing: PolicyListing, is_default: bool) -> dict[str, Any]:
@@ -165,6 +212,7 @@ def _to_json(listing: PolicyListing, is_default: bool) -> dict[str, Any]:
         "is_default": is_default,
         "is_deprecated": policy.is_deprecated,
         "is_pending": listing.is_pending,
+        "storage_classes": policy.storage_classes,
         "own_drives": listing.own_drives,
         **listing.guarantees.to_json(),
     }
@@ -177,4 +225,4 @@ def _size(text: str) -> int:
         raise argparse.ArgumentTypeError(str(error)) from None
 
 
-_ACTIONS = {"list": _list, "recommend": _recommend, "add": _add, "default": _default}
+_ACTIONS = {"list": _list, "recommend": _recommend, "add": _add, "default": _default, "classes": _classes}

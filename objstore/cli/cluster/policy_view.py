@@ -16,6 +16,8 @@ def listing_lines(listing: PolicyListing, *, is_default: bool, is_planned: bool 
     state = "unfinished" if listing.is_pending else "deprecated" if policy.is_deprecated else "default" * is_default
     name = f"{policy.name} ({state})" if state and not (is_planned and policy.is_deprecated) else policy.name
     yield f"{name}: {describe_scheme(guarantees.scheme)}, {policy.engine} engine"
+    if policy.storage_classes:
+        yield f"  Storage classes: {', '.join(policy.storage_classes)}"
     if drives := listing.own_drives:
         more = f" and {len(drives) - _DRIVES_SHOWN} more" if len(drives) > _DRIVES_SHOWN else ""
         yield f"  Own drives: {', '.join(drives[:_DRIVES_SHOWN])}{more}"

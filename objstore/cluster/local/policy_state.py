@@ -4,6 +4,7 @@
     introduce   adds it to swift.conf as pending (policy_settings.py)
     offer       makes it available to clients
     default     does the same, and makes it the default
+    classes     gives it exactly the storage classes of the step
 
 Every step can be repeated. All except the first end with a reload.
 """
@@ -11,7 +12,7 @@ Every step can be repeated. All except the first end with a reload.
 from __future__ import annotations
 
 import json
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local import policy_settings
@@ -23,6 +24,7 @@ from objstore.config.cluster import load_cluster
 from objstore.consistency.sync_state import SyncState, SyncStateStore
 from objstore.core.errors import DomainError
 from objstore.core.policy import (
+    CLASS_NAME,
     EC_TYPES,
     ERASURE_CODING,
     OFFERED_ENGINES,
@@ -39,7 +41,10 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 
-CHECK, INTRODUCE, OFFER, DEFAULT = "check", "introduce", "offer", "default"
+CHECK, INTRODUCE, OFFER, DEFAULT, CLASSES = "check", "introduce", "offer", "default", "classes"
+CLASSES_MAX = 30
+"""The most storage classes that a step gives to one policy."""
+_CLASSES_LENGTH_MAX = CLASSES_MAX * 65
 
 
 class PolicyRefused(DomainError):
@@ -56,6 +61,7 @@ class PolicyStep:
     def to_json(self) -> bytes:
         scheme = self.policy.erasure
         fields = {"step": self.step, "index": self.policy.index, "name": self.policy.name, "engine": self.policy.engine}
+        fields["classes"] = " ".join(self.policy.storage_classes)
         return json.dumps(fields if scheme is None else {**fields, "erasure": asdict(scheme)}).encode()
 
 
@@ -63,11 +69,15 @@ def policy_step_of(body: bytes) -> PolicyStep:
     """Parses the output of PolicyStep.to_json(). Raises BadFields."""
     fields = Fields.parse(body, "policy")
     step, name, engine = fields.text("step"), fields.text("name"), fields.text("engine")
-    is_valid = step in (OFFER, DEFAULT) or (step in (CHECK, INTRODUCE) and engine in OFFERED_ENGINES)
+    is_valid = step in (OFFER, DEFAULT, CLASSES) or (step in (CHECK, INTRODUCE) and engine in OFFERED_ENGINES)
     if not is_valid or not POLICY_NAME.fullmatch(name):
         raise BadFields(f"policy: cannot {step!r:.40} a policy {name!r:.80} with the engine {engine!r:.40}")
     scheme = _scheme_of(fields.object("erasure")) if "erasure" in fields else None
-    return PolicyStep(step, new_policy(fields.number("index"), name, scheme, engine))
+    classes = tuple(fields.text("classes", _CLASSES_LENGTH_MAX).split()) if fields.plain().get("classes") else ()
+    if not all(map(CLASS_NAME.fullmatch, classes)):
+        raise BadFields(f"policy: {' '.join(classes)!r:.80} are not names of storage classes")
+    policy = new_policy(fields.number("index"), name, scheme, engine)
+    return PolicyStep(step, replace(policy, storage_classes=classes))
 
 
 def new_policy(index: int, name: str, scheme: ErasureScheme | None, engine: str) -> Policy:
@@ -95,6 +105,8 @@ def take_step(directory: ClusterDirectory, wanted: PolicyStep, fs: Fs) -> Engine
                 _mark_in_sync(directory, policy, fs)
         elif own is None:
             raise PolicyRefused(f"swift.conf has no policy {policy.name}; add it with: objstore policy add")
+        elif wanted.step == CLASSES:
+            text = policy_settings.with_classes(text, known, policy.index, policy.storage_classes)
         else:
             text = policy_settings.with_offered_policy(text, policy.index)
             text = policy_settings.with_default(text, policy.index) if wanted.step == DEFAULT else text
