@@ -77,7 +77,8 @@ def test_a_storage_class_belongs_to_one_policy(stopped):
     succeed("policy", "classes", stopped, "cold")
     assert classes() == [[], [], ["GLACIER"]]
     for name in ("standard", "a,b", "x\nname = y"):
-        assert objstore("policy", "classes", stopped, "cold", "--class", name)[0] == 2
+        with pytest.raises(SystemExit, match="2"):
+            objstore("policy", "classes", stopped, "cold", "--class", name)
 
 
 def test_the_drives_of_one_node_are_named_by_their_paths(tmp_path):

@@ -1,4 +1,4 @@
-"""objstore policy list|recommend|add|default|classes: shows and adds storage policies, and states what they tolerate."""
+"""objstore policy: shows and adds storage policies, and states what they tolerate."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="NAME[:SCHEME[:ENGINE]]",
         type=policy_definition,
         nargs="?",
-        help="for add, default and classes",
+        help="the policy to add or change",
     )
     parser.add_argument("--default", action="store_true", help="add: also make it the default policy")
     parser.add_argument(
@@ -86,9 +86,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
             f"policy {action} needs DIR" + ", or --nodes and --drives" * (action == "recommend"), code=USAGE
         )
     if (arguments.policy is not None) != (action in ("add", "default", "classes")):
-        raise CommandError(
-            "policy add, default and classes take DIR and a policy; the others take only DIR", code=USAGE
-        )
+        raise CommandError("only policy add, default and classes take a policy, and they need one", code=USAGE)
     if action in ("default", "classes") and arguments.policy.scheme is not None:
         raise CommandError(f"{arguments.policy}: policy {action} takes only the name of a policy", code=USAGE)
     if len(arguments.classes) > (CLASSES_MAX if action in ("add", "classes") else 0):
