@@ -48,6 +48,7 @@ from objstore.db.connection import (
     retry_while_busy,
 )
 from objstore.db.kind import DatabaseKind
+from objstore.db.live_copy import keep_journal
 from objstore.db.location import Location, device_path_of
 from objstore.db.pending import records as pending
 from objstore.db.pending.group_commit import AppendGroups
@@ -488,6 +489,7 @@ class Database:
         connection = handle.connection
         connection.execute(f"PRAGMA cache_size = -{WRITE_CACHE_KIB}")
         try:
+            keep_journal(connection, handle.path)
             skipped = self._catch_up(handle, pending_data)
             value = function(connection)
             retry_while_busy(lambda: connection.execute("COMMIT"), time.sleep)

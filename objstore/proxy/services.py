@@ -251,12 +251,15 @@ class Services:
         """
         if place.settings.is_strong and len(place.members) > 1:
             request = request._replace(headers=[*request.headers, (title(WANTS_DIGEST), "yes")])
-            calls, accepts_half = (
-                self.primary_calls(place, request, use_replication),
-                self.cluster.policies.has_erasure_coding,
-            )
-            quorum_read = DatabaseQuorumRead(calls, with_rows=with_rows, accepts_half=accepts_half)
-            quorum_read.run()
+            accepts_half = self.cluster.policies.has_erasure_coding
+            for is_patient in (False, True):
+                calls = self.primary_calls(place, request, use_replication)
+                quorum_read = DatabaseQuorumRead(
+                    calls, with_rows=with_rows, accepts_half=accepts_half, is_patient=is_patient
+                )
+                quorum_read.run()
+                if not (quorum_read.is_unrepaired and calls.has_postponed_repair):
+                    break
             self._note_primaries(place, quorum_read.voters.named)
             if not quorum_read.is_unknown:
                 return quorum_read

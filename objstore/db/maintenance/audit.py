@@ -9,19 +9,27 @@ hash, which covers every row, proves that the table is complete, reindex() rebui
 
 from __future__ import annotations
 
+import os
+import shutil
 import sqlite3
 import time
+import uuid
+from contextlib import suppress
 from dataclasses import dataclass
 
 from objstore.db.account.schema import NO_HASH
 from objstore.db.connection import chexor, connect, is_corrupt, read_transaction, retry_while_busy
 from objstore.db.kind import DatabaseKind
+from objstore.db.live_copy import is_large
 from objstore.db.location import ACCOUNTS
 from objstore.db.maintenance.check import problem_in
 from objstore.db.merge import ContainerRow, ObjectRow
+from objstore.db.replication.outbound import snapshot
 
 Usage = dict[int, tuple[int, ...]]
 
+_FREE_FACTOR = 3
+"""The multiple of a database's size that must be free for a copy, so that the copy does not fill the drive."""
 _COUNTED = {
     True: (
         "SELECT storage_policy_index, sum(1 - deleted), sum(object_count), sum(bytes_used) FROM container GROUP BY 1",
@@ -64,6 +72,27 @@ def audit(path: str, datadir: str) -> DatabaseAuditResult:
     Raises sqlite3.Error or Busy for failures that do not indicate damage: the file is locked, or cannot be opened at
     the moment.
     """
+    if _has_healthy_copy(path, datadir):
+        return DatabaseAuditResult()
+    return _audit_in_place(path, datadir)
+
+
+def _has_healthy_copy(path: str, datadir: str) -> bool:
+    """Audits a copy of a large database, so that its writers do not wait. Only the original can show damage."""
+    copy = f"{os.path.dirname(path)}/{uuid.uuid4().hex}.tmp"
+    try:
+        if not is_large(path) or shutil.disk_usage(path).free < _FREE_FACTOR * os.stat(path).st_size:
+            return False
+        snapshot(path, copy)
+        return _audit_in_place(copy, datadir) == DatabaseAuditResult()
+    except (OSError, sqlite3.Error):
+        return False
+    finally:
+        with suppress(OSError):
+            os.unlink(copy)
+
+
+def _audit_in_place(path: str, datadir: str) -> DatabaseAuditResult:
     try:
         connection = retry_while_busy(lambda: connect(path), time.sleep)
         try:

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from objstore.core.hashing import HashSecrets
 from objstore.db.connection import Busy, connect, retry_while_busy
+from objstore.db.live_copy import is_large
 
 _SIDE_FILES = ("-journal", "-wal", "-shm")
 """Files that SQLite would apply on top of the database file."""
@@ -64,27 +65,28 @@ def received_file_problem(path: str, secrets: HashSecrets, hash_hex: str) -> str
         names = names_in(path)
         if secrets.hash_path(*names) != hash_hex:
             return f"it is the database of {'/'.join(names)}"
-        return integrity_problem(path)
+        # The full check takes ten times as long as the transfer, so it is left to the auditor if the file is large.
+        return integrity_problem(path, is_quick=is_large(path))
     except ValueError as error:
         return str(error)
 
 
-def integrity_problem(path: str) -> str:
+def integrity_problem(path: str, *, is_quick: bool = False) -> str:
     """Runs SQLite's integrity check, which reads the whole file. Returns the problem, or "". Blocks."""
     try:
         connection = retry_while_busy(lambda: connect(path), time.sleep)
         try:
-            return retry_while_busy(lambda: problem_in(connection), time.sleep)
+            return retry_while_busy(lambda: problem_in(connection, is_quick=is_quick), time.sleep)
         finally:
             connection.close()
     except (sqlite3.Error, Busy) as error:
         return str(error)
 
 
-def problem_in(connection: sqlite3.Connection) -> str:
+def problem_in(connection: sqlite3.Connection, *, is_quick: bool = False) -> str:
     """Runs the integrity check on an open connection. Returns the problem, or "". Raises sqlite3.Error.
 
-    quick_check is not enough: it does not compare indexes with their tables, and listings are read from an index.
+    The quick check does not compare indexes with their tables, although listings are read from an index.
     """
-    (found,) = connection.execute("PRAGMA integrity_check(1)").fetchone()
+    (found,) = connection.execute(f"PRAGMA {'quick' if is_quick else 'integrity'}_check(1)").fetchone()
     return "" if found == "ok" else str(found)

@@ -33,6 +33,7 @@ from objstore.wire.replication.replicate_database import DatabaseState
 _STAT = {ACCOUNTS: "account_stat", CONTAINERS: "container_info"}
 _ROWS = {ACCOUNTS: "container", CONTAINERS: "object"}
 _COPIED_AT_ONCE = 1000
+_MERGED_AGAIN_MAX = 100_000
 T = TypeVar("T")
 _serials = count()
 
@@ -194,7 +195,7 @@ def install_merged(database: Database, arrived: str, now: str) -> bool:
 
         def change(connection: sqlite3.Connection) -> int:
             assign_new_id(connection, location.datadir, location.device)
-            return _absorb_rows(connection, other, location.datadir, -1)
+            return _absorb_rows(connection, other, location.datadir, _known_rows(connection, other, location.datadir))
 
         with closing(retry_while_busy(lambda: connect(current), time.sleep)) as other:
             return _change_file(fs, own, change)
@@ -212,6 +213,13 @@ def install_merged(database: Database, arrived: str, now: str) -> bool:
 
     merged = database.shared.threads.run(location.device_path, prepare)
     return merged is not None and database.locked(lambda: replace(merged))
+
+
+def _known_rows(connection: sqlite3.Connection, other: sqlite3.Connection, datadir: str) -> int:
+    """Returns the ROWID up to which a received file has the rows of `other`, or -1 if they are few enough to merge."""
+    own_id, last = retry_while_busy(lambda: (_info(other, datadir).id, max_row(other, _ROWS[datadir])), time.sleep)
+    point = sync_point(connection, own_id)
+    return point if _MERGED_AGAIN_MAX < point <= last else -1
 
 
 def _own_path(arrived: str) -> str:

@@ -7,6 +7,7 @@ their rows to it, as replication does, and the proxy sends the request again. Th
 was acknowledged before the read began. Concurrent changes may or may not be included. If a replica fails
 during the repair, as one on a frozen or full drive does, the read continues without it and queries the next member. If
 no repair succeeds, a majority with equal digests serves the read. Listings have a last resort in majority_listing.py.
+A long repair counts as a failure at first. The read waits for one only if the other replicas cannot serve it.
 
 A stale primary may have lost what it acknowledged (consistency/sync_state.py), so it is treated as if it had not
 responded. The exception is that all members have responded, because all surviving data is then known.
@@ -25,7 +26,7 @@ from objstore.consistency.quorum import quorum_size
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendExchange
 from objstore.proxy.read.primary_calls import PrimaryCalls
-from objstore.wire.consistency.times import DIGEST, NO_DATABASE, DatabaseDigest
+from objstore.wire.consistency.times import DIGEST, NO_DATABASE, URGENT, DatabaseDigest
 
 
 class DatabaseQuorumRead:
@@ -36,8 +37,11 @@ class DatabaseQuorumRead:
     `is_unrepaired` is true if the read has failed because replicas differ and could not be repaired.
     """
 
-    def __init__(self, calls: PrimaryCalls, *, with_rows: bool, accepts_half: bool = False) -> None:
+    def __init__(
+        self, calls: PrimaryCalls, *, with_rows: bool, accepts_half: bool = False, is_patient: bool = False
+    ) -> None:
         """With with_rows, the listed rows must match too; otherwise only the existence and metadata must."""
+        self._repair_headers = () if is_patient else ((URGENT, "yes"),)
         self._accepts_half = accepts_half
         self._calls = calls
         self._with_rows = with_rows
@@ -156,7 +160,7 @@ class DatabaseQuorumRead:
         if others or primary != queried:
             self._drop_first()
             for other in others:
-                repaired = calls.try_repair_push(calls.nodes[other], [primary])
+                repaired = calls.try_repair_push(calls.nodes[other], [primary], self._repair_headers)
                 if not repaired:
                     return other if repaired is None else primary
             return None if self._request_again(primary, was_in_sync=was_in_sync) else primary

@@ -86,6 +86,7 @@ class PrimaryCalls:
         self.seats = replica_slots_of(primaries)
         self._waiting = deque(primaries)
         self.active: list[BackendExchange] = []
+        self.has_postponed_repair = False
 
     def send_next(self, request: BackendRequest) -> bool:
         """Sends the request to the next reachable member. Returns False if none is left."""
@@ -188,6 +189,7 @@ class PrimaryCalls:
         if not self.check_response(exchange):
             return None
         assert exchange.head is not None
+        self.has_postponed_repair |= exchange.head.status == HTTPStatus.ACCEPTED
         repaired = [ids[each] for each in devices_in(exchange.head.headers.get(TO)) if each in ids]
         self.let_go(exchange)
         return repaired

@@ -1,7 +1,7 @@
 """Transfer of a whole database to a peer that has none or is far behind.
 
-1. SQLite writes a snapshot as a *.tmp file in the database's directory. Writers wait only for this step, never for the
-   network, and the snapshot has no partly written pages. The replicator removes old snapshots that it finds.
+1. A snapshot is written as a *.tmp file in the database's directory. The replicator removes old ones that it finds.
+   The snapshot of a large file is named after the peer and locked, so that only one process sends it at a time.
 2. rsync copies the snapshot to the peer's tmp/, if a module is configured. If there is none or rsync fails, the file is
    uploaded in pieces by REPLICATE, which only objstore's servers support (doc/decisions/0010).
 3. complete_rsync or rsync_then_merge installs the file as the peer's database. Only the peer removes the file that it
@@ -14,20 +14,27 @@ import os
 import sqlite3
 import uuid
 from collections.abc import Callable
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from functools import partial
 
 from objstore.db.connection import Busy
 from objstore.db.database import Database
+from objstore.db.live_copy import is_large
 from objstore.db.replication.outbound import snapshot
 from objstore.peers.database_replication import CallSucceeded, DatabaseLocation, DatabaseMissing, DatabasePeers
 from objstore.peers.failure import NodeFailure
 from objstore.replication.databases.rsync import DatabaseRsync
 from objstore.replication.rsync_login import may_use_rsync
 from objstore.replication.rsync_process import watching_peer
+from objstore.runtime.disk.fs import Fs
 
 PIECE_BYTES = 4 * 1024 * 1024
 COPY_SUFFIX = ".tmp"
+
+
+class TransferInProgress(Exception):
+    """Another process or thread is sending the same file to the same peer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,25 +57,23 @@ class DatabaseFileSender:
         is_merge: bool,
         is_far: bool = False,
     ) -> CallSucceeded | DatabaseMissing | NodeFailure:
-        """Sends the file at `path` to a peer.
+        """Sends the file at `path` to a peer. Raises TransferInProgress.
 
         sender_id: The database's ID.
         is_merge: Whether the peer already has a replica, which it merges into the file.
         is_far: Whether the peer is in another region.
         """
-        location = database.location
-        copy = f"{location.directory}/{uuid.uuid4().hex}{COPY_SUFFIX}"
+        device, threads = database.location.device_path, database.shared.threads
+        finish = self.peers.rsync_then_merge if is_merge else self.peers.complete_rsync
+        held = ExitStack()
         try:
-            database.shared.threads.run(location.device_path, snapshot, path, copy)
+            copy = threads.run(device, _snapshot_for, place.node.id, path, database.shared.fs, held)
             response = self._transfer(database, copy, sender_id, place, is_far)
+            return finish(place, sender_id, os.path.basename(path)) if isinstance(response, CallSucceeded) else response
         except (OSError, sqlite3.Error, Busy) as error:
             return NodeFailure(f"cannot take a snapshot of {path}: {error}")
         finally:
-            database.shared.threads.release(location.device_path, partial(_remove, copy))
-        if not isinstance(response, CallSucceeded):
-            return response
-        finish = self.peers.rsync_then_merge if is_merge else self.peers.complete_rsync
-        return finish(place, sender_id, os.path.basename(path))
+            threads.release(device, held.close)
 
     def _transfer(
         self, database: Database, copy: str, name: str, place: DatabaseLocation, is_far: bool
@@ -103,6 +108,20 @@ class DatabaseFileSender:
                 return response
             offset += len(data)
         return CallSucceeded()
+
+
+def _snapshot_for(peer_id: int, path: str, fs: Fs, held: ExitStack) -> str:
+    """Returns the path of a new snapshot, which closing `held` removes. It runs in a native thread."""
+    name = f"for-{peer_id}" if is_large(path) else uuid.uuid4().hex
+    copy = f"{os.path.dirname(path)}/{name}{COPY_SUFFIX}"
+    fd = os.open(copy, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    held.callback(os.close, fd)
+    if not fs.hold(fd) or not os.fstat(fd).st_nlink:
+        raise TransferInProgress
+    held.callback(_remove, copy)
+    os.ftruncate(fd, 0)
+    snapshot(path, copy)
+    return copy
 
 
 def _piece(path: str, offset: int) -> bytes:

@@ -78,7 +78,18 @@ def plan(
         return InSync()
     if remote.max_row < local.max_row / 2 and local.max_row - remote.max_row > per_diff:
         return SendFile()
+    # A file is copied twenty times as fast as its rows are merged.
+    if is_far_behind(local, remote, after, max(per_diff * max_diffs, PER_DIFF * MAX_DIFFS, local.max_row // 20)):
+        return SendFile()
     return SendRows(after, per_diff * max_diffs)
+
+
+def is_far_behind(local: RowState, remote: RowState, after: int, rows: int) -> bool:
+    """Returns whether a peer that has confirmed the ROWIDs up to `after` lacks more than this number of rows.
+
+    The sync point alone does not show that, because the peer receives most rows directly from the object servers.
+    """
+    return local.max_row - max(after, remote.max_row) > rows
 
 
 def needs_exchange(
@@ -112,6 +123,8 @@ class PeerStatus(Enum):
     """The peer has confirmed that it has all local rows."""
     BEHIND = auto()
     """The peer has accepted some rows, and receives more in the next pass."""
+    POSTPONED = auto()
+    """The peer was sent nothing, because that would take too long, or because it is already receiving the file."""
     ABSENT = auto()
     """The peer has no such database, and was not sent one."""
     UNMOUNTED = auto()

@@ -1,7 +1,8 @@
 """Read repair and backfill on an account or container server.
 
 TIMES returns the digest of a database, and SPREAD pushes the database to other replicas while a client's read waits
-(wire/consistency/times.py). The push is the replicator's usual exchange, run immediately for one database.
+(wire/consistency/times.py). The push is the replicator's usual exchange, run immediately for one database. A replica
+that is far behind is repaired in the background, while the proxy uses the others.
 
 Backfill pushes all databases of some partitions to a replica that may have lost data (wire/consistency/backfill.py).
 """
@@ -12,7 +13,7 @@ import logging
 import sqlite3
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 
 from objstore.core.errors import BadRequest, DomainError, InsufficientStorage, NotFound
@@ -39,7 +40,7 @@ from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.wire.consistency import backfill
-from objstore.wire.consistency.times import DIGEST, LATEST, NO_DATABASE, SPREAD, TIMES, TO, devices_in
+from objstore.wire.consistency.times import DIGEST, LATEST, NO_DATABASE, SPREAD, TIMES, TO, URGENT, devices_in
 from objstore.wire.container_change import CLOSED, is_closed
 
 PEER_TIMEOUT_S = 5.0
@@ -60,6 +61,7 @@ class DatabaseRepairHandlers:
     node: DatabaseServer
     sender: DatabaseSender
     segments: int
+    _in_background: set[tuple[Database, int]] = field(default_factory=set)
 
     @classmethod
     def of(cls, node: DatabaseServer) -> DatabaseRepairHandlers:
@@ -92,16 +94,31 @@ class DatabaseRepairHandlers:
         if not targets:
             raise BadRequest(f"{TO}: expected drive IDs")
         check = partial(self.node.databases.threads.check, database.location.device_path)
-        return unless_stalled(partial(self._repair, database, path, targets), check)
+        return unless_stalled(partial(self._repair, database, path, targets, bool(request.header(URGENT))), check)
 
-    def _repair(self, database: Database, path: BackendPath, targets: Iterable[int]) -> Response:
-        state = self._state(database)
-        repaired = [
-            str(node.id)
-            for node in self._nodes(targets)
-            if self._push_database(database, state, node, path.partition, is_for_read=True)
-        ]
-        return Response(HTTPStatus.OK, {TO: ",".join(repaired)})
+    def _repair(self, database: Database, path: BackendPath, targets: Iterable[int], is_urgent: bool) -> Response:
+        state, repaired, status = self._state(database), [], HTTPStatus.OK
+        for node in self._nodes(targets):
+            if is_urgent and (database, node.id) in self._in_background:
+                status = HTTPStatus.ACCEPTED
+                continue
+            fate = self._push_database(database, state, node, path.partition, is_for_read=True, is_urgent=is_urgent)
+            if fate is PeerStatus.CONFIRMED:
+                repaired.append(str(node.id))
+            elif fate is PeerStatus.POSTPONED and is_urgent:
+                status = HTTPStatus.ACCEPTED
+                if (database, node.id) not in self._in_background:
+                    self._in_background.add((database, node.id))
+                    green.spawn(self._repair_in_background, database, node, path.partition)
+        return Response(status, {TO: ",".join(repaired)})
+
+    def _repair_in_background(self, database: Database, node: ReplicaLocation, partition: str) -> None:
+        try:
+            self._push_database(database, self._state(database), node, partition)
+        except (DomainError, OSError, sqlite3.Error) as error:
+            _log.warning("hash=%s problem=%s: left to the replicator", database.location.hash, error)
+        finally:
+            self._in_background.discard((database, node.id))
 
     def replicating(self, replicate: Handler) -> Handler:
         """Returns a REPLICATE handler that also serves backfill requests and requests for summaries."""
@@ -136,7 +153,10 @@ class DatabaseRepairHandlers:
             try:
                 if green.monotonic() > until_s:
                     return False
-                if not self._push_database(database, self._state(database), node, str(partition)):
+                if (
+                    self._push_database(database, self._state(database), node, str(partition))
+                    is not PeerStatus.CONFIRMED
+                ):
                     return False
             except NotFound:
                 continue
@@ -161,22 +181,23 @@ class DatabaseRepairHandlers:
         partition: str,
         *,
         is_for_read: bool = False,
-    ) -> bool:
-        """Pushes one database to a replica, and returns whether the replica has confirmed it.
+        is_urgent: bool = False,
+    ) -> PeerStatus:
+        """Pushes one database to a replica, and returns the replica's state.
 
         is_for_read: Whether the shard ranges suffice. A listing reads the remaining rows from a majority.
         """
         place = DatabaseLocation(node, int(partition), database.location.hash)
         for _ in range(_ROUNDS_MAX):
             # The peer may have lost rows since the last push, so use its own sync point instead of ours.
-            report = self.sender.send(database, state, place, is_handoff=True)
+            report = self.sender.send(database, state, place, is_handoff=True, is_urgent=is_urgent)
             if is_for_read and report.has_ranges_only:
-                return True
+                return PeerStatus.CONFIRMED
             if report.fate is not PeerStatus.BEHIND:
                 break
-        if report.fate is not PeerStatus.CONFIRMED:
+        if report.fate not in (PeerStatus.CONFIRMED, PeerStatus.POSTPONED):
             _log.warning("hash=%s peer=%s problem=%r: push failed", place.hash, place, report.reason)
-        return report.fate is PeerStatus.CONFIRMED
+        return report.fate
 
     def _database(self, request: Request) -> tuple[Database, BackendPath]:
         path = request.backend_path(self.segments, self.segments)

@@ -171,6 +171,8 @@ def _merge_syncs(database: Database, arguments: list[Any], now: Timestamp) -> Re
 def _complete_rsync(database: Database, arguments: list[Any], now: Timestamp) -> Response:
     received, final_name = _received_file(database, arguments)
     if not inbound.install(database, received, final_name):
+        if database.exists:  # Another replica was first, so no later request would remove the file.
+            database.shared.threads.run(database.location.device_path, database.shared.fs.unlink, received)
         return _missing()
     _update_sync_link(database)
     return plain(HTTPStatus.NO_CONTENT)

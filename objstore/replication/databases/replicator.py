@@ -505,7 +505,7 @@ class DatabaseReplicator:
         counts["rsync"] += report.files
         counts["diff"] += bool(report.rows)
         counts["no_change"] += report.fate is PeerStatus.CONFIRMED and not report.rows
-        if report.fate is PeerStatus.BEHIND and not report.has_ranges_only:
+        if report.fate in (PeerStatus.BEHIND, PeerStatus.POSTPONED) and not report.has_ranges_only:
             counts[DEFERRED] += 1
         if report.fate in (PeerStatus.FAILED, PeerStatus.UNMOUNTED):
             counts[FAILURES] += 1

@@ -35,8 +35,17 @@ from objstore.peers.database_replication import (
     SyncResponse,
 )
 from objstore.peers.failure import NodeFailure
-from objstore.replication.databases.file_transfer import DatabaseFileSender
-from objstore.replication.databases.plan import InSync, PeerStatus, RowState, SendFile, SendRows, may_send_rows, plan
+from objstore.replication.databases.file_transfer import DatabaseFileSender, TransferInProgress
+from objstore.replication.databases.plan import (
+    InSync,
+    PeerStatus,
+    RowState,
+    SendFile,
+    SendRows,
+    is_far_behind,
+    may_send_rows,
+    plan,
+)
 from objstore.runtime.clock import Clock
 from objstore.wire.request import of_policy
 
@@ -44,6 +53,8 @@ _REMOVED = "the peer's database was removed during the exchange"
 _QUICK_S = 0.5
 """A merge_items request that takes less than this time may be followed by a larger one. Otherwise the size is
 halved."""
+_URGENT_ROWS_MAX = 5000
+"""The most rows for which a client waits while another replica could serve it. They take about 0.2 s."""
 _OFFERED_MIN, _OFFERED_MAX = 200, 4000
 """The number of rows in one offer_items request. Fewer rows are simply sent."""
 _OFFER_MARGIN = 500
@@ -103,15 +114,19 @@ class DatabaseSender:
         is_handoff: bool = False,
         may_create: bool = True,
         is_far: bool = False,
+        is_urgent: bool = False,
     ) -> SendResult:
         """Brings the peer up to `state`, which the caller has just read from the database.
 
         is_handoff: Whether to ignore the outgoing sync point, and rely only on what the peer reports.
         may_create: Whether to create the database on a peer that lacks it.
+        is_urgent: Whether to report POSTPONED instead of sending a large file or many rows.
         """
-        exchange = _Exchange(self, database, state, place, is_handoff, is_far)
+        exchange = _Exchange(self, database, state, place, is_handoff, is_far, is_urgent)
         try:
             return exchange.run(may_create)
+        except TransferInProgress:
+            return SendResult(PeerStatus.POSTPONED)
         except DomainError as error:  # The local file is locked, full or has just been quarantined.
             return exchange.failed(str(error))
 
@@ -126,6 +141,7 @@ class _Exchange:
     place: DatabaseLocation
     is_handoff: bool
     is_far: bool
+    is_urgent: bool
     rows: int = 0
     files: int = 0
 
@@ -163,6 +179,8 @@ class _Exchange:
         files = self.database.files()
         if not files:
             return self.failed("the local database was removed during the exchange")
+        if self.is_urgent and self.state.max_row > _URGENT_ROWS_MAX:
+            return self._report(PeerStatus.POSTPONED)
         # During sharding the older file has the rows. The peer's own sharder creates the newer file.
         sender_id = self.state.id
         if len(files) > 1:
@@ -246,6 +264,13 @@ class _Exchange:
         todo = plan(ours, theirs, response.point, pushed, per_diff=limits.per_diff, max_diffs=limits.max_diffs)
         if isinstance(todo, InSync):
             return self._report(PeerStatus.CONFIRMED)
+        is_long = (
+            state.max_row > _URGENT_ROWS_MAX
+            if isinstance(todo, SendFile)
+            else is_far_behind(ours, theirs, todo.after, _URGENT_ROWS_MAX)
+        )
+        if self.is_urgent and is_long:
+            return self._report(PeerStatus.POSTPONED)
         if isinstance(todo, SendFile):
             current = self.database.current()
             if with_file and current is not None:

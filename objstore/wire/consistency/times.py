@@ -68,6 +68,8 @@ from objstore.wire.request import POLICY_INDEX
 TIMES, SPREAD = "TIMES", "SPREAD"
 PROTOCOL = "objstore-times/2"
 TO = "x-objstore-to"
+URGENT = "x-objstore-urgent"
+"""With this header, a database's SPREAD gets 202 if the push would be long. It then continues in the background."""
 DIGEST = "x-objstore-digest"
 LATEST = "x-objstore-latest"
 WANTS_DIGEST = "x-backend-objstore-digest"

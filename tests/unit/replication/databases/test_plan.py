@@ -38,6 +38,8 @@ def planned(local=(20, A), remote=(12, B), point=-1, outgoing=-1, **limits):
         ({"point": 21}, SendRows(-1, 20)),
         ({"outgoing": 1 << 40, "point": 19}, SendRows(-1, 20)),
         ({"local": (-1, "0" * 32), "remote": (5, B)}, InSync()),
+        ({"local": (10**7, A), "remote": (9 * 10**6, B)}, SendFile()),
+        ({"local": (10**7, A), "remote": (10**7 - 200_000, B)}, SendRows(-1, 20)),
     ],
     ids=[
         "equal hashes",
@@ -52,6 +54,8 @@ def planned(local=(20, A), remote=(12, B), point=-1, outgoing=-1, **limits):
         "a point above our last row is a lie",
         "a pushed point above our last row is from another life",
         "no rows here",
+        "a tenth of a large database is far behind",
+        "a fiftieth is not",
     ],
 )
 def test_plan(arguments, expected):

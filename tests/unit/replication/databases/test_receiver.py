@@ -161,7 +161,7 @@ def test_complete_rsync_makes_a_replica_of_its_own(app, tmp_path):
 def test_complete_rsync_never_replaces_a_database(app, tmp_path):
     arrive(tmp_path, "sdb1")
     assert rpc(app, "complete_rsync", "sender-id").status == 404
-    assert os.listdir(tmp_path / "sdb1" / "tmp") == ["sender-id"]
+    assert os.listdir(tmp_path / "sdb1" / "tmp") == []
 
 
 def test_a_second_request_for_a_received_file_cannot_take_it_from_the_first(app, tmp_path, monkeypatch):
@@ -189,6 +189,19 @@ def test_rsync_then_merge_keeps_rows_of_both(app, tmp_path):
     assert (head["x-container-meta-late"], head["x-container-meta-of"]) == ("1", "c")
     put_rows(app, "d", path=other)
     assert listing(app, other)[-1] == "d"
+
+
+@pytest.mark.parametrize(("point", "expected"), [(2, ["c"]), (9, ["a", "b", "c"])], ids=["known", "invalid"])
+def test_a_large_replica_merges_only_the_rows_after_the_files_sync_point(app, tmp_path, monkeypatch, point, expected):
+    monkeypatch.setattr("objstore.db.replication.inbound._MERGED_AGAIN_MAX", 1)
+    other, other_rpc = "/sdb2/7/AUTH_a/c", f"/sdb2/7/{HASH}"
+    assert call(app, "PUT", other, {"x-timestamp": T(40)}).status == 201
+    put_rows(app, "a", "b", "c", path=other, at=50)
+    other_id = json.loads(sync(app, path=other_rpc).body)["id"]
+    assert rpc(app, "merge_syncs", [{"remote_id": other_id, "sync_point": point}]).status == 202
+    arrive(tmp_path)
+    assert rpc(app, "rsync_then_merge", "sender-id", f"{HASH}.db", path=other_rpc).status == 204
+    assert listing(app, other) == expected
 
 
 @pytest.mark.parametrize("operation", ["complete_rsync", "rsync_then_merge"])

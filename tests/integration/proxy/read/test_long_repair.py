@@ -1,0 +1,67 @@
+"""A listing does not wait for the repair of a replica that is far behind, unless it needs that replica."""
+
+import shutil
+from contextlib import closing
+
+import pytest
+
+from objstore.db import live_copy
+from objstore.db.connection import connect
+from objstore.replication.databases import sender
+from objstore.replication.databases.read_repair import DatabaseRepairHandlers
+from objstore.runtime import green
+from tests.integration.proxy.read.test_database_quorum import CONTAINER, names, primaries  # noqa: F401
+from tests.support.storage_nodes import Away, eventually
+
+NAMES = [f"o{number}" for number in range(6)]
+
+
+@pytest.fixture
+def lagging(strong_nodes, machines, primaries, monkeypatch):  # noqa: F811
+    """The database of a replica that has missed all objects, which count as many."""
+    monkeypatch.setattr(sender, "_URGENT_ROWS_MAX", 2)
+    monkeypatch.setattr(live_copy, "LARGE_BYTES", 0)
+    with Away(strong_nodes, primaries[0], "containers"):
+        for name in NAMES:
+            assert machines[0].put(f"{CONTAINER}/{name}", body=b"a").status == 201
+    (path,) = strong_nodes.device_root(primaries[0]).glob("*/containers/*/*/*/*.db")
+    return path
+
+
+def row_count(path):
+    if not path.exists():
+        return 0
+    with closing(connect(str(path))) as connection:
+        connection.execute("PRAGMA busy_timeout = 5000")
+        return connection.execute("SELECT count(*) FROM object").fetchone()[0]
+
+
+@pytest.mark.parametrize("is_lost", [False, True], ids=["behind", "lost"])
+def test_the_others_serve_listings_while_a_replica_is_repaired(machines, lagging, monkeypatch, is_lost):
+    if is_lost:
+        shutil.rmtree(lagging.parent)
+    started, may_go_on, repair = [], [], DatabaseRepairHandlers._repair_in_background
+
+    def held(*arguments):
+        started.append(True)
+        while not may_go_on:
+            green.sleep(0.01)
+        repair(*arguments)
+
+    def has_started():
+        assert names(machines[0]) == NAMES
+        return started
+
+    monkeypatch.setattr(DatabaseRepairHandlers, "_repair_in_background", held)
+    try:
+        eventually(has_started, "a listing has met the replica")
+        assert all(has_started() for _ in range(10)) and len(started) <= 2 and row_count(lagging) == 0
+    finally:
+        may_go_on.append(True)
+    eventually(lambda: row_count(lagging) == len(NAMES), "the replica is complete")
+    eventually(lambda: not list(lagging.parents[6].glob("**/*.tmp")), "the senders have ended")
+
+
+def test_a_listing_waits_for_the_repair_if_another_replica_is_down(strong_nodes, machines, primaries, lagging):  # noqa: F811
+    strong_nodes.unplug(primaries[1])
+    assert {tuple(names(machines[0])) for _ in range(6)} == {tuple(NAMES)}
