@@ -1058,7 +1058,7 @@ NAMES: dict[str, dict[str, str]] = {
         "renew": "assign_new_id",
         "take_over": "merge_remote_state",
     },
-    "objstore.db.replication.outbound": {"pushed": "last_pushed_row_id"},
+    "objstore.db.replication.outbound": {"pushed": "last_pushed_row_id", "snapshot": "objstore.db.file_copy:snapshot"},
     "objstore.db.replication.policy_conflict": {"Claim": "PolicyClaim"},
     "objstore.db.sync_points": {"forget_sync_points": "remove_idle_sync_points"},
     "objstore.dbserver.server": {

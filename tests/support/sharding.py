@@ -13,7 +13,7 @@ from contextlib import closing
 from objstore.core.listing import Selection
 from objstore.db import metadata as meta
 from objstore.db.connection import chexor
-from objstore.db.replication.outbound import snapshot
+from objstore.db.file_copy import snapshot
 from objstore.wire.shard_range import ShardRange, ShardState
 from tests.support.database_replicas import Replicas
 

@@ -19,12 +19,12 @@ from dataclasses import dataclass
 
 from objstore.db.account.schema import NO_HASH
 from objstore.db.connection import chexor, connect, is_corrupt, read_transaction, retry_while_busy
+from objstore.db.file_copy import snapshot
 from objstore.db.kind import DatabaseKind
 from objstore.db.live_copy import is_large
 from objstore.db.location import ACCOUNTS
 from objstore.db.maintenance.check import problem_in
 from objstore.db.merge import ContainerRow, ObjectRow
-from objstore.db.replication.outbound import snapshot
 
 Usage = dict[int, tuple[int, ...]]
 

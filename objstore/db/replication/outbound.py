@@ -1,24 +1,18 @@
 """The data that a replica sends to the others: its state, its rows in order of ROWID, and its sync points.
 
-This is the counterpart of inbound.py, which merges that data. All functions run inside Database.read, except
-snapshot(), which copies the whole file for sending. See doc/formats/databases.md.
+This is the counterpart of inbound.py, which merges that data. All functions run inside Database.read. See
+doc/formats/databases.md.
 """
 
 from __future__ import annotations
 
-import os
 import sqlite3
-import subprocess
-import sys
-import tempfile
-import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from objstore.db import live_copy
 from objstore.db.account import broker
-from objstore.db.connection import connect, read_transaction, retry_while_busy
+from objstore.db.connection import read_transaction
 from objstore.db.container import broker as container
 from objstore.db.location import ACCOUNTS
 from objstore.db.merge import ContainerRow, ObjectRow
@@ -155,33 +149,3 @@ def has_rows(connection: sqlite3.Connection, datadir: str) -> bool:
 def last_pushed_row_id(connection: sqlite3.Connection, remote_id: str) -> int:
     """Returns the highest ROWID that is known to have been pushed to a replica, or -1."""
     return sync_point(connection, remote_id, OUTGOING)
-
-
-def snapshot(source: str, target: str) -> None:
-    """Copies a consistent snapshot of a database, page by page, to an empty file. Blocks, and runs in a native thread.
-
-    Writers wait for the copy only if the file is small, or if Swift or an earlier release writes to it too.
-    Raises sqlite3.Error, Busy or OSError.
-    """
-    if live_copy.is_large(source):
-        command = [sys.executable, "-I", "-S", live_copy.__file__, source, target]
-        # A pipe would need select(), which is green in this process and unusable in a native thread.
-        with tempfile.TemporaryFile(dir=os.path.dirname(target)) as errors:
-            code = subprocess.call(command, stdin=subprocess.DEVNULL, stdout=errors, stderr=errors)
-            if code == 0:
-                return
-            if code != live_copy.DISTURBED:
-                errors.seek(0)
-                raise OSError(f"the copier exited with {code}: {errors.read(500).decode(errors='replace').strip()}")
-        os.truncate(target, 0)
-    # SQLite makes this copy, because closing any other descriptor of the file would release the process's locks on it.
-    reader = retry_while_busy(lambda: connect(source), time.sleep)
-    try:
-        writer = connect(target, create=True)
-        try:
-            writer.execute("PRAGMA synchronous = OFF")  # The copy is not used after a crash.
-            retry_while_busy(lambda: reader.backup(writer), time.sleep)
-        finally:
-            writer.close()
-    finally:
-        reader.close()

@@ -20,8 +20,8 @@ from functools import partial
 
 from objstore.db.connection import Busy
 from objstore.db.database import Database
+from objstore.db.file_copy import snapshot
 from objstore.db.live_copy import is_large
-from objstore.db.replication.outbound import snapshot
 from objstore.peers.database_replication import CallSucceeded, DatabaseLocation, DatabaseMissing, DatabasePeers
 from objstore.peers.failure import NodeFailure
 from objstore.replication.databases.rsync import DatabaseRsync

@@ -9,9 +9,9 @@ import pytest
 
 from objstore.db import live_copy
 from objstore.db.connection import connect
+from objstore.db.file_copy import snapshot
 from objstore.db.maintenance import audit
 from objstore.db.maintenance.check import integrity_problem
-from objstore.db.replication.outbound import snapshot
 from tests.support.damage import damage, zeroed
 from tests.support.databases import make_container, row
 

@@ -5,8 +5,8 @@ import time
 from contextlib import closing
 
 from objstore.db.connection import connect
+from objstore.db.file_copy import snapshot
 from objstore.db.replication.inbound import install_merged
-from objstore.db.replication.outbound import snapshot
 from objstore.db.rows import merge_object_rows
 from objstore.runtime.disk.fs import Fs
 from tests.support.databases import NOW, container_databases, make_container, row

@@ -1,0 +1,42 @@
+"""Consistent copies of a database file that is in use, for an audit or for another replica."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+import tempfile
+import time
+
+from objstore.db import live_copy
+from objstore.db.connection import connect, retry_while_busy
+
+
+def snapshot(source: str, target: str) -> None:
+    """Copies a consistent snapshot of a database, page by page, to an empty file. Blocks, and runs in a native thread.
+
+    Writers wait for the copy only if the file is small, or if Swift or an earlier release writes to it too.
+    Raises sqlite3.Error, Busy or OSError.
+    """
+    if live_copy.is_large(source):
+        command = [sys.executable, "-I", "-S", live_copy.__file__, source, target]
+        # A pipe would need select(), which is green in this process and unusable in a native thread.
+        with tempfile.TemporaryFile(dir=os.path.dirname(target)) as errors:
+            code = subprocess.call(command, stdin=subprocess.DEVNULL, stdout=errors, stderr=errors)
+            if code == 0:
+                return
+            if code != live_copy.DISTURBED:
+                errors.seek(0)
+                raise OSError(f"the copier exited with {code}: {errors.read(500).decode(errors='replace').strip()}")
+        os.truncate(target, 0)
+    # SQLite makes this copy, because closing any other descriptor of the file would release the process's locks on it.
+    reader = retry_while_busy(lambda: connect(source), time.sleep)
+    try:
+        writer = connect(target, create=True)
+        try:
+            writer.execute("PRAGMA synchronous = OFF")  # The copy is not used after a crash.
+            retry_while_busy(lambda: reader.backup(writer), time.sleep)
+        finally:
+            writer.close()
+    finally:
+        reader.close()
