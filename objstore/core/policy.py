@@ -16,6 +16,13 @@ LEGACY_NAME = "Policy-0"
 POLICY_NAME = re.compile(r"[A-Za-z0-9-]+")
 STANDARD_CLASS = "STANDARD"
 """The storage class of objects that are in their bucket's own policy."""
+ARCHIVE_CLASSES = ("GLACIER", "DEEP_ARCHIVE")
+"""Clients do not download objects of these classes unless the response reports them as restored."""
+S3_CLASSES = (
+    STANDARD_CLASS, "REDUCED_REDUNDANCY", "STANDARD_IA", "INTELLIGENT_TIERING", "ONEZONE_IA", "GLACIER_IR",
+    *ARCHIVE_CLASSES,
+)  # fmt: skip
+"""The classes of S3's general purpose buckets, in the order in which transitions may follow each other."""
 CLASS_NAME = re.compile(rf"(?!{STANDARD_CLASS}\Z)[A-Z][A-Z0-9_-]{{0,63}}")
 """The storage classes that can be mapped to a policy."""
 FILE_ENGINE, PACKED_ENGINE, UNPACKING_ENGINE, MEMORY_ENGINE = "files", "packed", "unpacking", "memory"

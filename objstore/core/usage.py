@@ -11,6 +11,8 @@ OTHER, ANONYMOUS = "(other)", "(anonymous)"
 """The sum of the names beyond the bound, and the user of requests without valid credentials. No real name looks so."""
 CREATOR_SYSMETA = "x-container-sysmeta-objstore-creator"
 """The percent-encoded account:user who created a bucket."""
+CLASS = "class"
+"""The kind of the rows with the stored bytes of each storage class."""
 PERIODS = ("today", "7-days", "30-days", "month", "last-month")
 DEFAULT_PERIOD = "30-days"
 DAYS_KEPT = 62

@@ -32,7 +32,7 @@ LOG_EVERY_S = 60.0
 _TARGET = environ_key(TARGET.lower())
 _NAME_PARTS = {"account": 1, "container": 2, "object": 3}
 _NAMED_METHODS = frozenset({"GET", "HEAD", "PUT", "POST", "DELETE", "UPDATE", "TIMES", "SPREAD", "PROMISE"})
-_SERVER_AGENT = re.compile(r"[a-z]+-[a-z]+ \d+")
+_SERVER_AGENT = re.compile(r"[a-z]+-[a-z]+ \d+(?: stubs)?")
 """The User-Agent of a server or daemon, such as `proxy-server 4711`. An operator's own requests are not checked."""
 
 _log = logging.getLogger("objstore.identity")

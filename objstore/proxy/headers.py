@@ -17,6 +17,7 @@ from objstore.http.wsgi.environ import TRANSACTION_ID, Environ
 from objstore.runtime.process.current import own_pid
 from objstore.wire.consistency.lease import LEASED
 from objstore.wire.consistency.times import DIGEST, PRIMARIES, STALE
+from objstore.wire.stubs import AGENT_MARK, PROXY_AGENT
 from objstore.wire.update_targets import NEVER_OF_CLIENTS
 
 _NEVER_SENT = frozenset({
@@ -43,8 +44,6 @@ them privileged. Any user who may change containers can change all other setting
 _OWNER_KEYS = frozenset(
     environ_key(form) for name in OWNER_HEADERS for form in (name, f"x-remove-{name.removeprefix('x-')}")
 )
-
-_AGENT_NAME = "proxy-server"
 
 
 @by_name
@@ -108,8 +107,8 @@ def trace_headers(environ: Environ) -> list[tuple[str, str]]:
 
 
 def agent() -> str:
-    """Returns "proxy-server <pid>". The pid is read each time, because workers fork after import."""
-    return f"{_AGENT_NAME} {own_pid()}"
+    """Returns "proxy-server <pid> stubs". The pid is read each time, because workers fork after import."""
+    return f"{PROXY_AGENT} {own_pid()}{AGENT_MARK}"
 
 
 def client_headers(headers: Mapping[str, str]) -> dict[str, str]:

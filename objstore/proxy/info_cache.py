@@ -24,6 +24,8 @@ from objstore.core.events.watchers import WATCHED, marks_in
 from objstore.core.http.headers import is_true
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
 from objstore.core.names import text_of
+from objstore.core.policy import Policy
+from objstore.core.stubs import without_stub
 from objstore.core.version_names import LINK_TARGET
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import TRANSACTION_ID, Environ
@@ -179,6 +181,9 @@ class InfoCache:
 
     def check_lock_support(self, policy_index: int | None) -> None:
         servers.check_support(self._services, policy_index)
+
+    def storage_classes(self) -> Mapping[str, Policy]:
+        return self._services.cluster.policies.by_class
 
     @contextmanager
     def changing(self, account: str, container: str | None = None) -> Iterator[None]:
@@ -342,7 +347,7 @@ class InfoCache:
             if not self.container(environ, *names[:2]).exists:
                 return ObjectInfo(HTTPStatus.SERVICE_UNAVAILABLE)
             return self._read_object(environ, names, read)
-        return ObjectInfo(found.status, found.headers)
+        return ObjectInfo(found.status, without_stub(found.headers))
 
     def _headers(self, environ: Environ, more: Sequence[tuple[str, str]] = ()) -> list[tuple[str, str]]:
         return [

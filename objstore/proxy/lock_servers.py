@@ -33,12 +33,17 @@ def check_support(services: Services, policy_index: int | None) -> None:
     if not (services.settings.is_strong and place.settings.is_strong):
         why = "Object lock needs strong consistency. Set consistency = strong for the cluster and the storage policy."
         raise LockRefused("NotImplemented", why)
+    outdated_count, server_count = outdated_servers(services, place, ENFORCES_LOCKS)
+    if outdated_count:
+        why = f"{outdated_count} of {server_count} object servers run a release without object lock."
+        raise LockRefused("NotImplemented", f"{why} Upgrade them first.")
+
+
+def outdated_servers(services: Services, place: RingLocation, feature: str) -> tuple[int, int]:
+    """Returns how many servers of a ring respond to OPTIONS without the header `feature`, and how many it has."""
     nodes = [ReplicaLocation(device) for device in place.ring.devices if device is not None]
     servers = list({node.address: node for node in nodes}.values())
-    outdated = [headers for headers in _options(services, servers, False).values() if ENFORCES_LOCKS not in headers]
-    if outdated:
-        why = f"{len(outdated)} of {len(servers)} object servers run a release without object lock. Upgrade them first."
-        raise LockRefused("NotImplemented", why)
+    return sum(feature not in headers for headers in _options(services, servers, False).values()), len(servers)
 
 
 def _options(

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from objstore.consistency.quorum import majority
-from objstore.http.status import HTTPStatus
+from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.response import HTML, Response, page
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.wire.object_change import REPLACED_UPLOAD
+from objstore.wire.stubs import REPLACED_STUB
 
 _WITHOUT_BODY = frozenset({HTTPStatus.OK, HTTPStatus.CREATED, HTTPStatus.NO_CONTENT})
 _UNAVAILABLE = "The service is currently unavailable; please try again in a moment."
@@ -37,6 +38,14 @@ def replaced_upload(write: ReplicatedWrite) -> dict[str, str]:
     ids = [reply.headers[REPLACED_UPLOAD] for reply in replies if REPLACED_UPLOAD in reply.headers]
     agreed = [each for each in ids if ids.count(each) >= majority(len(replies))]
     return {REPLACED_UPLOAD: agreed[0]} if agreed else {}
+
+
+def replaced_stub(write: ReplicatedWrite) -> dict[str, str]:
+    """Returns the header with the reference of the stub that a PUT or DELETE has replaced, if there is one."""
+    for reply in write.prepare_replies or write.replies:
+        if REPLACED_STUB in reply.headers and is_success(reply.status):
+            return {REPLACED_STUB: reply.headers[REPLACED_STUB]}
+    return {}
 
 
 def failure(status: int, headers: dict[str, str] | None = None) -> Response:

@@ -28,6 +28,7 @@ from objstore.core.memo import by_name
 from objstore.core.names import wsgi_of
 from objstore.core.object_lock import LockRefused
 from objstore.core.quota import CONTAINER_QUOTA, QuotaExceeded, quota_message
+from objstore.core.stubs import ClassUnsupported
 from objstore.core.timestamp import http_date
 from objstore.core.uploads import NoSuchUpload
 from objstore.core.version_names import is_plain_time
@@ -348,6 +349,8 @@ class S3Call:
             return S3Error(answer.error.problem.value, answer.error.reason)
         if isinstance(answer.error, NoSuchUpload):
             return S3Error("NoSuchUpload", fields={"UploadId": str(answer.error)})
+        if isinstance(answer.error, ClassUnsupported):
+            return S3Error("NotImplemented", str(answer.error))
         if isinstance(answer.error, LockRefused):
             return S3Error(answer.error.code, str(answer.error))
         if answer.status == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE and "content-range" in headers:

@@ -27,6 +27,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from objstore.core.http.headers import is_true
+from objstore.core.stubs import STUB, Stub
 from objstore.core.timestamp import Timestamp
 from objstore.wire.header_values import Header
 from objstore.wire.object_change import is_replicated
@@ -50,12 +51,13 @@ def compared_etag(header: Header, stored: Mapping[str, str], etag: str) -> str:
     for name in _names(header(ETAG_IS_AT)):
         if value := stored.get(name):
             return value
-    return etag
+    stub = Stub.of(stored)
+    return etag if stub is None else stub.etag
 
 
 def ignores_range(header: Header, stored: Mapping[str, str]) -> bool:
-    """Returns whether a Range header is ignored."""
-    return any(name in stored for name in _names(header(WHOLE_IF_PRESENT)))
+    """Returns whether a Range header is ignored. For a stub, the proxy applies it to the body."""
+    return STUB in stored or any(name in stored for name in _names(header(WHOLE_IF_PRESENT)))
 
 
 def add_timestamps(headers: dict[str, str], changed: Timestamp, written: Timestamp) -> None:

@@ -72,18 +72,30 @@ PATIENT = {"lend_timeout": "10", "post_quorum_timeout": "10", "concurrency_timeo
 
 
 class StorageNodes:
-    def __init__(self, directory, nodes=4, replicas=3, row_timeout="20", engine=PACKED, scheme=None, **proxy_settings):
+    def __init__(
+        self,
+        directory,
+        nodes=4,
+        replicas=3,
+        row_timeout="20",
+        engine=PACKED,
+        scheme=None,
+        classes=None,
+        **proxy_settings,
+    ):
         """Stores the options. The defaults are those of `objstore up`, including strong consistency.
 
         row_timeout: Seconds that a server waits for its container or account update. It is long because a late update
         would be left to an updater, and none runs here.
         engine: The diskfile_module of the default policy. Tests that rely on Swift's layout select FILES.
         scheme: The ErasureScheme of the default policy, if it is erasure-coded.
+        classes: The storage classes of the policies, by their names.
         """
         self.directory = directory
         self.row_timeout = row_timeout
         self.engine = engine
         self.scheme = scheme
+        self.classes = classes or {}
         self.node_count = nodes
         self.replicas = min(replicas, nodes)
         self.proxy_settings = {"account_autocreate": "yes", "consistency": "strong", **PATIENT, **proxy_settings}
@@ -103,6 +115,8 @@ class StorageNodes:
         conf = SWIFT_CONF.replace("name = gold\n", f"name = gold\n{engine}")
         if scheme := self.scheme:
             conf = conf.replace("name = gold\n", "name = gold\n" + _ERASURE_CODED.format(scheme))
+        for name, classes in self.classes.items():
+            conf = conf.replace(f"name = {name}\n", f"name = {name}\nstorage_classes = {classes}\n")
         (self.directory / "swift.conf").write_text(f"{conf}[objstore]\nconsistency = {consistency}\n")
         self._stack.enter_context(patch.object(account_update, "WAIT_MAX_S", float(self.row_timeout)))
         for node in range(self.node_count):

@@ -1,4 +1,4 @@
-"""A bucket's lifecycle rules through the S3 API, and a preview of what they remove."""
+"""A bucket's lifecycle rules through the S3 API, and a preview of what they remove or move."""
 
 from __future__ import annotations
 
@@ -12,6 +12,8 @@ from xml.etree.ElementTree import Element
 from objstore.admin.buckets.s3_client import S3Client, S3Refused, response_document
 from objstore.core.lifecycle.plan import LifecycleAction, LifecyclePlanner, ListedCurrent, ListedVersion
 from objstore.core.lifecycle.rules import LifecycleRule, LifecycleRules, covering_prefixes
+from objstore.core.lifecycle.transitions import next_class
+from objstore.core.policy import STANDARD_CLASS
 from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.http.status import HTTPStatus
 from objstore.s3.protocol.lifecycle_document import render_rules, rules_of_document
@@ -41,16 +43,21 @@ def write_rules(s3: S3Client, bucket: str, rules: Sequence[LifecycleRule]) -> No
 
 
 def preview(s3: S3Client, bucket: str, rules: LifecycleRules, at_s: float) -> Iterator[PreviewedRemoval]:
-    """Yields what one scan would remove at a time, if the bucket stays as it is. Raises ClientError."""
-    planner = LifecyclePlanner(at_s)
+    """Yields what one scan would remove or move at a time, if the bucket stays as it is. Raises ClientError."""
+    planner = LifecyclePlanner(at_s, transition_minimum=rules.transition_minimum)
     for prefix in covering_prefixes(rules.enabled):
         listed = _listing(s3, bucket, "versions", "ListVersionsResult", prefix, "VersionId")
         for key, elements in groupby(listed, _key):
             current, versions = _versions(list(elements))
+            removed = set()
             for due in planner.plan(rules.for_key(key), key, current, versions):
                 assert due.version is not None
                 tags = _tags(s3, f"{bucket}/{key}", due.version.id) if due.needs_tags else {}
-                if (rule := due.deciding_rule(tags)) is not None:
+                if (rule := due.deciding_rule(tags)) is None or due.version.id in removed:
+                    continue
+                removed.add(due.version.id)
+                present = due.version.storage_class
+                if due.action is not LifecycleAction.TRANSITION or next_class(rule, present) != present:
                     yield PreviewedRemoval(due.action, key, due.version.id, due.version.size_bytes, rule.id)
     for prefix in covering_prefixes(rule for rule in rules.enabled if rule.abort_days is not None):
         for upload in _listing(s3, bucket, "uploads", "ListMultipartUploadsResult", prefix, "UploadId"):
@@ -64,12 +71,11 @@ def _versions(elements: Sequence[Element]) -> tuple[ListedCurrent | None, list[L
     current, versions = None, []
     for each in elements:
         ticks, is_marker = int(_seconds(each, "LastModified")) * TICKS_PER_SECOND, each.tag == "DeleteMarker"
-        version = ListedVersion(
-            each.findtext("VersionId", ""), ticks, ticks, int(each.findtext("Size", "0")), is_marker
-        )
+        size, storage_class = int(each.findtext("Size", "0")), each.findtext("StorageClass", STANDARD_CLASS)
+        version = ListedVersion(each.findtext("VersionId", ""), ticks, ticks, size, is_marker, storage_class)
         versions.append(version)
         if each.findtext("IsLatest") == "true" and not is_marker:
-            current = ListedCurrent(ticks, version.size_bytes, version.id)
+            current = ListedCurrent(ticks, size, version.id, storage_class)
     return current, versions
 
 

@@ -7,9 +7,11 @@ sizes follow the objects with the delay of the container updater, which merges t
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable
+from collections import Counter
+from collections.abc import Iterable, Mapping
 from functools import partial
 from pathlib import Path
+from types import MappingProxyType
 from typing import Any, NamedTuple
 from urllib.parse import unquote
 
@@ -19,8 +21,10 @@ from objstore.authz.request_parser import visible_container
 from objstore.authz.s3_acl import owner_of
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.strict_json import BadFields, Fields
+from objstore.core.policy import STANDARD_CLASS
 from objstore.core.rate_limits import BUCKET, USER
-from objstore.core.usage import CREATOR_SYSMETA, StoredSize, summed
+from objstore.core.stubs import BODIES_ACCOUNT, BodyContainer
+from objstore.core.usage import CLASS, CREATOR_SYSMETA, StoredSize, summed
 from objstore.db import metadata, on_disk
 from objstore.db.container.broker import read_totals
 from objstore.db.location import CONTAINERS, Location
@@ -54,6 +58,8 @@ class StoredBuckets(NamedTuple):
     sizes: UsageRows
     creators: dict[str, str]
     notes: list[str]
+    classes: Mapping[str, Mapping[str, int]] = MappingProxyType({})
+    """The bytes of each bucket that has any in the policies of storage classes, by class."""
 
 
 def cluster_buckets(directory: ClusterDirectory) -> StoredBuckets:
@@ -74,11 +80,17 @@ def buckets_of(replicas: Iterable[ContainerSize]) -> StoredBuckets:
     for each in replicas:
         by_name.setdefault((each.account, each.container), []).append(each)
     rows, creators = [], {}
+    classes: dict[str, Counter[str]] = {}
     for (account, container), known in by_name.items():
         latest = max(each.changed for each in known)
         current = sorted(each for each in known if each.changed == latest)
         chosen, bucket = current[len(current) // 2], visible_container(container)
         if chosen.is_deleted:
+            continue
+        if account == BODIES_ACCOUNT:  # The rows of the stubs have counted these bytes for the bucket.
+            held = BodyContainer.parse(container)
+            if chosen.stored_bytes:
+                classes.setdefault(f"{held.account}/{bucket}", Counter())[held.storage_class] += chosen.stored_bytes
             continue
         name = f"{account}/{bucket}"
         rows.append((name, StoredSize(chosen.stored_bytes, chosen.objects if bucket == container else 0)))
@@ -86,7 +98,11 @@ def buckets_of(replicas: Iterable[ContainerSize]) -> StoredBuckets:
             creators[name] = max(each.creator for each in known if not each.is_deleted) or owner_of(account)
     buckets = summed(row for row in rows if row[0] in creators)
     users = summed((creators[name], size) for name, size in buckets.items())
-    return StoredBuckets({BUCKET: buckets, USER: users}, creators, [])
+    placed = [(name, (size,)) for own in classes.values() for name, size in own.items()]
+    rest = [
+        (STANDARD_CLASS, (max(0, size[0] - sum(classes.get(name, {}).values())),)) for name, size in buckets.items()
+    ]
+    return StoredBuckets({BUCKET: buckets, USER: users, CLASS: summed(placed + rest)}, creators, [], classes)
 
 
 def buckets_report(directory: ClusterDirectory) -> dict[str, Any]:
@@ -133,12 +149,12 @@ def _of_drive(drive: Path, until_s: float) -> tuple[list[ContainerSize], bool]:
 
 
 def _size_of(location: Location) -> ContainerSize | None:
-    """Returns None for a container of the system. Raises UnreadableDatabase or OSError."""
+    """Returns None for a container of the system that has no bodies. Raises UnreadableDatabase or OSError."""
     files = location.files()
     if not files:
         return None
     info = read_file(files[0], read_totals, _BUSY_TIMEOUT_S)  # During sharding, the older file has the rows.
-    if info.account.startswith("."):
+    if info.account.startswith(".") and info.account != BODIES_ACCOUNT:
         return None
     try:
         stored = {name.lower(): value for name, value in metadata.live(metadata.parse(info.metadata))}

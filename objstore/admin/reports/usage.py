@@ -13,8 +13,9 @@ from objstore.admin.reports.stored_totals import RESPONSE_TIMEOUT_S
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.config.cluster import load_cluster
+from objstore.core.policy import Policy
 from objstore.core.rate_limits import BUCKET, USER
-from objstore.core.usage import PERIODS, StoredSize, UsageCounts, bounded, date_of, day_of, days_of, summed
+from objstore.core.usage import CLASS, PERIODS, StoredSize, UsageCounts, bounded, date_of, day_of, days_of, summed
 from objstore.db.connection import Busy
 from objstore.db.usage_ledger import UsageLedger, UsageRows
 
@@ -23,7 +24,7 @@ _REPORTED_MAX = 10_000
 
 
 def cluster_usage(directory: ClusterDirectory, period: str) -> dict[str, Any]:
-    """Returns the `users` and the `buckets`, largest first, and `notes` about what is not included.
+    """Returns the `users`, `buckets` and `classes`, largest first, and `notes` about what is not included.
 
     Raises BadFields for an unknown period, and DomainError, ConfigError or OSError if the nodes cannot be determined.
     """
@@ -38,7 +39,8 @@ def cluster_usage(directory: ClusterDirectory, period: str) -> dict[str, Any]:
         reports.append(usage_report(directory, period))
     except OSError as error:
         notes.append(f"The requests to this node are not included: {error}")
-    if not load_cluster(directory.etc).usage_names_max:
+    cluster = load_cluster(directory.etc)
+    if not cluster.usage_names_max:
         notes.append("Requests are not being counted, because the setting usage is off.")
     stored = cluster_buckets(directory)
     counts = {kind: summed(row for each in reports for row in each.get(kind, {}).items()) for kind in (USER, BUCKET)}
@@ -49,8 +51,10 @@ def cluster_usage(directory: ClusterDirectory, period: str) -> dict[str, Any]:
         "last_day": date_of(last_day).isoformat(),
         "users": _rows(counts[USER], stored.sizes[USER]),
         "buckets": [
-            row | {"creator": stored.creators.get(row["name"])} for row in _rows(counts[BUCKET], stored.sizes[BUCKET])
+            row | {"creator": stored.creators.get(row["name"]), "classes": stored.classes.get(row["name"], {})}
+            for row in _rows(counts[BUCKET], stored.sizes[BUCKET])
         ],
+        "classes": _classes(stored.sizes[CLASS], cluster.policies.by_class),
         "notes": [*notes, *stored.notes],
     }
 
@@ -75,6 +79,15 @@ def _parsed(report: Fields) -> UsageRows:
         }
     except (TypeError, ValueError):
         raise BadFields("usage: expected counters for each name") from None
+
+
+def _classes(sizes: Mapping[str, tuple[int, ...]], mapped: Mapping[str, Policy]) -> list[dict[str, Any]]:
+    """Returns a row for each storage class that has bytes or a policy. STANDARD has all other bytes."""
+    stored = {**dict.fromkeys(mapped, 0), **{name: size[0] for name, size in sizes.items()}}
+    return [
+        {"name": name, "policy": mapped[name].name if name in mapped else None, "stored_bytes": stored[name]}
+        for name in sorted(stored, key=lambda name: (-stored[name], name))
+    ]
 
 
 def _rows(counts: Mapping[str, tuple[int, ...]], sizes: Mapping[str, tuple[int, ...]]) -> list[dict[str, Any]]:

@@ -28,12 +28,13 @@ Days are in UTC. Requests appear after a few seconds, and stored sizes after abo
 are those of the buckets that the user created. A bucket without a recorded creator counts under its account's name.
 """
 _SIZES = {"received": "received_bytes", "sent": "sent_bytes", "stored": "stored_bytes"}
+_KINDS = {"bucket": "buckets", "user": "users", "class": "classes"}
 _COLUMNS = ("stored", "objects", "requests", "throttled", "received", "sent")
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_cluster(parser)
-    parser.add_argument("--by", choices=("bucket", "user"), help="show only these")
+    parser.add_argument("--by", choices=_KINDS, help="show only these")
     parser.add_argument(
         "--period",
         choices=PERIODS,
@@ -53,7 +54,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     except (DomainError, OSError) as error:
         raise CommandError(printable(str(error)), code=FAILED) from None
     if arguments.by:
-        del report["users" if arguments.by == "bucket" else "buckets"]
+        others = set(_KINDS.values()) - {_KINDS[arguments.by]}
+        report = {key: value for key, value in report.items() if key not in others}
     for line in [json.dumps(report, indent=2)] if arguments.json else map(printable, _lines(report)):
         terminal.say(line)
     return OK
@@ -69,5 +71,11 @@ def _lines(report: Mapping[str, Any]) -> Iterator[str]:
             ]
             yield ""
             yield from table(rows, (kind, *_COLUMNS, *more)) if rows else [f"no {kind}s"]
+    if len(classes := report.get("classes", ())) > 1 or not report.keys() & {"buckets", "users"}:
+        rows = [
+            {"class": row["name"], "policy": row["policy"] or "-", "stored": describe_size(row["stored_bytes"])}
+            for row in classes
+        ]
+        yield from ("", *(table(rows, ("class", "policy", "stored")) if rows else ["no classes"]))
     if report["notes"]:
         yield from ("", *report["notes"])

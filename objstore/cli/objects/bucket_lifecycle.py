@@ -17,7 +17,7 @@ from objstore.cli.objects.bucket_rules import RuleActions, check_options
 from objstore.cli.objects.remote import bucket_name, printable, with_s3
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.core.lifecycle.plan import LifecycleAction
-from objstore.core.lifecycle.rules import DAY_S, LifecycleRule, LifecycleRules
+from objstore.core.lifecycle.rules import DAY_S, LifecycleRule, LifecycleRules, Transition
 from objstore.core.sizes import describe_size
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.lifecycle_document import render_rules, rules_of_document
@@ -27,6 +27,7 @@ example:
   objstore bucket lifecycle set logs --prefix app/ --expire-days 30 --dry-run   list what the rule would remove
   objstore bucket lifecycle set logs --prefix app/ --expire-days 30 --id app    add the rule, or replace the rule "app"
   objstore bucket lifecycle set photos --noncurrent-days 7 --keep-versions 3 --abort-days 1
+  objstore bucket lifecycle set photos --transition COLD:30 --noncurrent-transition COLD:0
   objstore bucket lifecycle show logs
   objstore bucket lifecycle preview logs --in-days 10       list what all rules would remove in 10 days
   objstore bucket lifecycle remove logs --id app            or --all
@@ -38,10 +39,11 @@ _VERBS = {
     LifecycleAction.REMOVE_VERSION: "remove version",
     LifecycleAction.REMOVE_MARKER: "remove marker",
     LifecycleAction.ABORT_UPLOAD: "abort upload",
+    LifecycleAction.TRANSITION: "transition",
 }
 _RULE_OPTIONS = (
     "prefix", "tag", "larger_than", "smaller_than", "expire_days", "expire_date", "remove_markers", "noncurrent_days",
-    "keep_versions", "abort_days",
+    "keep_versions", "abort_days", "transition", "noncurrent_transition",
 )  # fmt: skip
 _ACTIONS_OF_OPTION = {
     **dict.fromkeys((*_RULE_OPTIONS, "dry_run"), ("set",)),
@@ -66,6 +68,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add("--noncurrent-days", type=int, metavar="N", help="remove versions this long after they were replaced")
     add("--keep-versions", type=int, metavar="N", help="keep this many noncurrent versions, and remove older ones")
     add("--abort-days", type=int, metavar="N", help="abort incomplete uploads at this age")
+    for option, what in (("--transition", "objects"), ("--noncurrent-transition", "noncurrent versions")):
+        add(option, type=_transition, action="append", metavar="CLASS:DAYS", help=f"move {what} to a storage class")
     add("--dry-run", action="store_true", default=None, help="list what this rule would remove, and do not store it")
     parser.add_argument("--in-days", type=int, metavar="N", help="preview, --dry-run: look this many days ahead")
     parser.add_argument("--all", action="store_true", default=None, help="remove: remove every rule")
@@ -85,6 +89,13 @@ def _tag(text: str) -> tuple[str, str]:
     if not separator:
         raise argparse.ArgumentTypeError(f"{text!r}: expected KEY=VALUE")
     return key, value
+
+
+def _transition(text: str) -> Transition:
+    storage_class, _, days = text.partition(":")
+    if not (days.isascii() and days.isdigit() and len(days) < 10):
+        raise argparse.ArgumentTypeError(f"{text!r}: expected CLASS:DAYS, such as COLD:30")
+    return Transition(storage_class.upper(), int(days))
 
 
 def _date_s(text: str) -> int:
@@ -132,7 +143,7 @@ def _list_removals(
 
 def _rule_of(arguments: argparse.Namespace) -> LifecycleRule:
     """Returns the rule that the options describe, validated as the cluster would. Raises CommandError."""
-    actions = ("expire_days", "expire_date", "remove_markers", "noncurrent_days", "keep_versions", "abort_days")
+    actions = _RULE_OPTIONS[_RULE_OPTIONS.index("expire_days") :]
     if all(getattr(arguments, name) is None for name in actions):
         raise CommandError(
             f"set needs one of {', '.join('--' + name.replace('_', '-') for name in actions)}", code=USAGE
@@ -151,6 +162,8 @@ def _rule_of(arguments: argparse.Namespace) -> LifecycleRule:
         noncurrent_days=arguments.noncurrent_days,
         kept_versions=arguments.keep_versions,
         abort_days=arguments.abort_days,
+        transitions=tuple(arguments.transition or ()),
+        noncurrent_transitions=tuple(arguments.noncurrent_transition or ()),
     )
     try:
         return rules_of_document(render_rules([rule]), lambda: os.urandom(4).hex())[0]
@@ -159,7 +172,6 @@ def _rule_of(arguments: argparse.Namespace) -> LifecycleRule:
 
 
 def _describe(rule: LifecycleRule) -> str:
-    day = None if rule.date_s is None else datetime.fromtimestamp(rule.date_s, UTC).date()
     conditions = [
         *_phrases(("prefix {!r}", rule.prefix or None)),
         *[f"tag {key}={value}" for key, value in rule.tags],
@@ -167,7 +179,7 @@ def _describe(rule: LifecycleRule) -> str:
     ]
     actions = _phrases(
         ("expire after {} days", rule.days),
-        ("expire from {}", day),
+        ("expire from {}", _day(rule.date_s)),
         ("remove delete markers that hide no version", rule.removes_markers or None),
         ("remove noncurrent versions after {} days", rule.noncurrent_days),
         (
@@ -176,8 +188,20 @@ def _describe(rule: LifecycleRule) -> str:
         ),
         ("abort uploads after {} days", rule.abort_days),
     )
+    for what, steps in (("", rule.transitions), (" noncurrent versions", rule.noncurrent_transitions)):
+        for step in steps:
+            when = _phrases(
+                ("after {} days", step.days),
+                ("from {}", _day(step.date_s)),
+                ("except the newest {}", step.kept_versions),
+            )
+            actions.append(f"move{what} to {step.storage_class} {' '.join(when)}")
     state = "" if rule.is_enabled else " (disabled)"
     return f"{rule.id}{state}: {', '.join(conditions) or 'all objects'}: {', '.join(actions) or 'no action'}"
+
+
+def _day(date_s: int | None) -> date | None:
+    return None if date_s is None else datetime.fromtimestamp(date_s, UTC).date()
 
 
 def _phrases(*pairs: tuple[str, object]) -> list[str]:

@@ -15,7 +15,9 @@ from urllib.parse import unquote
 
 from objstore.cli.rescue.catalog import FoundObject, NotRescued, RescueCatalog
 from objstore.cli.rescue.stored_bodies import copy_stored, stored_etag, stored_size
+from objstore.core.stubs import Stub
 from objstore.storage.metadata_merge import MANIFEST
+from objstore.wire.fragments import is_fragment_header
 
 _SYSMETA = "x-object-sysmeta-"
 _ENCRYPTED, _LINK = _SYSMETA + "crypto-body-meta", _SYSMETA + "symlink-target"
@@ -39,10 +41,10 @@ class ObjectBodies:
         self._catalog = catalog
 
     def followed(self, found: FoundObject) -> FoundObject:
-        """Returns the object to which a link leads, or the object itself."""
+        """Returns the object to which a link leads, or the object itself. A stub gets its body."""
         for _ in range(_DEPTH_MAX):
             if _LINK not in found.headers:
-                return found
+                return self._with_body(found)
             account = _unquoted(found.headers.get(f"{_LINK}-account", "")) or _account(found)
             found = self._required(f"/{account}/{_unquoted(found.headers[_LINK])}", "the target of its link")
         raise NotRescued("its links form a loop")
@@ -68,6 +70,17 @@ class ObjectBodies:
                     self.copy(source, wanted, out, depth + 1)
                 except NotRescued as error:
                     raise NotRescued(f"a segment: {error}" if depth == 0 else str(error)) from None
+
+    def _with_body(self, found: FoundObject) -> FoundObject:
+        stub = Stub.of(found.headers)
+        if stub is None:
+            return found
+        _, account, container, obj = found.path.split("/", 3)
+        path = "/" + "/".join(stub.body((account, container, obj)))
+        body = self._required(path, f"its body in the storage class {stub.storage_class}")
+        own = {name: value for name, value in found.headers.items() if not is_fragment_header(name)}
+        described = {name: value for name, value in body.headers.items() if name != "content-type"}
+        return replace(found, headers=own | described, copies=body.copies, is_committed=body.is_committed)
 
     def _parts(self, found: FoundObject, depth: int) -> Iterator[_Part] | None:
         """Returns the parts of a large object, or None for an ordinary one."""

@@ -8,7 +8,8 @@ import { countText, numberText, sizeText } from "./text.js";
 /**
  * @typedef {{name: string, requests: number, throttled: number, received_bytes: number, sent_bytes: number, stored_bytes: number, objects: number}} Usage
  * @typedef {{kind: string, name: string, requests: number, bandwidth: number}} Limit
- * @typedef {{buckets: Usage[], users: Usage[], notes: string[]}} Report
+ * @typedef {{name: string, policy: string | null, stored_bytes: number}} ClassUsage
+ * @typedef {{buckets: Usage[], users: Usage[], classes: ClassUsage[], notes: string[]}} Report
  */
 
 const MIB = 1024 * 1024;
@@ -45,7 +46,7 @@ export function usageView(administration) {
         if (loaded === null) {
             return;
         }
-        const [{ buckets, users, notes }, { limits }] = loaded;
+        const [{ buckets, users, classes, notes }, { limits }] = loaded;
         const wanted = search.input.value.trim().toLowerCase();
         const matches = (/** @type {{name: string}} */ { name }) => name.toLowerCase().includes(wanted);
         content.replaceChildren(
@@ -53,6 +54,7 @@ export function usageView(administration) {
             section("Buckets", USAGE_HEADINGS, buckets.filter(matches), usageCells),
             section("Users", USAGE_HEADINGS, users.filter(matches), usageCells),
             element("p", { class: "notes" }, "A user's stored bytes are those of the buckets that the user created. They follow changes within a minute."),
+            ...(classes.length > 1 ? [section("Storage classes", ["Policy", "Stored"], classes.filter(matches), (row) => [row.policy ?? "-", sizeText(row.stored_bytes)])] : []),
             section("Limits", ["Kind", "Requests", "Bandwidth", ""], limits.filter(matches), limitCells),
         );
     }

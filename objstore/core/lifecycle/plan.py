@@ -1,4 +1,4 @@
-"""Decides from the listing of one key which of its versions are due for removal.
+"""Decides from the listing of one key which of its versions are due for removal or for a transition.
 
 The daemon and the dry run of `objstore bucket lifecycle` both use this module. Listings have no tags, so a DueRemoval
 names every rule that is due if the tags match, and the caller reads the tags only if it has to.
@@ -14,7 +14,9 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import NamedTuple
 
-from objstore.core.lifecycle.rules import DAY_S, LifecycleRule
+from objstore.core.lifecycle.rules import DAY_S, TRANSITION_MINIMUMS, LifecycleRule
+from objstore.core.lifecycle.transitions import TransitionCandidate, due_transitions
+from objstore.core.policy import STANDARD_CLASS
 from objstore.core.timestamp import TICKS_PER_SECOND
 
 KEPT_VERSIONS_MAX = 100
@@ -24,12 +26,13 @@ DUE_VERSIONS_MAX = 10_000
 
 
 class LifecycleAction(Enum):
-    """The kinds of removal. The values are the names of the daemon's counters."""
+    """The kinds of removal, and the transition. The values are the names of the daemon's counters."""
 
     EXPIRE = "expired"
     REMOVE_VERSION = "versions_removed"
     REMOVE_MARKER = "markers_removed"
     ABORT_UPLOAD = "uploads_aborted"
+    TRANSITION = "transitioned"
 
 
 class ListedVersion(NamedTuple):
@@ -44,6 +47,7 @@ class ListedVersion(NamedTuple):
     changed: int
     size_bytes: int
     is_marker: bool = False
+    storage_class: str = STANDARD_CLASS
 
 
 class ListedCurrent(NamedTuple):
@@ -56,10 +60,11 @@ class ListedCurrent(NamedTuple):
     changed: int
     size_bytes: int
     version_id: str | None = None
+    storage_class: str = STANDARD_CLASS
 
 
 class DueRemoval(NamedTuple):
-    """A removal that is due, provided that the tags match one of the rules.
+    """A removal or a transition that is due, provided that the tags match one of the rules.
 
     version: The stored version to remove or to expire, or None for an object that was written without versioning.
     due_s: The time since which all the rules have been due, in Unix seconds.
@@ -78,6 +83,8 @@ class DueRemoval(NamedTuple):
 
     @property
     def needs_tags(self) -> bool:
+        if self.action is LifecycleAction.TRANSITION:
+            return bool(self.rules[0].tags)  # The rules lead to different classes.
         return all(rule.tags for rule in self.rules)
 
     def deciding_rule(self, tags: Mapping[str, str]) -> LifecycleRule | None:
@@ -91,6 +98,7 @@ class LifecyclePlanner:
 
     now_s: float
     day_s: float = DAY_S
+    transition_minimum: str = TRANSITION_MINIMUMS[0]
 
     def plan(
         self, rules: Sequence[LifecycleRule], key: str, current: ListedCurrent | None, versions: Iterable[ListedVersion]
@@ -101,8 +109,10 @@ class LifecyclePlanner:
         versions: The stored versions, newest first.
 
         Noncurrent versions are removed oldest first, because the age of each one is counted from its successor.
+        Transitions come last, so that they find nothing where a removal has succeeded.
         """
         found: deque[DueRemoval] = deque(maxlen=DUE_VERSIONS_MAX)
+        moving: list[DueRemoval] = []
         linked = successor = None
         newer: tuple[ListedVersion, ...] = ()
         count = 0
@@ -116,15 +126,35 @@ class LifecyclePlanner:
                     # The version precedes an unversioned object, or is newer than a version that was restored.
                     since, successor = max(since, current.changed), None
                 found += self._noncurrent(rules, key, current, version, since, successor, newer)
+                if not version.is_marker and len(moving) < DUE_VERSIONS_MAX:
+                    candidate = TransitionCandidate(since, version.size_bytes, version.storage_class, len(newer))
+                    moving += self._transition(rules, candidate, key, current, version, successor)
                 if not version.is_marker and len(newer) < KEPT_VERSIONS_MAX:
                     newer += (version,)
             successor = version
         last: list[DueRemoval] = []
         if current is not None and (current.version_id is None or linked is not None):
             last = self._expired(rules, key, current, linked)
+            since = current.changed if linked is None else linked.written
+            candidate = TransitionCandidate(since, (linked or current).size_bytes, current.storage_class)
+            moving += self._transition(rules, candidate, key, current, linked)
         elif current is None and count == 1 and successor is not None and successor.is_marker:
             last = self._lone_marker(rules, key, successor)
-        return [*reversed(found), *last] if found else last
+        return [*reversed(found), *last, *moving] if found or moving else last
+
+    def _transition(
+        self,
+        rules: Sequence[LifecycleRule],
+        candidate: TransitionCandidate,
+        key: str,
+        current: ListedCurrent | None,
+        version: ListedVersion | None,
+        successor: ListedVersion | None = None,
+    ) -> list[DueRemoval]:
+        chosen, due_s = due_transitions(rules, candidate, self.now_s, self.day_s, self.transition_minimum)
+        if not chosen:
+            return []
+        return [DueRemoval(LifecycleAction.TRANSITION, key, current, version, chosen, due_s, successor)]
 
     def _expired(
         self, rules: Sequence[LifecycleRule], key: str, current: ListedCurrent, linked: ListedVersion | None

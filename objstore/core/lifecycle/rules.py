@@ -15,7 +15,7 @@ import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, fields
 from functools import lru_cache
-from typing import Literal
+from typing import Any, Literal, NamedTuple
 
 from objstore.core.long_values import joined, piece_names
 
@@ -27,6 +27,25 @@ TRANSITION_MINIMUMS = ("all_storage_classes_128K", "varies_by_storage_class")
 """The values of x-amz-transition-default-minimum-object-size, of which the first is the default."""
 
 FilterForm = Literal["Filter", "And", "Prefix"]
+
+
+class Transition(NamedTuple):
+    """A Transition or a NoncurrentVersionTransition, whose `days` count from the time at which it became noncurrent.
+
+    date_s: Takes the place of `days`, for current versions only.
+    kept_versions: NewerNoncurrentVersions.
+    """
+
+    storage_class: str
+    days: int | None = None
+    date_s: int | None = None
+    kept_versions: int | None = None
+
+    def due_s(self, since_s: float, day_s: float = DAY_S) -> float:
+        """Returns the time at which it is due. With 0 days, that is at once, as in MinIO."""
+        if self.date_s is not None:
+            return self.date_s
+        return midnight_after(since_s, self.days, day_s) if self.days else since_s
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +72,8 @@ class LifecycleRule:
     noncurrent_days: int | None = None
     kept_versions: int | None = None
     abort_days: int | None = None
+    transitions: tuple[Transition, ...] = ()
+    noncurrent_transitions: tuple[Transition, ...] = ()
 
     @property
     def expires_objects(self) -> bool:
@@ -88,7 +109,7 @@ class LifecycleRule:
 class LifecycleRules:
     """The rules of one bucket, with an index of the enabled ones by prefix.
 
-    transition_minimum: One of TRANSITION_MINIMUMS. It has no effect without transitions, but clients read it back.
+    transition_minimum: One of TRANSITION_MINIMUMS.
     """
 
     def __init__(self, rules: Iterable[LifecycleRule], transition_minimum: str = TRANSITION_MINIMUMS[0]) -> None:
@@ -101,7 +122,9 @@ class LifecycleRules:
         self._lengths = sorted({len(prefix) for prefix in self._by_prefix})
 
     def __eq__(self, other: object) -> bool:
-        return self is other or (isinstance(other, LifecycleRules) and self.rules == other.rules)
+        if not isinstance(other, LifecycleRules):
+            return False
+        return self is other or (self.rules, self.transition_minimum) == (other.rules, other.transition_minimum)
 
     def __hash__(self) -> int:
         return hash(self.rules)
@@ -149,11 +172,7 @@ class LifecycleRules:
         """Parses the result of dump(). Raises ValueError."""
         try:
             content = json.loads(text)
-            rules = [
-                LifecycleRule(**{**each, "tags": tuple((key, value) for key, value in each.get("tags", ()))})
-                for each in content["rules"]
-            ]
-            return cls(rules, content["transition_minimum"])
+            return cls(map(_loaded_rule, content["rules"]), content["transition_minimum"])
         except (TypeError, KeyError, AttributeError) as error:
             raise ValueError(f"not a list of lifecycle rules that this release knows: {error}") from None
 
@@ -178,6 +197,13 @@ def stored_lifecycle(sysmeta: Mapping[str, str]) -> LifecycleRules | None:
     if not first:
         return None
     return _loaded(tuple([(name, sysmeta.get(name, "")) for name in piece_names(STORED, first)]))
+
+
+def _loaded_rule(stored: dict[str, Any]) -> LifecycleRule:
+    stored["tags"] = tuple((key, value) for key, value in stored.get("tags", ()))
+    for name in ("transitions", "noncurrent_transitions"):
+        stored[name] = tuple(Transition(*each) for each in stored.get(name, ()))
+    return LifecycleRule(**stored)
 
 
 @lru_cache(maxsize=256)

@@ -13,6 +13,7 @@ from typing import Any, Protocol
 
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
 from objstore.core.names import ClientPath, client_path
+from objstore.core.policy import Policy
 from objstore.http.body import TransferBody
 
 Environ = dict[str, Any]
@@ -198,6 +199,9 @@ class InfoService(Protocol):
 
     def check_lock_support(self, policy_index: int | None) -> None:
         """Raises LockRefused unless the cluster can keep object locks in a storage policy, or in the default one."""
+
+    def storage_classes(self) -> Mapping[str, Policy]:
+        """Returns the policy of each storage class that has one."""
 
 
 class DeletionService(Protocol):

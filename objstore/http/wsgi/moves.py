@@ -1,4 +1,4 @@
-"""The service through which daemons move a container to another policy. proxy/mover/service.py implements it."""
+"""The service through which daemons move a container or an object to another policy (proxy/mover/service.py)."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import NamedTuple, Protocol
 from objstore.core.bucket_move import BucketMove
 from objstore.core.info import ContainerInfo
 from objstore.core.object_row import ObjectRow
+from objstore.core.stubs import Names, Stub
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.environ import Environ
 
@@ -53,3 +54,12 @@ class MoveService(Protocol):
         self, environ: Environ, names: tuple[str, str, str], source: int, target: int, row: ObjectRow | None
     ) -> ConvertedName:
         """Leaves a name's current state in `target`, and no object in `source`. `row` is the name's row, if known."""
+
+    def transition(self, environ: Environ, names: Names, written: Timestamp | None, storage_class: str) -> bool:
+        """Gives an object a storage class that has a policy. Returns False if a client has replaced or deleted it.
+
+        written: The timestamp of the object's body, or None for whichever object has the name.
+        """
+
+    def settle(self, environ: Environ, owner: Names, stub: Stub) -> bool:
+        """Deletes a body that is older than reclaim_age if no stub refers to it, and returns whether it did."""

@@ -17,7 +17,7 @@ from objstore.config.errors import ConfigError
 from objstore.core.activity.record import S3, RequestRecord
 from objstore.core.errors import DomainError
 from objstore.core.rate_limits import BUCKET, USER
-from objstore.core.usage import ANONYMOUS, bounded, day_of, summed
+from objstore.core.usage import ANONYMOUS, CLASS, bounded, day_of, summed
 from objstore.db.connection import Busy
 from objstore.db.usage_ledger import UsageLedger, UsageRows
 from objstore.http.status import HTTPStatus
@@ -47,7 +47,8 @@ def _definitions(kind: str) -> tuple[MetricDefinition, ...]:
 
 
 _BY_KIND = {kind: _definitions(kind) for kind in (BUCKET, USER)}
-DEFINITIONS = (*_BY_KIND[BUCKET], *_BY_KIND[USER])
+_OF_CLASS = MetricDefinition("objstore_class_stored_bytes", "gauge", "Bytes stored, cluster-wide.", (CLASS,))
+DEFINITIONS = (*_BY_KIND[BUCKET], *_BY_KIND[USER], _OF_CLASS)
 _COUNTERS, _GAUGES = slice(0, 4), slice(4, 5)
 
 
@@ -125,6 +126,10 @@ class UsageMeter:
             with suppress(green.TimedOut):
                 done.wait(_STORED_WAIT_S)
         yield from self._families(self._stored, _GAUGES)
+        family = MetricFamily(_OF_CLASS)
+        for name, (stored_bytes, *_) in sorted(self._stored.get(CLASS, {}).items()):
+            family.add(stored_bytes, name)
+        yield family
 
     def _save_later(self) -> None:
         green.sleep(SAVE_DELAY_S)

@@ -24,6 +24,7 @@ from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, Absent, StoredObject
 from objstore.wire.fragments import OBJECT_RANGE, VERIFIES_SEALS, preferences_in
 from objstore.wire.object_read import VERIFIED, compared_etag, ignores_range, not_found_headers, opens_expired
+from objstore.wire.stubs import OUTDATED_PROXY, is_misread
 
 
 class ReadHandler:
@@ -62,6 +63,8 @@ class ReadHandler:
     def _respond(self, request: Request, stored: StoredObject) -> Response:
         if stored.is_expired(self._context.clock.now()) and not opens_expired(request.header):
             return not_found(stored)
+        if is_misread(request.header, stored.headers):
+            return plain(HTTPStatus.SERVICE_UNAVAILABLE, OUTDATED_PROXY)
         headers = object_headers(stored)
         etag = compared_etag(request.header, stored.headers, stored.etag)
         modified_s = stored.timestamp.ceil_seconds

@@ -33,7 +33,7 @@ from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectChanges, WriteComparison
 from objstore.proxy.moves.write import SpanningWrite
 from objstore.proxy.policy_types.interface import ObjectUpload
-from objstore.proxy.responses import failure, replaced_upload
+from objstore.proxy.responses import failure, replaced_stub, replaced_upload
 from objstore.proxy.services import Services
 from objstore.proxy.write.body_budget import BodyBudget
 from objstore.proxy.write.replicated_write import ReplicatedWrite, WriteReply
@@ -135,7 +135,7 @@ class ObjectPuts:
         """Writes the object after its body has been received."""
         request = change.request
         try:
-            footers = _footers(request, etag)
+            footers = upload_footers(request, etag)
         except EtagMismatch:
             return _mismatch(change.stamp)
         refused = _before_commit(request)
@@ -225,7 +225,7 @@ class ObjectPuts:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         etag = upload.etag
         try:
-            footers = _footers(change.request, etag)
+            footers = upload_footers(change.request, etag)
         except EtagMismatch:
             return _mismatch(change.stamp)
         refused = _before_commit(change.request)
@@ -319,7 +319,7 @@ class ObjectPuts:
         elif write.stored or write.replicas.unanswered:
             self._check_container(change, stamp)
         response = _put_response(status, etag, stamp)
-        response.headers |= replaced_upload(write)
+        response.headers |= replaced_upload(write) | replaced_stub(write)
         return response
 
     def _gives_up_id(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite) -> bool:
@@ -386,7 +386,7 @@ def _completed(request: Request, start: bytes, length: int) -> bytes:
     return bytes(body)
 
 
-def _footers(request: Request, etag: str) -> Mapping[str, str]:
+def upload_footers(request: Request, etag: str) -> Mapping[str, str]:
     """Returns the footers that a filter stores with the body.
 
     Raises EtagMismatch if the client's Etag header, quoted or not, is not the MD5 of the body.

@@ -7,11 +7,13 @@ from collections.abc import Sequence
 from objstore.authz.check import denial
 from objstore.core.http.headers import environ_key, is_true, title
 from objstore.core.names import ClientPath
+from objstore.core.stubs import STUB
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import RESOLVES_IN_DOUBT, Environ
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response
 from objstore.peers.exchange import BackendRequest
+from objstore.proxy.classes.reading import followed
 from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
 from objstore.proxy.headers import client_headers, object_headers, trace_headers
 from objstore.proxy.info_cache import InfoCache
@@ -42,7 +44,8 @@ class ObjectReads:
         self._services = services
         self._infos = infos
 
-    def read(self, request: Request, path: ClientPath) -> Response:
+    def read(self, request: Request, path: ClientPath, lost_stub: str = "") -> Response:
+        """`lost_stub` is the stub whose body the previous attempt did not find."""
         account, container, obj = path.account, path.container, path.obj
         assert account is not None and container is not None and obj is not None
         services, environ = self._services, request.environ
@@ -72,6 +75,13 @@ class ObjectReads:
             reader = object_reader(services, environ, info, names, place)
         cohorts.next_stage()
         found = reader.read(backend, name, is_newest=is_true(environ.get("HTTP_X_NEWEST")), is_agreed=resolves)
+        if STUB in found.headers and found.is_found:
+            stub, found = found.headers[STUB], followed(services, request, names, found)
+            if found.status == HTTPStatus.NOT_FOUND:
+                if stub != lost_stub:
+                    return self.read(request, path, stub)  # A write has replaced the stub since it was read.
+                services.logger.error("name=%r stub=%r: the body is missing from its storage policy", name, stub)
+                return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         if found.body is None:
             if found.status == HTTPStatus.NOT_FOUND and self._infos.has_moved_on(environ, account, container, info):
                 return self.read(request, path)

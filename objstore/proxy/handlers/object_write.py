@@ -11,12 +11,15 @@ from objstore.core.errors import BadRequest, BodyTooLarge
 from objstore.core.http.headers import is_true, title
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath, is_reserved, text_of
+from objstore.core.stubs import Stub
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import CONDITION, CONTENT_TYPE_PARAMETERS, META_VALUE_LENGTH, NEVER_EXPIRES
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, bad_request, page
 from objstore.peers.exchange import BackendRequest
+from objstore.proxy.classes.bodies import ClassBodies
+from objstore.proxy.classes.uploads import CLASS_KEY, ClassUploads
 from objstore.proxy.consistency.conditional_write import WriteAttempt
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
@@ -28,9 +31,9 @@ from objstore.proxy.handlers.object_put import ObjectPuts
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.moves.records import MoveRecords
 from objstore.proxy.moves.write import Rerouted
-from objstore.proxy.object_policy import object_policy
+from objstore.proxy.object_policy import names_policy, object_policy
 from objstore.proxy.policy_types.table import reader_of
-from objstore.proxy.responses import failure, replaced_upload, write_response
+from objstore.proxy.responses import failure, replaced_stub, replaced_upload, write_response
 from objstore.proxy.services import Services, uses_replication
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import ATTEMPTS, Overwritten, timestamp_after, timestamp_of
@@ -39,6 +42,7 @@ from objstore.runtime.concurrency import cohorts
 from objstore.runtime.media_types import guess_media_type
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED, OPEN_EXPIRED, WRITTEN
+from objstore.wire.stubs import REPLACED_STUB
 
 _RESERVED_EXTRA = 64
 """The characters by which a reserved name may exceed the limit. A version's name is the object's plus a timestamp."""
@@ -63,6 +67,8 @@ class ObjectWrites:
         self._deletions = deletions
         self._changes = ObjectChanges(services, MoveRecords(infos, ContainerWrites(services, infos)))
         self._puts = ObjectPuts(services, deletions, self._changes)
+        self._bodies = ClassBodies(infos, self._changes, self._puts)
+        self._with_class = ClassUploads(services, self._changes, self._puts, self._bodies)
 
     def put(self, request: Request, path: ClientPath) -> Response:
         authorized = self._authorize(request, path)
@@ -81,7 +87,19 @@ class ObjectWrites:
         if refused is not None:
             return refused
         cohorts.next_stage()
-        return self._puts.put(self._change(request, path, *authorized, may_expire=True), length)
+        change = self._change(request, path, *authorized, may_expire=True)
+        puts = self._with_class if CLASS_KEY in request.environ else self._puts
+        return self._released(change, puts.put(change, length))
+
+    def _released(self, change: ObjectChange, response: Response) -> Response:
+        """Deletes the body of the stub that a write has replaced. A write to one policy of a move leaves the other."""
+        if REPLACED_STUB in response.headers:
+            stub, environ = Stub.of(response.headers, REPLACED_STUB), change.request.environ
+            del response.headers[REPLACED_STUB]
+            is_done = response.status in (HTTPStatus.CREATED, HTTPStatus.NO_CONTENT)
+            if stub is not None and is_done and not names_policy(environ):
+                self._bodies.release(environ, change.names, stub)
+        return response
 
     def post(self, request: Request, path: ClientPath) -> Response:
         authorized = self._authorize(request, path)
@@ -189,7 +207,8 @@ class ObjectWrites:
         authorized = self._authorize(request, path)
         if isinstance(authorized, Response):
             return authorized
-        return self._where_stored(self._change(request, path, *authorized, may_expire=False), self._delete)
+        change = self._change(request, path, *authorized, may_expire=False)
+        return self._released(change, self._where_stored(change, self._delete))
 
     def _delete(self, change: ObjectChange) -> Response:
         written = self._changes.execute(change, self._changes.comparison(change), partial(self._remove, change))
@@ -205,7 +224,7 @@ class ObjectWrites:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         response = write_response(write)
         response.headers.setdefault(CHANGED, timestamp.internal)
-        response.headers |= replaced_upload(write)
+        response.headers |= replaced_upload(write) | replaced_stub(write)
         return response
 
     def _remove(self, change: ObjectChange, attempt: WriteAttempt) -> ReplicatedWrite:

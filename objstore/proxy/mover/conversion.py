@@ -7,13 +7,8 @@ later write of a client, and can be repeated by anybody at any time. consistency
 
 from __future__ import annotations
 
-import hashlib
-import json
 import random
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
-from dataclasses import replace
-from urllib.parse import quote
+from collections.abc import Mapping
 
 from objstore.consistency.object_forms import (
     ConversionStep,
@@ -24,45 +19,31 @@ from objstore.consistency.object_forms import (
     retiring_timestamp,
 )
 from objstore.consistency.write_quorum import is_done
-from objstore.core.errors import DomainError
-from objstore.core.http.headers import RESPONSE_HEADERS, environ_key
-from objstore.core.names import wsgi_of
 from objstore.core.object_row import ObjectRow
+from objstore.core.stubs import STUB
 from objstore.core.timestamp import Timestamp, decode
-from objstore.http.status import HTTPStatus, is_success
+from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.moves import ConversionResult, ConvertedName
-from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.subrequest import IteratorInput
-from objstore.peers.exchange import BackendRequest
-from objstore.proxy import listings
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
 from objstore.proxy.consistency.removal_check import stored_request
-from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectChanges
+from objstore.proxy.handlers.object_change import NO_BODY, ObjectChanges
 from objstore.proxy.handlers.object_put import ObjectPuts
 from objstore.proxy.info_cache import InfoCache
+from objstore.proxy.mover.stored_name import ConversionFailed as ConversionFailed
+from objstore.proxy.mover.stored_name import StoredName, stored_headers
 from objstore.proxy.moves.forms import Names, PolicyForm, SpanningReader
-from objstore.proxy.moves.outcome import retire, system_headers
-from objstore.proxy.policy_types.interface import ObjectReadResult
+from objstore.proxy.moves.outcome import retire
 from objstore.proxy.services import Services, uses_replication
 from objstore.runtime import green
-from objstore.storage.metadata_merge import MANIFEST, MANIFEST_AT
+from objstore.storage.metadata_merge import MANIFEST
 from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.consistency.times import timestamp_in
-from objstore.wire.container_update import SENT_OVERRIDE
-from objstore.wire.fragments import is_fragment_header
-from objstore.wire.object_read import WRITTEN
-from objstore.wire.shard_range import WANTS_ROWS
 
 _STEPS_AT_MOST = 12
 """An object needs three steps. Each write of a client in between can add as many."""
 _PAUSE_S = 0.05
 _CONTENT_TYPE = "content-type"
-
-
-class ConversionFailed(DomainError):
-    """The name is unchanged for clients, and has to be converted again later."""
 
 
 class ObjectConverter:
@@ -96,6 +77,7 @@ class _NameConversion:
         self._services = converter.services
         self._environ = environ
         self._names = names
+        self._stored = StoredName(converter.infos, converter.puts, environ, names)
         self._source, self._target = source, target
         self._row = row
         self._reader = SpanningReader(converter.services, environ, names, (source, target))
@@ -106,7 +88,7 @@ class _NameConversion:
 
     def run(self) -> ConvertedName:
         has_changed, last = False, None
-        self._row = self._row or self._listed_row()
+        self._row = self._row or self._stored.listed_row()
         for _ in range(_STEPS_AT_MOST):
             # The source is read last. Once the target outranks it, no POST or DELETE goes to the source any more.
             target = self._reader.form(self._target)
@@ -163,55 +145,34 @@ class _NameConversion:
         stamp = target.times.data
         if not is_same_body(source.times, target.times) or stamp == self._distrusted:
             return False
-        row = self._listed_row() if stamp > retiring_timestamp(source.times) else None
+        row = self._stored.listed_row() if stamp > retiring_timestamp(source.times) else None
         return row is not None and decode(row.created_at)[0] >= stamp
 
     def _copy(self, source: PolicyForm, target: PolicyForm) -> Timestamp | None:
         """Stores a copy and its row. Returns its timestamp, or None if a client's write has got in the way."""
         stamp = copy_timestamp(source.times.data, (source.times, target.times))
-        listed = self._listing_headers(source)
-        with self._opened(source, source.times.data) as found:
+        listed = self._stored.listing_headers(source, self._row)
+        with self._stored.opened(source, source.times.data) as found:
             if found is None:
                 return None
-            length = int(found.headers["content-length"])
-            change = self._change("PUT", target, stamp, {**_stored_headers(found.headers), **listed})
-            change.request.environ["wsgi.input"] = IteratorInput(_pieces(found), length)
-            status = self._converter.puts.put(change, length).status
-        if status == HTTPStatus.CREATED:
-            self._copied_bytes += length
-            return stamp
-        if status != HTTPStatus.ACCEPTED:
-            raise ConversionFailed(f"storage policy {self._target} has not stored the copy (status {status})")
-        return None
+            change = self._stored.change("PUT", target, stamp, {**stored_headers(found.headers), **listed})
+            if not self._stored.put(change, found):
+                return None
+        self._copied_bytes += int(found.headers["content-length"])
+        return stamp
 
     def _verify(self, source: PolicyForm, target: PolicyForm, stamp: Timestamp) -> None:
         """Reads the copy back, and compares the MD5 of its body with the original's ETag."""
-        digest, self._distrusted = hashlib.md5(usedforsecurity=False), stamp
-        with self._opened(target, stamp) as found:
-            if found is None:
-                return
-            for piece in _pieces(found):
-                digest.update(piece)
-        if digest.hexdigest() == source.headers.get("etag", "").strip('"'):
+        self._distrusted = stamp
+        md5 = self._stored.read_md5(target, stamp)
+        if md5 == source.headers.get("etag", "").strip('"'):
             self._verified = stamp
-        else:
-            self._problem = f"the copy has the MD5 {digest.hexdigest()}, which is not the original's ETag"
-
-    @contextmanager
-    def _opened(self, form: PolicyForm, stamp: Timestamp) -> Iterator[ObjectReadResult | None]:
-        """Opens the body that has this timestamp. The result is None if the policy has something else by now."""
-        request = stored_request(form.place.path, form.policy_index, self._environ, "GET")
-        found = self._reader.reader(form).read(request, "/" + "/".join(self._names), is_agreed=True)
-        try:
-            if found.status not in (HTTPStatus.OK, HTTPStatus.NOT_FOUND):
-                raise ConversionFailed(f"storage policy {form.policy_index} cannot return it (status {found.status})")
-            yield found if found.is_found and timestamp_in(found.headers, WRITTEN) == stamp else None
-        finally:
-            getattr(found.body, "close", lambda: None)()
+        elif md5 is not None:
+            self._problem = f"the copy has the MD5 {md5}, which is not the original's ETag"
 
     def _send(self, method: str, target: PolicyForm, stamp: Timestamp, headers: Mapping[str, str]) -> None:
         """Sends a POST or DELETE with its row."""
-        changes, change = self._converter.changes, self._change(method, target, stamp, headers)
+        changes, change = self._converter.changes, self._stored.change(method, target, stamp, headers)
         plan, writer = changes.plan(change, [*changes.headers(change), NO_BODY]), changes.writer(change)
         write = writer.post(plan, WriteOrder.BY_DATE) if method == "POST" else writer.delete(plan)
         if write.status >= HTTPStatus.INTERNAL_SERVER_ERROR or write.status == HTTPStatus.BAD_REQUEST:
@@ -219,60 +180,10 @@ class _NameConversion:
         if is_done(method, write.status):
             changes.is_listed(change, stamp, write)
 
-    def _change(self, method: str, target: PolicyForm, stamp: Timestamp, headers: Mapping[str, str]) -> ObjectChange:
-        """Returns a write to the target that no lock or condition applies to, because it changes no content."""
-        sent = [*headers.items(), *system_headers(self._environ, self._target, stamp)]
-        environ = {**self._environ, "REQUEST_METHOD": method, **{environ_key(name): value for name, value in sent}}
-        info = replace(self._converter.infos.container(self._environ, *self._names[:2]), sysmeta={}, move=None)
-        if not info.exists:
-            raise ConversionFailed(f"the container is unavailable (status {info.status})")
-        expires = int(headers["x-delete-at"]) if headers.get("x-delete-at") else None
-        replicated = uses_replication(environ)
-        return ObjectChange(Request(environ), self._names, target.place, self._target, info, stamp, expires, replicated)
-
-    def _listing_headers(self, source: PolicyForm) -> dict[str, str]:
-        """Returns the headers that give the copy the original's row. Not all of its values are stored in the object."""
-
-        def describes_source(row: ObjectRow | None) -> bool:
-            written = original_timestamp(source.times.data)
-            return row is not None and not row.deleted and original_timestamp(decode(row.created_at)[0]) == written
-
-        row = self._row if describes_source(self._row) else self._listed_row()
-        if row is None or not describes_source(row):
-            return {}
-        values = {"size": str(row.size), "content-type": wsgi_of(row.content_type), "etag": wsgi_of(row.etag)}
-        return {SENT_OVERRIDE + name: value for name, value in values.items()}
-
-    def _listed_row(self) -> ObjectRow | None:
-        """Returns the name's row from a quorum of the container's replicas."""
-        account, container, name = self._names
-        place, request = self._services.container_place(account, container), Request(self._environ)
-        path = f"{place.path}?format=json&limit=1&prefix={quote(name.encode('utf-8', 'surrogateescape'), safe='')}"
-        backend = BackendRequest("GET", path, listings.listing_headers(self._services, request, [WANTS_ROWS]))
-        response = listings.fetch(self._services, request, place, backend)
-        if not is_success(response.status) or not isinstance(response.body, bytes):
-            raise ConversionFailed(f"the container cannot be listed (status {response.status})")
-        return next((ObjectRow(**item) for item in json.loads(response.body) if item["name"] == name), None)
-
-
-def _pieces(found: ObjectReadResult) -> Iterable[bytes]:
-    assert found.body is not None
-    return (found.body,) if isinstance(found.body, bytes) else found.body
-
-
-def _stored_headers(headers: Mapping[str, str]) -> dict[str, str]:
-    """Returns those headers of a server's response that belong to the object, in whichever policy it is."""
-    return {
-        name: value
-        for name, value in headers.items()
-        if name not in RESPONSE_HEADERS and name != MANIFEST_AT
-        if not name.startswith(("x-backend-", "x-objstore-")) and not is_fragment_header(name)
-    }
-
 
 def _posted_headers(source: Mapping[str, str], target: Mapping[str, str]) -> dict[str, str]:
     """Returns the headers of the POST that gives a copy its original's metadata."""
-    headers = _stored_headers(source)
+    headers = stored_headers(source)
     if headers.get(_CONTENT_TYPE) == target.get(_CONTENT_TYPE):
         headers.pop(_CONTENT_TYPE, None)
     if MANIFEST in target:
@@ -285,8 +196,10 @@ def _different_header(source: PolicyForm, target: PolicyForm) -> str | None:
     is_as_new = original_timestamp(source.times.touched) == original_timestamp(target.times.touched)
     if not (is_same_body(source.times, target.times) and is_as_new):
         return None
+    if STUB in target.headers and target.headers[STUB] != source.headers.get(STUB):
+        return None  # A transition has followed the copy, and may have deleted the body of the source's stub.
     old, new = (
-        {**_stored_headers(form.headers), "content-length": form.headers.get("content-length", "")}
+        {**stored_headers(form.headers), "content-length": form.headers.get("content-length", "")}
         for form in (source, target)
     )
     return next((name for name in sorted(old | new) if old.get(name, "") != new.get(name, "")), None)

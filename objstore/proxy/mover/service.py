@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 from objstore.core.bucket_move import BucketMove, MoveInProgress, hidden_containers
 from objstore.core.object_row import ObjectRow
+from objstore.core.stubs import Stub
+from objstore.core.timestamp import Timestamp
 from objstore.http.client.api import PeerError
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.moves import ConvertedName, StoredRecord
 from objstore.proxy.mover.conversion import ConversionFailed, ObjectConverter
+from objstore.proxy.mover.transition import Transitions
 from objstore.proxy.moves.forms import Names
 from objstore.proxy.moves.records import MoveRecords
 
@@ -16,6 +22,7 @@ class ProxyMoves:
     def __init__(self, records: MoveRecords, converter: ObjectConverter) -> None:
         self._records = records
         self._converter = converter
+        self._transitions = Transitions(converter)
 
     def read(self, environ: Environ, account: str, container: str) -> StoredRecord:
         return self._records.read(environ, account, container)
@@ -35,7 +42,21 @@ class ProxyMoves:
         return have_arrived
 
     def convert(self, environ: Environ, names: Names, source: int, target: int, row: ObjectRow | None) -> ConvertedName:
-        try:
+        with _domain_errors():
             return self._converter.convert(environ, names, source, target, row)
-        except PeerError as error:
-            raise ConversionFailed(str(error)) from error
+
+    def transition(self, environ: Environ, names: Names, written: Timestamp | None, storage_class: str) -> bool:
+        with _domain_errors():
+            return self._transitions.transition(environ, names, written, storage_class)
+
+    def settle(self, environ: Environ, owner: Names, stub: Stub) -> bool:
+        with _domain_errors():
+            return self._transitions.settle(environ, owner, stub, stub.transition_stamp, is_old=True)
+
+
+@contextmanager
+def _domain_errors() -> Iterator[None]:
+    try:
+        yield
+    except PeerError as error:
+        raise ConversionFailed(str(error)) from error

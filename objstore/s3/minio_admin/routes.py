@@ -29,7 +29,7 @@ _EQUIVALENTS = {
     "metrics|bandwidth": "Prometheus can read /metrics. See: objstore metrics",
     "log$": "Read the logs in the cluster's directory. See doc/operations/probes-and-logs.md",
     "pools/|rebalance/": "Use: objstore drive, or objstore node",
-    "tier": "Use: objstore policy add, and objstore bucket move",
+    "tier": "A tier is a storage class. Use: objstore policy add --class, and objstore usage --by class",
     "kms/": "The root secrets are in a file or in a key manager. See doc/operations/encryption.md",
     "idp": "Use LDAP or OpenID Connect as in doc/operations/identity.md and doc/s3-iam.md",
     "site-replication/|replication/|.*-remote-target": "Use: objstore import --follow",

@@ -1,4 +1,7 @@
-"""The route `info`: the usage of the caller's account, and for a cluster administrator the nodes and their drives."""
+"""The routes `info` and `tier`.
+
+The first has the usage of the caller's account, and for a cluster administrator the nodes and their drives.
+"""
 
 from __future__ import annotations
 
@@ -57,4 +60,16 @@ def _info(call: AdminCall) -> Response:
     )
 
 
-ROUTES = {("GET", "info"): AdminRoute("admin:ServerInfo", _info)}
+def _tiers(call: AdminCall) -> Response:
+    """Lists the storage classes that have a policy. `mc` knows only remote tiers, so a policy appears as a bucket."""
+    infos: InfoService = call.environ[INFO]
+    endpoint = f"{call.environ['wsgi.url_scheme']}://{call.environ.get('HTTP_HOST', '')}"
+    return json_response(
+        [
+            {"Version": "v1", "Type": "minio", "Name": name, "MinIO": {"Endpoint": endpoint, "Bucket": policy.name}}
+            for name, policy in sorted(infos.storage_classes().items())
+        ]
+    )
+
+
+ROUTES = {("GET", "info"): AdminRoute("admin:ServerInfo", _info), ("GET", "tier"): AdminRoute("admin:ListTier", _tiers)}

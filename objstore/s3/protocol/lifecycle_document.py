@@ -13,10 +13,11 @@ from datetime import UTC, datetime
 from xml.etree.ElementTree import Element
 
 from objstore.core.lifecycle.plan import KEPT_VERSIONS_MAX
-from objstore.core.lifecycle.rules import DAY_S, LifecycleRule
+from objstore.core.lifecycle.rules import DAY_S, LifecycleRule, Transition
+from objstore.core.policy import CLASS_NAME
 from objstore.s3.protocol import tags
 from objstore.s3.protocol.documents import Content, document, parsed, text_in
-from objstore.s3.protocol.errors import S3Error, not_implemented
+from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.target import KEY_BYTES_MAX
 
 ROOT = "LifecycleConfiguration"
@@ -64,14 +65,13 @@ def _rule(element: Element, new_id: Callable[[], str]) -> LifecycleRule:
     if status not in ("Enabled", "Disabled"):
         raise S3Error("MalformedXML", f"Status must be Enabled or Disabled, not {(status or '')[:64]!r}.")
     rule = _with_actions(_with_filter(LifecycleRule(rule_id, status == "Enabled"), element), element)
-    transitions = [child for child in element if child.tag in _TRANSITIONS]
-    for transition in transitions:
-        _date_s(transition)
-    if transitions:
-        raise not_implemented("transitions between storage classes")
-    if not any(child.tag in _ACTIONS for child in element):
-        raise S3Error("InvalidRequest", f"The rule has no action. Add one of {', '.join(_ACTIONS)}.")
+    current, noncurrent = (tuple(map(_transition, element.findall(name))) for name in _TRANSITIONS)
+    rule = replace(rule, transitions=current, noncurrent_transitions=noncurrent)
+    if not any(child.tag in _ACTIONS + _TRANSITIONS for child in element):
+        raise S3Error("InvalidRequest", f"The rule has no action. Add one of {', '.join(_ACTIONS + _TRANSITIONS)}.")
     _check_combination(rule)
+    _check_order(current, rule.days, rule.date_s)
+    _check_order(noncurrent, rule.noncurrent_days)
     return rule
 
 
@@ -135,10 +135,39 @@ def _with_actions(rule: LifecycleRule, element: Element) -> LifecycleRule:
     return rule
 
 
+def _transition(action: Element) -> Transition:
+    days_name = "Days" if action.tag == _TRANSITIONS[0] else "NoncurrentDays"
+    days, date_s = _integer(action, days_name, 0, _DAYS_MAX), _date_s(action)
+    storage_class = text_in(action, "StorageClass") or ""
+    if days is not None and date_s is not None:
+        raise S3Error("MalformedXML", "Transition cannot have both Days and Date.")
+    if not CLASS_NAME.fullmatch(storage_class):
+        raise S3Error("InvalidStorageClass", f"{action.tag} cannot have the StorageClass {storage_class[:80]!r}.")
+    kept = _integer(action, "NewerNoncurrentVersions", 1, KEPT_VERSIONS_MAX)
+    # mc leaves out a number of days that is 0.
+    return Transition(storage_class, days or 0 if date_s is None else None, date_s, kept)
+
+
+def _check_order(transitions: Sequence[Transition], last_days: int | None, last_date_s: int | None = None) -> None:
+    """Checks the transitions of one kind against each other, and against the expiration that follows them."""
+    if not transitions:
+        return
+    days = [each for each in (*(each.days for each in transitions), last_days) if each is not None]
+    dates = [each for each in (*(each.date_s for each in transitions), last_date_s) if each is not None]
+    times, last = days or dates, last_days or last_date_s
+    if days and dates:
+        raise S3Error("InvalidRequest", "The transitions and the expiration of a rule cannot mix Days and Date.")
+    if len({each.storage_class for each in transitions}) < len(transitions):
+        raise S3Error("InvalidRequest", "The transitions of a rule must have different storage classes.")
+    if len(set(times)) < len(times) or last not in (None, max(times)):
+        raise _invalid("Transition", "Each transition must have a time of its own, before that of the expiration.")
+
+
 def _check_combination(rule: LifecycleRule) -> None:
     if rule.size_above is not None and rule.size_below is not None and rule.size_above >= rule.size_below:
         raise S3Error("InvalidRequest", "ObjectSizeGreaterThan must be less than ObjectSizeLessThan.")
-    if rule.kept_versions is not None and rule.form == "Prefix":
+    keeps = rule.kept_versions is not None or any(each.kept_versions for each in rule.noncurrent_transitions)
+    if keeps and rule.form == "Prefix":
         raise S3Error("InvalidRequest", "NewerNoncurrentVersions requires a Filter. Move the prefix into one.")
     if (rule.tags or rule.has_size_filter) and (rule.removes_markers or rule.abort_days is not None):
         name = "ExpiredObjectDeleteMarker" if rule.removes_markers else "AbortIncompleteMultipartUpload"
@@ -201,9 +230,8 @@ def _shown(rule: LifecycleRule) -> _Children:
         conditions = [("And", conditions)]
     if rule.form != "Prefix":
         conditions = [("Filter", conditions)]
-    date = None if rule.date_s is None else f"{datetime.fromtimestamp(rule.date_s, UTC):%Y-%m-%dT%H:%M:%S}.000Z"
     actions = (
-        _present(Date=date, Days=rule.days, ExpiredObjectDeleteMarker=rule.removes_markers),
+        _present(Date=_date(rule.date_s), Days=rule.days, ExpiredObjectDeleteMarker=rule.removes_markers),
         _present(NoncurrentDays=rule.noncurrent_days, NewerNoncurrentVersions=rule.kept_versions),
         _present(DaysAfterInitiation=rule.abort_days),
     )
@@ -212,7 +240,18 @@ def _shown(rule: LifecycleRule) -> _Children:
         *conditions,
         ("Status", "Enabled" if rule.is_enabled else "Disabled"),
         *[(name, content) for name, content in zip(_ACTIONS, actions, strict=True) if content],
+        *[(_TRANSITIONS[0], _shown_transition(each, "Days")) for each in rule.transitions],
+        *[(_TRANSITIONS[1], _shown_transition(each, "NoncurrentDays")) for each in rule.noncurrent_transitions],
     ]
+
+
+def _shown_transition(shown: Transition, days_name: str) -> _Children:
+    times = _present(Date=_date(shown.date_s), **{days_name: shown.days})
+    return times + _present(NewerNoncurrentVersions=shown.kept_versions, StorageClass=shown.storage_class)
+
+
+def _date(date_s: int | None) -> str | None:
+    return None if date_s is None else f"{datetime.fromtimestamp(date_s, UTC):%Y-%m-%dT%H:%M:%S}.000Z"
 
 
 def _present(**values: str | int | None) -> _Children:

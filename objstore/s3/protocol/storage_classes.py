@@ -1,7 +1,7 @@
-"""The storage class of an object, which is a label that is stored and returned. The module is pure.
+"""The storage class of an object. The module is pure.
 
-Placement follows the bucket's storage policy, whatever the class. A class other than STANDARD is kept in the object's
-system metadata, and as a parameter in its listing row so that a listing reads no object.
+A class other than STANDARD is kept in the object's system metadata, and as a parameter in its listing row so that a
+listing reads no object. The proxy places the body if the class has a policy (proxy/classes/). Otherwise it is a label.
 """
 
 from __future__ import annotations
@@ -10,30 +10,35 @@ from collections.abc import Mapping
 from typing import Any
 
 from objstore.core.http.headers import environ_key
+from objstore.core.policy import ARCHIVE_CLASSES, S3_CLASSES, STANDARD_CLASS
 from objstore.core.row_etag import STORAGE_CLASS, joined, split
+from objstore.core.stubs import STORED_CLASS
+from objstore.http.wsgi.environ import INFO
 from objstore.s3.protocol.errors import S3Error
 from objstore.wire.container_update import ROW_ETAG
 
 HEADER = "x-amz-storage-class"
-STORED = "x-object-sysmeta-objstore-storage-class"
-STANDARD = "STANDARD"
-NAMES = (
-    STANDARD, "REDUCED_REDUNDANCY", "STANDARD_IA", "ONEZONE_IA", "INTELLIGENT_TIERING", "GLACIER_IR", "GLACIER",
-    "DEEP_ARCHIVE",
-)  # fmt: skip
-"""The classes of general purpose buckets. S3 refuses the others, such as OUTPOSTS, in such a bucket too."""
-ARCHIVED = ("GLACIER", "DEEP_ARCHIVE")
-"""Clients do not download objects of these classes unless the response reports them as restored."""
+STORED, STANDARD, NAMES, ARCHIVED = STORED_CLASS, STANDARD_CLASS, S3_CLASSES, ARCHIVE_CLASSES
 _KEY = environ_key(HEADER)
 
 
 def requested(environ: Mapping[str, Any]) -> str:
     """Returns the class that a request names. Raises S3Error."""
     name: str = environ.get(_KEY) or STANDARD
-    if name not in NAMES:
-        why = f"The storage class must be one of {', '.join(NAMES)}."
+    if name not in NAMES and name not in (mapped := with_policy(environ)):
+        why = f"The storage class must be one of {', '.join(dict.fromkeys((*NAMES, *mapped)))}."
         raise S3Error("InvalidStorageClass", why, {"StorageClassRequested": name[:80]})
     return name
+
+
+def with_policy(environ: Mapping[str, Any]) -> list[str]:
+    """Returns the classes that the operator has mapped to storage policies."""
+    return sorted(environ[INFO].storage_classes()) if INFO in environ else []
+
+
+def of_part(record: Mapping[str, str]) -> dict[str, str]:
+    """Returns the environ keys that give a part the class of its upload, whose record has these headers."""
+    return {environ_key(STORED): record[STORED]} if STORED in record else {}
 
 
 def of_upload(environ: Mapping[str, Any]) -> dict[str, str]:

@@ -15,7 +15,16 @@ const ACTIONS = [
     ["Delete noncurrent versions after (days)", "NoncurrentVersionExpiration", "NoncurrentDays"],
     ["Abort unfinished uploads after (days)", "AbortIncompleteMultipartUpload", "DaysAfterInitiation"],
 ];
-const EDITABLE = ["ID", "Status", "Prefix", "Filter", "Filter/Prefix", ...ACTIONS.map(([, action, days]) => `${action}/${days}`)];
+/** The same for transitions, which also have a storage class. The form shows at most one of each. */
+const TRANSITIONS = [
+    ["Move objects after (days)", "Transition", "Days", "Storage class for objects"],
+    ["Move noncurrent versions after (days)", "NoncurrentVersionTransition", "NoncurrentDays", "Storage class for noncurrent versions"],
+];
+const EDITABLE = [
+    ...["ID", "Status", "Prefix", "Filter", "Filter/Prefix"],
+    ...[...ACTIONS, ...TRANSITIONS].map(([, action, days]) => `${action}/${days}`),
+    ...TRANSITIONS.map(([, action]) => `${action}/StorageClass`),
+];
 
 /** @typedef {{node: HTMLElement, xml: () => string, hasAction: () => boolean}} RuleForm */
 
@@ -28,7 +37,7 @@ export async function state(account, bucket) {
 
 /** @type {Feature["edit"]} */
 export async function edit(account, bucket, saved) {
-    const isEditable = (/** @type {Element} */ stored) => leaves(stored).every((path) => EDITABLE.includes(path));
+    const isEditable = (/** @type {Element} */ stored) => leaves(stored).every((path, index, all) => EDITABLE.includes(path) && all.indexOf(path) === index);
     const rules = ruleList(await storedRules(account, bucket), (stored) => (stored && !isEditable(stored) ? keptRule(stored) : editableRule(stored)));
     const before = rules.xml();
     const command = commandNote(async () => aws(account, bucket, "s3api", "put-bucket-lifecycle-configuration", "--bucket", bucket, "--lifecycle-configuration", "file://lifecycle.json"));
@@ -82,17 +91,26 @@ function editableRule(stored) {
     const isEnabled = element("input", { type: "checkbox", checked: known("Status") !== "Disabled" });
     const days = ACTIONS.map(([, action]) => element("input", { type: "number", min: 1, placeholder: "never", value: known(`${action} > *`) }));
     const labels = ACTIONS.map(([label], index) => element("label", {}, label, days[index]));
+    const moves = TRANSITIONS.map(([label, action, child, classLabel]) => {
+        const after = element("input", { type: "number", min: 0, placeholder: "never", value: known(`${action} > ${child}`) });
+        const target = element("input", { autocomplete: "off", spellcheck: "false", placeholder: "such as COLD", value: known(`${action} > StorageClass`) });
+        labels.push(element("label", {}, label, after), element("label", {}, classLabel, target));
+        const content = () => tag(child, String(after.valueAsNumber)) + tag("StorageClass", escaped(target.value.trim().toUpperCase()));
+        after.addEventListener("input", () => (target.required = after.value !== ""));
+        target.addEventListener("input", () => (after.required = target.value !== ""));
+        return () => (after.value ? tag(action, content()) : "");
+    });
     const node = ruleBox(known("ID") || "New rule", element("label", {}, "Prefix", prefix), ...labels, element("label", { class: "check" }, isEnabled, "Enabled"));
 
     function edited() {
         const actions = ACTIONS.map(([, action, child], index) => (days[index].value ? tag(action, tag(child, String(days[index].valueAsNumber))) : ""));
         const id = known("ID") && tag("ID", escaped(known("ID")));
-        return tag("Rule", id + tag("Filter", tag("Prefix", escaped(prefix.value))) + tag("Status", isEnabled.checked ? "Enabled" : "Disabled") + actions.join(""));
+        return tag("Rule", id + tag("Filter", tag("Prefix", escaped(prefix.value))) + tag("Status", isEnabled.checked ? "Enabled" : "Disabled") + actions.join("") + moves.map((xml) => xml()).join(""));
     }
 
     // An input field drops line breaks, so a rule that was not edited is saved as it was stored.
     const before = edited();
-    return { node, xml: () => (stored && edited() === before ? serialized(stored) : edited()), hasAction: () => days.some(({ value }) => value) };
+    return { node, xml: () => (stored && edited() === before ? serialized(stored) : edited()), hasAction: () => days.some(({ value }) => value) || moves.some((xml) => xml()) };
 }
 
 /**

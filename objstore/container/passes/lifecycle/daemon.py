@@ -5,7 +5,8 @@ has left work. The primaries of the bucket's database take turns by day. A prima
 responds with the bucket's rules, so a node that is down delays nothing, and one whose daemon does not run delays the
 removals by a day. If two nodes scan the same bucket, they only waste work.
 
-discovery.py finds the buckets, scan.py lists one, and removal.py removes what is due.
+discovery.py finds the buckets, scan.py lists one, and removal.py and transition.py apply what is due. The containers of
+storage classes take the same turns, for sweep.py.
 """
 
 from __future__ import annotations
@@ -29,9 +30,11 @@ from objstore.container.passes.lifecycle.discovery import (
 from objstore.container.passes.lifecycle.removal import CHANGED_SINCE, PROTECTED, LifecycleRemover
 from objstore.container.passes.lifecycle.scan import BucketScan
 from objstore.container.passes.lifecycle.settings import ContainerLifecycleSettings
+from objstore.container.passes.lifecycle.sweep import BodySweep
 from objstore.core.lifecycle.plan import LifecycleAction, LifecyclePlanner
 from objstore.core.lifecycle.rules import DAY_S
 from objstore.core.names import quoted
+from objstore.core.stubs import BODIES_ACCOUNT
 from objstore.core.version_names import BACKDATE_MAX_S
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.pass_ import EVERYTHING, FAILURES, Counts, PassReport, PassScope
@@ -56,7 +59,7 @@ class _LastScan(NamedTuple):
     """A finished scan without failures.
 
     started_s: The time as of which it planned.
-    has_left_work: Whether it removed versions, which can leave a delete marker to remove, or more versions.
+    has_left_work: Whether it removed or moved versions, which can leave a delete marker to remove, or more versions.
     tags_checked_s: The `tags_checked_s` for the next scan.
     all_tags_checked_s: The start of the last scan that read all tags.
     """
@@ -85,6 +88,7 @@ class ContainerLifecycle:
     name: str = "container-lifecycle"
     _running: dict[ApplyLifecycle, BucketScan] = field(default_factory=dict, init=False)
     _last: dict[ApplyLifecycle, _LastScan] = field(default_factory=dict, init=False)
+    _sweeps: dict[ApplyLifecycle, BodySweep] = field(default_factory=dict, init=False)
     _scope: PassScope = field(default=EVERYTHING, init=False)
     _discovered_s: float = field(default=0.0, init=False)
 
@@ -96,15 +100,16 @@ class ContainerLifecycle:
         for job in self.discovery.jobs(scope):
             found.add(job)
             yield job
-        for known in (self._running, self._last):
+        for known in (self._running, self._last, self._sweeps):
             for job in known.copy().keys() - found:
                 known.pop(job, None)
 
     def further_jobs(self) -> Iterator[LifecycleJob]:
         """Yields the unfinished scans. While these go on, the other buckets are still checked at every interval."""
-        if self._running and self.clock.monotonic() - self._discovered_s >= self.settings.interval:
+        unfinished = [*self._running, *(job for job, sweep in self._sweeps.items() if not sweep.is_finished)]
+        if unfinished and self.clock.monotonic() - self._discovered_s >= self.settings.interval:
             return self.jobs(self._scope)
-        return iter(list(self._running))
+        return iter(unfinished)
 
     # Running jobs
 
@@ -114,7 +119,10 @@ class ContainerLifecycle:
             return {FAILURES: 1}
         counts: Counter[str] = Counter()
         try:
-            self._advance(job, self._running.pop(job, None), counts)
+            if job.account == BODIES_ACCOUNT:
+                self._sweep(job, counts)
+            else:
+                self._advance(job, self._running.pop(job, None), counts)
         except (RulesNotApplied, ListingFailed) as error:
             _log.warning(
                 "account=%r bucket=%r problem=%r: lifecycle rules not applied", job.account, job.bucket, str(error)
@@ -143,6 +151,17 @@ class ContainerLifecycle:
         else:
             self._running[job] = scan
 
+    def _sweep(self, job: ApplyLifecycle, counts: Counter[str]) -> None:
+        """Runs one slice of today's sweep of a container of bodies. Raises ListingFailed."""
+        day, sweep = int(self.clock.now().seconds // self.settings.day_seconds), self._sweeps.pop(job, None)
+        if sweep is None or (sweep.is_finished and sweep.day != day):
+            if not self._is_responsible(job):
+                return
+            sweep = BodySweep(self.remover.listings, job.bucket, day, self.now_s() - self.settings.reclaim_age)
+        until_s = self.clock.monotonic() + JOB_S
+        sweep.advance(lambda: self.clock.monotonic() < until_s, counts)
+        self._sweeps[job] = sweep
+
     def _is_responsible(self, job: ApplyLifecycle) -> bool:
         primaries = self.discovery.ring().primaries(job.partition)
         first = (job.partition + int(self.clock.now().seconds // DAY_S)) % len(primaries)
@@ -152,18 +171,22 @@ class ContainerLifecycle:
             return False
         path = quoted(f"/{job.partition}/{job.account}/{job.bucket}")
         replies = (self.peers.request(node, "HEAD", path) for node in order[:position])
-        return not any(isinstance(each, Reply) and each.headers.get(RULES_HEADER) for each in replies)
+        is_bucket = job.account != BODIES_ACCOUNT
+        return not any(
+            isinstance(each, Reply) and (each.headers.get(RULES_HEADER) if is_bucket else each.is_success)
+            for each in replies
+        )
 
     def _new_scan(self, job: ApplyLifecycle, bucket: LifecycleBucket) -> BucketScan | None:
         """Returns a scan from the beginning, or None if today's scan has left nothing to do."""
         day_s, now_s = self.settings.day_seconds, self.now_s()
-        last = self._last.get(job)
+        last, planner = self._last.get(job), LifecyclePlanner(now_s, day_s, bucket.rules.transition_minimum)
         if last is None or last.bucket != bucket or not 0 <= now_s - last.all_tags_checked_s < RECHECK_DAYS * day_s:
             self._last.pop(job, None)
-            return BucketScan(bucket, LifecyclePlanner(now_s, day_s), self.remover)
+            return BucketScan(bucket, planner, self.remover)
         if now_s // day_s == last.started_s // day_s and not last.has_left_work:
             return None
-        return BucketScan(bucket, LifecyclePlanner(now_s, day_s), self.remover, last.tags_checked_s)
+        return BucketScan(bucket, planner, self.remover, last.tags_checked_s)
 
     def _record(self, job: ApplyLifecycle, scan: BucketScan) -> None:
         counts, started_s, last = scan.counts, scan.planner.now_s, self._last.get(job)
@@ -171,7 +194,7 @@ class ContainerLifecycle:
             if last is not None:
                 self._last[job] = last._replace(has_left_work=True)
             return
-        has_left_work = counts[LifecycleAction.REMOVE_VERSION.value] > 0
+        has_left_work = counts[LifecycleAction.REMOVE_VERSION.value] > 0 or counts[LifecycleAction.TRANSITION.value] > 0
         # A listing row can arrive late, so the next scan reads the tags of the last day's changes again.
         checked_s = started_s - self.settings.day_seconds
         if counts[CHANGED_SINCE] or counts[PROTECTED] or has_left_work:

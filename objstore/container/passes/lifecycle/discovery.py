@@ -1,4 +1,4 @@
-"""Finds the buckets with lifecycle rules among the container databases for which this node's drives are primaries.
+"""Finds the buckets with lifecycle rules, and the containers of storage classes, of which this node has a primary.
 
 The local database only shows that a bucket may have rules. The rules themselves are read from a quorum later.
 """
@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 
 from objstore.core.errors import DeviceUnavailable
 from objstore.core.lifecycle.rules import STORED
+from objstore.core.stubs import BODIES_ACCOUNT
 from objstore.daemon.pass_ import PassJob, PassScope
 from objstore.db import metadata, on_disk
 from objstore.db.container.broker import read_info
@@ -87,10 +88,12 @@ class BucketDiscovery:
 
 
 def names_if_has_rules(location: Location) -> tuple[str, str] | None:
-    """Returns the account and the container if the database has lifecycle rules. Raises UnreadableDatabase."""
+    """Returns the account and the container if the database has rules or bodies. Raises UnreadableDatabase."""
     path = location.current()
     if path is None:
         return None
     info = container_stat_of(location) or read_file(path, read_info)
+    if info.account == BODIES_ACCOUNT and not info.is_deleted:
+        return info.account, info.container
     names = {name.lower() for name, _ in metadata.live(metadata.parse(info.metadata))}
     return (info.account, info.container) if RULES_HEADER in names else None

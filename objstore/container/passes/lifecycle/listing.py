@@ -17,8 +17,10 @@ from objstore.container.passes.lifecycle.bucket import LifecycleBucket
 from objstore.core.lifecycle.plan import ListedCurrent, ListedVersion
 from objstore.core.listing import WRITE_TIMES
 from objstore.core.names import RESERVED, VERSIONS_PREFIX, quoted
+from objstore.core.policy import STANDARD_CLASS
+from objstore.core.row_etag import STORAGE_CLASS, split
 from objstore.core.timestamp import TICKS_PER_SECOND
-from objstore.core.uploads import UploadState, hidden_container, parse_upload
+from objstore.core.uploads import UploadState, hidden_container, parse_upload, parts_prefix
 from objstore.core.version_names import DELETED_TYPE, is_deleted, parse_version_name, versions_container
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed, rows_of
@@ -35,7 +37,7 @@ _QUOTED_VERSIONS = quoted(VERSIONS_PREFIX)
 
 def listed_keys(client: InternalClient, bucket: LifecycleBucket, prefix: str) -> Iterator[ListedKey]:
     """Yields the keys with a prefix, in order. Raises ListingFailed."""
-    rows = _rows(client, bucket.path, prefix, has_write_times=True)
+    rows = stored_rows(client, bucket.path, prefix, has_write_times=True)
     entries = ((row["name"], _current(row, bucket)) for row in rows)
     entry = next(entries, None)
     versions = listed_versions(client, bucket, prefix) if bucket.has_versions else ()
@@ -61,23 +63,32 @@ def listed_versions(
     is_newest: Use the newest listing that any replica has.
     """
     path = f"/v1/{bucket.account}/{versions_container(bucket.name)}"
-    for row in _rows(client, path, RESERVED + prefix, is_newest=is_newest):
+    for row in stored_rows(client, path, RESERVED + prefix, is_newest=is_newest):
         parsed = parse_version_name(row["name"])
         if parsed is not None:
             key, version_id = parsed
             content_type = row["content_type"]
             is_marker = content_type.startswith(DELETED_TYPE) and is_deleted(content_type)
             written = int(version_id.replace(".", ""))
-            yield key, ListedVersion(version_id, written, _ticks(row["last_modified"]), row["bytes"], is_marker)
+            changed = _ticks(row["last_modified"])
+            yield key, ListedVersion(version_id, written, changed, row["bytes"], is_marker, _storage_class(row))
 
 
 def listed_uploads(client: InternalClient, bucket: LifecycleBucket, prefix: str) -> Iterator[tuple[str, str]]:
     """Yields (key, upload id) for the incomplete multipart uploads of the keys with a prefix. Raises ListingFailed."""
     path = f"/v1/{bucket.account}/{hidden_container(bucket.name)}"
-    for row in _rows(client, path, UploadState.OPEN.prefix + prefix):
+    for row in stored_rows(client, path, UploadState.OPEN.prefix + prefix):
         parsed = parse_upload(row["name"])
         if parsed is not None:
             yield parsed[1:]
+
+
+def listed_parts(client: InternalClient, bucket: LifecycleBucket, upload: str) -> Iterator[str]:
+    """Yields the names of an upload's parts, without its nested manifests and markers. Raises ListingFailed."""
+    prefix = parts_prefix(upload)
+    for row in stored_rows(client, f"/v1/{bucket.account}/{hidden_container(bucket.name)}", prefix):
+        if row["name"][len(prefix) :].isdigit():
+            yield row["name"]
 
 
 def linked_version(target: str, bucket: LifecycleBucket, key: str) -> str | None:
@@ -95,14 +106,19 @@ def _current(row: Row, bucket: LifecycleBucket) -> ListedCurrent:
     if bucket.has_versions:
         target = row["hash"].partition(_LINK_PARAMETER)[2].partition(";")[0]
         version_id = linked_version(target, bucket, row["name"])
-    return ListedCurrent(_ticks(row["last_modified"]), row["bytes"], version_id)
+    return ListedCurrent(_ticks(row["last_modified"]), row["bytes"], version_id, _storage_class(row))
+
+
+def _storage_class(row: Row) -> str:
+    """Returns the listed class. The row of an encrypted object hides the class of its upload, but not a later one."""
+    return split(row["hash"])[1].get(STORAGE_CLASS, STANDARD_CLASS) if STORAGE_CLASS in row["hash"] else STANDARD_CLASS
 
 
 def _ticks(last_modified: str) -> int:
     return (datetime.fromisoformat(last_modified) - _EPOCH) // _TICK
 
 
-def _rows(
+def stored_rows(
     client: InternalClient, path: str, prefix: str, *, is_newest: bool = False, has_write_times: bool = False
 ) -> Iterator[Row]:
     """Yields the rows of a container, however many there are. A missing container has none. Raises ListingFailed."""

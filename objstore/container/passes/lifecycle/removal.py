@@ -58,7 +58,7 @@ _log = logging.getLogger("objstore.container-lifecycle")
 Headers = Mapping[str, str]
 
 
-class _Kept(Exception):
+class CandidateKept(Exception):
     """The candidate must not be removed. `counter` names the reason."""
 
     def __init__(self, counter: str = CHANGED_SINCE) -> None:
@@ -89,8 +89,8 @@ class LifecycleRemover:
     def remove(self, bucket: LifecycleBucket, due: DueRemoval) -> str:
         """Removes a candidate if it is still due, and returns the name of the counter for the outcome."""
         try:
-            return self._remove(_Verification(self, bucket, due))
-        except _Kept as kept:
+            return self._remove(CandidateCheck(self, bucket, due))
+        except CandidateKept as kept:
             return kept.counter
         except (RulesNotApplied, ListingFailed) as error:
             return _failed(bucket, due.key, str(error))
@@ -109,7 +109,7 @@ class LifecycleRemover:
             return _failed(bucket, key, str(error))
         return _removed(bucket, key, upload, rule, LifecycleAction.ABORT_UPLOAD)
 
-    def _remove(self, verification: _Verification) -> str:
+    def _remove(self, verification: CandidateCheck) -> str:
         bucket, due = verification.bucket, verification.due
         # Verify before the DELETE too, because the object service stores a delete marker before the condition runs.
         rule = verification.rule()
@@ -136,7 +136,7 @@ class LifecycleRemover:
             return CHANGED_SINCE
         return _failed(bucket, due.key, f"the DELETE got status {response.status}")
 
-    def _check_keys(self, verification: _Verification) -> None:
+    def _check_keys(self, verification: CandidateCheck) -> None:
         """Raises RulesNotApplied if an encrypted object has to be copied to a version and cannot be decrypted."""
         bucket = verification.bucket
         if bucket.is_versioning_enabled and _ENCRYPTED in verification.entry:
@@ -149,13 +149,17 @@ class LifecycleRemover:
                 )
 
 
-class _Verification:
-    """The condition of one removal. `entry` holds the headers under the key itself, as they were last read."""
+class CandidateCheck:
+    """The condition of one removal or transition.
+
+    entry, stored: The headers under the key itself and those of the candidate, as they were last read.
+    """
 
     def __init__(self, remover: LifecycleRemover, bucket: LifecycleBucket, due: DueRemoval) -> None:
         self.bucket = bucket
         self.due = due
         self.entry: Headers = {}
+        self.stored: Headers = {}
         self._remover = remover
         self.environ = remover.client.services()
 
@@ -164,38 +168,41 @@ class _Verification:
         try:
             self.rule()
             self.check_bucket()
-        except _Kept:
+        except CandidateKept:
             return Response(HTTPStatus.PRECONDITION_FAILED)
         except (RulesNotApplied, ListingFailed):
             return Response(HTTPStatus.SERVICE_UNAVAILABLE)
         return None
 
     def check_bucket(self) -> None:
-        """Raises _Kept if the bucket's settings have changed since the scan began. Raises RulesNotApplied."""
+        """Raises CandidateKept if the bucket's settings have changed since the scan began. Raises RulesNotApplied."""
         bucket = self.bucket
         if self._remover.buckets.read(self.environ, bucket.account, bucket.name, bucket.partition) != bucket:
-            raise _Kept
+            raise CandidateKept
 
     def rule(self) -> LifecycleRule:
-        """Returns the rule that removes the candidate. Raises _Kept, RulesNotApplied or ListingFailed."""
+        """Returns the rule that removes the candidate. Raises CandidateKept, RulesNotApplied or ListingFailed."""
         due = self.due
         self.entry = stored = self._read(self.bucket.name, due.key)
         current = self._current()
         if due.version is not None:
             stored = self._read_version(due.version)
             if timestamp_in(stored, CHANGED).ticks != due.version.changed:
-                raise _Kept
-        if due.successor is None and current != (due.current and due.current._replace(size_bytes=0)):
-            raise _Kept
+                raise CandidateKept
+        if due.successor is None and current != (
+            due.current and ListedCurrent(due.current.changed, 0, due.current.version_id)
+        ):
+            raise CandidateKept
+        self.stored = stored
         rule = due.deciding_rule(dict(stored_tags(stored.get)))
         if rule is None:
-            raise _Kept(OTHER_TAGS)
+            raise CandidateKept(OTHER_TAGS)
         if due.action is LifecycleAction.REMOVE_VERSION:
             self._check_noncurrent(current, rule)
         elif due.action is LifecycleAction.REMOVE_MARKER:
             listed = listed_versions(self._remover.listings, self.bucket, due.key + RESERVED, is_newest=True)
             if [version for _, version in islice(listed, 2)] != [due.version]:
-                raise _Kept
+                raise CandidateKept
         return rule
 
     def _current(self) -> ListedCurrent | None:
@@ -213,19 +220,19 @@ class _Verification:
         assert due.version is not None
         linked = current.version_id if current is not None else None
         if current is not None and linked is None and due.version.written >= timestamp_in(self.entry, WRITTEN).ticks:
-            raise _Kept  # This may be the copy of an unversioned object that a client is replacing.
+            raise CandidateKept  # This may be the copy of an unversioned object that a client is replacing.
         kept = due.newer[: rule.kept_versions or 0]
         if any(version.id == linked for version in (due.version, *kept)):
-            raise _Kept
+            raise CandidateKept
         for version in {*kept, *([due.successor] if due.successor is not None else [])}:
             self._read_version(version)
 
     def _read_version(self, version: ListedVersion) -> Headers:
-        """Returns the headers of a version. Raises _Kept if it is gone."""
+        """Returns the headers of a version. Raises CandidateKept if it is gone."""
         name = version_name(self.due.key, Timestamp(version.written))
         headers = self._read(versions_container(self.bucket.name), name)
         if not headers:
-            raise _Kept
+            raise CandidateKept
         return headers
 
     def _read(self, container: str, name: str) -> Headers:

@@ -1,4 +1,4 @@
-"""One scan of one bucket, which lists the prefixes of its rules and removes what is due.
+"""One scan of one bucket, which lists the prefixes of its rules and removes or transitions what is due.
 
 A scan advances in slices, so that a large bucket does not hold up the others. Its position is only in memory: a daemon
 that is restarted scans the bucket from the beginning, and does not meet again what it has removed.
@@ -13,7 +13,8 @@ from functools import partial
 from objstore.container.passes.lifecycle.bucket import LifecycleBucket
 from objstore.container.passes.lifecycle.listing import listed_keys, listed_uploads
 from objstore.container.passes.lifecycle.removal import LifecycleRemover
-from objstore.core.lifecycle.plan import DueRemoval, LifecyclePlanner
+from objstore.container.passes.lifecycle.transition import transition
+from objstore.core.lifecycle.plan import DueRemoval, LifecycleAction, LifecyclePlanner
 from objstore.core.lifecycle.rules import covering_prefixes
 from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.core.uploads import start_time_of
@@ -79,18 +80,24 @@ class BucketScan:
             rule
             for rule in rules.enabled
             if rule.days is not None
+            or rule.transitions
             or (rule.date_s is not None and rule.date_s <= planner.now_s)
-            or (bucket.has_versions and (rule.removes_markers or rule.removes_versions))
+            or (bucket.has_versions and (rule.removes_markers or rule.removes_versions or rule.noncurrent_transitions))
         ]
         for prefix in covering_prefixes(for_objects):
             for key, current, versions in listed_keys(remover.listings, bucket, prefix):
                 plan = planner.plan(rules.for_key(key), key, current, versions)
-                yield [partial(remover.remove, bucket, due) for due in plan if not self._was_checked(due)]
+                yield [partial(self._apply, due) for due in plan if not self._was_checked(due)]
         for prefix in covering_prefixes(rule for rule in rules.enabled if rule.abort_days is not None):
             for key, upload in listed_uploads(remover.listings, bucket, prefix):
                 first = rules.first_abort(key, start_time_of(upload).seconds, planner.day_s)
                 is_due = first is not None and first[0] <= planner.now_s
                 yield [partial(remover.abort, bucket, key, upload, first[1])] if first and is_due else []
+
+    def _apply(self, due: DueRemoval) -> str:
+        if due.action is LifecycleAction.TRANSITION:
+            return transition(self._remover, self.bucket, due)
+        return self._remover.remove(self.bucket, due)
 
     def _was_checked(self, due: DueRemoval) -> bool:
         """Returns whether an earlier scan has found that the candidate's tags match no rule."""

@@ -13,7 +13,9 @@ class ContainerLifecycleSettings(DaemonSettings):
     """Applies the S3 lifecycle rules of buckets. Each bucket is scanned once a day, and when its rules change."""
 
     interval: float = setting("300", decimal(0), "Seconds between two checks for buckets that need a scan.")
-    removal_concurrency: int = setting("8", number(1, 1024), "Number of concurrent removals in one bucket.")
+    removal_concurrency: int = setting(
+        "8", number(1, 1024), "Number of concurrent removals or transitions in one bucket."
+    )
     reclaim_age: float = setting(
         "604800", decimal(0), "Seconds for which the cluster keeps tombstones. Use one value on all nodes."
     )

@@ -26,6 +26,7 @@ from typing import Protocol
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import title
 from objstore.core.names import quoted
+from objstore.core.stubs import STUB
 from objstore.http.status import HTTPStatus, is_success
 from objstore.object.passes.expire.plan import ExpiryResult, is_expirer_tombstone, result_of_head
 from objstore.peers.batch_client import BatchClient, ObjectQuery
@@ -177,6 +178,8 @@ class BatchExpirer:
         replies = [response for response in responses if isinstance(response, Reply)]
         if len(replies) < len(responses) or not replies:
             return None
+        if any(STUB in reply.headers for reply in replies):
+            return None  # The proxy also deletes the body.
         age_s = now_s - task.at.seconds
         found = {result_of_head(task, reply.status, reply.headers, age_s, self._reclaim_age_s) for reply in replies}
         if found == {ExpiryResult.DELETE}:

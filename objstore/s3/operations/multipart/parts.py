@@ -51,7 +51,7 @@ def put(call: S3Call) -> Response:
         raise S3Error("MissingContentLength")
     with opened(call, upload) as found_upload:
         record = found_upload.record_headers()
-    kind, stored = kind_of(record), encryption.of_part(call, record)
+    kind, stored = kind_of(record), encryption.of_part(call, record) | storage_classes.of_part(record)
     if call.payload is None:
         call.payload = Payload(call.environ["wsgi.input"])
     stated = call.payload.algorithm
@@ -123,6 +123,7 @@ def _copy(call: S3Call, upload: str, number: int) -> Response:
     with opened(call, upload) as found_upload:
         record = found_upload.record_headers()
     kind, stored = kind_of(record), {**encryption.of_part(call, record), "CONTENT_LENGTH": str(span.size)}
+    stored |= storage_classes.of_part(record)
     announce_part(call, record, found)
     headers = {"x-newest": "true", "if-match": found["etag"]}
     if "HTTP_X_AMZ_COPY_SOURCE_RANGE" in call.environ:

@@ -1,0 +1,77 @@
+"""Executes a transition that a scan has planned, with proxy/mover/transition.py for each stored object.
+
+The parts of an upload come first, then the version, and then the link to it. A listing therefore shows the new class
+only when all bytes have it, and the next scan repeats a transition that was interrupted.
+"""
+
+from __future__ import annotations
+
+import logging
+
+from objstore.container.passes.lifecycle.bucket import LifecycleBucket
+from objstore.container.passes.lifecycle.listing import listed_parts
+from objstore.container.passes.lifecycle.removal import CHANGED_SINCE, CandidateCheck, CandidateKept, LifecycleRemover
+from objstore.core.errors import DomainError
+from objstore.core.lifecycle.plan import DueRemoval
+from objstore.core.lifecycle.transitions import next_class
+from objstore.core.policy import STANDARD_CLASS
+from objstore.core.stubs import STORED_CLASS
+from objstore.core.timestamp import Timestamp
+from objstore.core.uploads import UPLOAD_ID, hidden_container, is_id
+from objstore.core.version_names import LINK_TARGET, version_name, versions_container
+from objstore.daemon.pass_ import FAILURES
+from objstore.http.wsgi.internal_client import ListingFailed
+from objstore.http.wsgi.moves import MOVES, MoveService
+from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.object_read import WRITTEN
+
+STAYED = "stayed"
+"""The counter of the candidates that already have their class, or that only refer to other objects."""
+_REFERENCES = frozenset(
+    {LINK_TARGET, "x-object-sysmeta-objstore-body-of", "x-object-manifest", "x-static-large-object"}
+)
+_log = logging.getLogger("objstore.container-lifecycle")
+
+
+def transition(remover: LifecycleRemover, bucket: LifecycleBucket, due: DueRemoval) -> str:
+    """Moves a candidate if it is still due, and returns the name of the counter for the outcome."""
+    try:
+        return _transition(remover, CandidateCheck(remover, bucket, due))
+    except CandidateKept as kept:
+        return kept.counter
+    except (DomainError, ListingFailed) as error:
+        _log.warning(
+            "bucket=%r key=%r problem=%r: not moved; a later pass will retry", bucket.path, due.key, str(error)
+        )
+        return FAILURES
+
+
+def _transition(remover: LifecycleRemover, check: CandidateCheck) -> str:
+    bucket, due, rule = check.bucket, check.due, check.rule()
+    present, upload = check.stored.get(STORED_CLASS, STANDARD_CLASS), check.stored.get(UPLOAD_ID, "")
+    wanted = next_class(rule, present)
+    steps: list[tuple[str, str, Timestamp | None]] = []
+    if wanted != present:
+        if not is_id(upload) and _REFERENCES & check.stored.keys():
+            return STAYED  # Its segments or its target are visible objects, to which their own rules apply.
+        if upload:
+            steps += [
+                (hidden_container(bucket.name), each, None) for each in listed_parts(remover.listings, bucket, upload)
+            ]
+        container, name = bucket.name, due.key
+        if due.version is not None:
+            container, name = versions_container(bucket.name), version_name(due.key, Timestamp(due.version.written))
+        steps.append((container, name, timestamp_in(check.stored, WRITTEN)))
+    if due.current and due.version and due.current.version_id == due.version.id and due.current.storage_class != wanted:
+        steps.append((bucket.name, due.key, timestamp_in(check.entry, WRITTEN)))
+    if not steps:
+        return STAYED
+    check.check_bucket()
+    moves: MoveService = check.environ[MOVES]
+    for container, name, written in steps:
+        # A part that no object uses may be deleted at any time.
+        if not moves.transition(check.environ, (bucket.account, container, name), written, wanted) and written:
+            return CHANGED_SINCE
+    version_id = due.version.id if due.version else "-"
+    _log.info("bucket=%r key=%r id=%s rule=%r: moved to %s", bucket.path, due.key, version_id, rule.id, wanted)
+    return due.action.value

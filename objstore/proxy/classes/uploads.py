@@ -1,0 +1,103 @@
+"""The PUT of an object whose storage class has a policy: first the body is stored there, and then the stub.
+
+The stub is an ordinary write with all conditions, filters' hooks and rows. It is never stored with two timestamps, so a
+write that has replaced it once may delete its body.
+"""
+
+from __future__ import annotations
+
+import os
+
+from objstore.core.errors import EtagMismatch
+from objstore.core.http.headers import environ_key
+from objstore.core.policy import Policy
+from objstore.core.stubs import STORED_CLASS, STUB, ClassUnsupported, Stub
+from objstore.core.version_names import ID_TAKEN
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import CONDITION, UPLOAD_FOOTERS
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, page, response_for_error
+from objstore.http.wsgi.subrequest import BytesInput
+from objstore.proxy.classes.bodies import ClassBodies
+from objstore.proxy.consistency.removal_check import read_stored
+from objstore.proxy.handlers.object_change import ObjectChange, ObjectChanges
+from objstore.proxy.handlers.object_put import ObjectPuts, upload_footers
+from objstore.proxy.policy_types.table import reader_of
+from objstore.proxy.responses import failure
+from objstore.proxy.services import Services
+from objstore.proxy.write.timestamps import timestamp_after_upload
+from objstore.wire.container_update import KEPT_OVERRIDE, ROW_ETAG
+
+CLASS_KEY = environ_key(STORED_CLASS)
+_OF_THE_BODY = frozenset({UPLOAD_FOOTERS, "HTTP_ETAG", "HTTP_EXPECT", "HTTP_TRANSFER_ENCODING"})
+_NEVER_STORED = frozenset({HTTPStatus.FORBIDDEN, HTTPStatus.PRECONDITION_FAILED})
+
+
+class ClassUploads:
+    """Executes the PUTs that have a storage class. There is one instance per worker."""
+
+    def __init__(self, services: Services, changes: ObjectChanges, puts: ObjectPuts, bodies: ClassBodies) -> None:
+        self._services = services
+        self._changes = changes
+        self._puts = puts
+        self._bodies = bodies
+
+    def put(self, change: ObjectChange, length: int | None) -> Response:
+        """Works like ObjectPuts.put(). A manifest stays with its name, because its parts have the class too."""
+        request = change.request
+        policy = self._services.cluster.policies.by_class.get(request.environ[CLASS_KEY])
+        if policy is None or length == 0 or request.header("x-static-large-object"):
+            return self._puts.put(change, length)
+        try:
+            self._bodies.check_support(change.policy_index, policy.index)
+        except ClassUnsupported as error:
+            return response_for_error(HTTPStatus.NOT_IMPLEMENTED, error)
+        comparison = self._changes.comparison(change)
+        if comparison is not None and (refused := comparison.evaluate()) is not None:
+            return refused
+        stub = self._store_body(change, length, policy)
+        if isinstance(stub, Response):
+            return stub
+        is_unused = True
+        try:
+            of_stub = self._stub_change(change, stub)
+            is_unused = False
+            response = self._puts.put(of_stub, 0)
+            is_unused = response.status in _NEVER_STORED or ID_TAKEN in response.headers
+        except EtagMismatch:
+            return page(HTTPStatus.UNPROCESSABLE_ENTITY)
+        finally:
+            if is_unused:
+                self._bodies.release(request.environ, change.names, stub)
+        if "etag" in response.headers:
+            response.headers["etag"] = stub.etag
+        return response
+
+    def _store_body(self, change: ObjectChange, length: int | None, policy: Policy) -> Stub | Response:
+        environ = change.request.environ
+        stub = Stub(policy.index, environ[CLASS_KEY], os.urandom(16).hex(), 0, "")
+        stored = self._bodies.store(environ, change.names, stub, change.request.body, length, environ["CONTENT_TYPE"])
+        if stored.status != HTTPStatus.CREATED:
+            return stored
+        if length is None:
+            place = self._services.object_place(policy.index, *stub.body(change.names))
+            reader = reader_of(self._services, place, change.is_replicated)
+            found = read_stored(reader, place.path, policy.index, environ)
+            if not found.is_found:
+                return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+            length = int(found.headers["content-length"])
+        return stub._replace(size=length, etag=stored.headers["etag"])
+
+    def _stub_change(self, change: ObjectChange, stub: Stub) -> ObjectChange:
+        """Returns the PUT of the stub, with the footers of the body as its headers. Raises EtagMismatch."""
+        added = {**upload_footers(change.request, stub.etag), STUB: stub.dump()}
+        whole = change.request.environ | {environ_key(name): value for name, value in added.items()}
+        environ = {key: value for key, value in whole.items() if key not in _OF_THE_BODY}
+        environ |= {"wsgi.input": BytesInput(), "CONTENT_LENGTH": "0"}
+        environ.setdefault(environ_key(ROW_ETAG), stub.etag)
+        environ.setdefault(environ_key(f"{KEPT_OVERRIDE}size"), str(stub.size))
+        if change.own_timestamp is None:
+            # A conditional write gets a new timestamp only if no server can have stored it.
+            environ.setdefault(CONDITION, lambda: None)
+            change = change._replace(stamp=timestamp_after_upload(change.stamp, self._services.clock, change.expires))
+        return change._replace(request=Request(environ))

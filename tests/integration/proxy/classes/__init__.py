@@ -1,0 +1,1 @@
+"""Objects whose bodies are in the policies of their storage classes."""

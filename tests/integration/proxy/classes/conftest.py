@@ -1,0 +1,21 @@
+import pytest
+
+from objstore.core.policy import ErasureScheme
+from tests.support.storage_classes import CLASSES, ClassWorld
+from tests.support.storage_nodes import FILES, StorageNodes
+
+_HOMES = {"packed": {}, "files": {"engine": FILES}, "coded": {"scheme": ErasureScheme(2, 2, segment_size=4096)}}
+
+
+@pytest.fixture(
+    scope="module", params=["packed", *(pytest.param(name, marks=pytest.mark.long) for name in ("files", "coded"))]
+)
+def nodes(request, tmp_path_factory):
+    with StorageNodes(tmp_path_factory.mktemp("classes"), classes=CLASSES, **_HOMES[request.param]) as running:
+        yield running
+
+
+@pytest.fixture
+def world(nodes):
+    yield ClassWorld(nodes)
+    nodes.refuses = lambda kind, node, environ: False
