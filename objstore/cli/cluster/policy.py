@@ -1,21 +1,28 @@
-"""objstore policy list|recommend|add|default: shows and adds storage policies, and states what they tolerate."""
+"""objstore policy: shows and adds storage policies, and states what they tolerate."""
 
 from __future__ import annotations
 
 import argparse
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Any
 
 from objstore.admin import journal
+from objstore.admin.drive_changes import ResolvedChange
 from objstore.admin.policies import PolicyAdmin, PolicyListing
+from objstore.admin.rings import RingAdmin
 from objstore.cli.cluster.arguments import add_directory, existing_directory
 from objstore.cli.cluster.init import policy_definition
+from objstore.cli.cluster.own_drives import own_drives
 from objstore.cli.cluster.policy_view import listing_lines
 from objstore.cli.cluster.ring_changes import as_command_errors, confirm_change
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.local.policy_state import CLASSES_MAX
 from objstore.cluster.policies.advice import suitable_schemes, uniform_devices
 from objstore.cluster.policies.guarantees import PolicyGuarantees, describe_scheme, scheme_text
+from objstore.core.policy import CLASS_NAME
 from objstore.core.sizes import parse_size
 
 EXAMPLE = """\
@@ -24,8 +31,10 @@ example:
   objstore policy recommend ~/cluster            recommend a scheme for the cluster's drives
   objstore policy recommend --nodes 3 --drives 2 --size 8TB      the same for a cluster that does not exist yet
   objstore policy add ~/cluster cold:4+2         add an erasure-coded policy on all nodes, without downtime
+  objstore policy add ~/cluster cold:4+2 --own-drives hdd1 hdd2 --class COLD     on these new drives of every node
   objstore policy add ~/cluster gold:3:files --default
   objstore policy default ~/cluster cold         use this policy for new buckets that request none
+  objstore policy classes ~/cluster cold --class GLACIER_IR      store exactly these storage classes in it
 
 A scheme is a number of replicas, or K+M for erasure coding with K data and M parity fragments. A policy cannot be
 changed or removed later. If add is interrupted, repeat it.
@@ -39,9 +48,25 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("action", choices=_ACTIONS)
     add_directory(parser, unless=("nodes", "drives", "size"))
     parser.add_argument(
-        "policy", metavar="NAME[:SCHEME[:ENGINE]]", type=policy_definition, nargs="?", help="for add and default"
+        "policy",
+        metavar="NAME[:SCHEME[:ENGINE]]",
+        type=policy_definition,
+        nargs="?",
+        help="the policy to add or change",
     )
     parser.add_argument("--default", action="store_true", help="add: also make it the default policy")
+    parser.add_argument(
+        "--own-drives", nargs="+", default=[], metavar="[NODE/]DRIVE", help="add: store it only on these new drives"
+    )
+    parser.add_argument(
+        "--class",
+        dest="classes",
+        type=_class,
+        action="append",
+        default=[],
+        metavar="CLASS",
+        help="add, classes: a storage class that it stores (may be repeated)",
+    )
     parser.add_argument("--plan", action="store_true", help="add: show what the policy would tolerate, and stop")
     parser.add_argument("--yes", action="store_true", help="add: do not prompt for confirmation")
     parser.add_argument("--json", action="store_true", help="print the result as JSON")
@@ -60,10 +85,14 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         raise CommandError(
             f"policy {action} needs DIR" + ", or --nodes and --drives" * (action == "recommend"), code=USAGE
         )
-    if (arguments.policy is not None) != (action in ("add", "default")):
-        raise CommandError("policy add and policy default take DIR and a policy; the others take only DIR", code=USAGE)
-    if action != "add" and (arguments.default or arguments.plan):
-        raise CommandError("--default and --plan apply only to policy add", code=USAGE)
+    if (arguments.policy is not None) != (action in ("add", "default", "classes")):
+        raise CommandError("only policy add, default and classes take a policy, and they need one", code=USAGE)
+    if action in ("default", "classes") and arguments.policy.scheme is not None:
+        raise CommandError(f"{arguments.policy}: policy {action} takes only the name of a policy", code=USAGE)
+    if len(arguments.classes) > (CLASSES_MAX if action in ("add", "classes") else 0):
+        raise CommandError(f"--class applies only to policy add and classes, up to {CLASSES_MAX} times", code=USAGE)
+    if action != "add" and (arguments.default or arguments.plan or arguments.own_drives):
+        raise CommandError("--own-drives, --default and --plan apply only to policy add", code=USAGE)
     with as_command_errors():
         return _ACTIONS[action](arguments, terminal)
 
@@ -77,7 +106,7 @@ def _list(arguments: argparse.Namespace, terminal: Terminal) -> int:
     for listing in listings:
         for line in listing_lines(listing, is_default=listing.policy == admin.policies.default):
             terminal.say(line)
-    if len(listings) > 1:
+    if len(listings) > len({listing.own_drives for listing in listings}):
         terminal.say("The policies share the drives, so each capacity is that of a cluster with no other data.")
     return OK
 
@@ -113,16 +142,28 @@ def _add(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if arguments.json and not (arguments.yes or arguments.plan):
         raise CommandError("--json cannot prompt for confirmation: add --yes, or --plan for a preview", code=USAGE)
     directory = existing_directory(arguments)
+    with own_drives(RingAdmin(directory), arguments.own_drives) as own:
+        return _add_on(directory, own, arguments, terminal)
+
+
+def _add_on(
+    directory: ClusterDirectory, own: list[ResolvedChange], arguments: argparse.Namespace, terminal: Terminal
+) -> int:
     admin, say = PolicyAdmin(directory), (lambda _: None) if arguments.json else terminal.say
-    planned = admin.plan(arguments.policy)
+    planned = admin.plan(arguments.policy, own)
+    classes = tuple(dict.fromkeys([*planned.policy.storage_classes, *arguments.classes]))
+    planned = replace(planned, policy=replace(planned.policy, storage_classes=classes))
     for line in listing_lines(planned, is_default=arguments.default, is_planned=True):
         say(line)
     if not arguments.plan:
         if not confirm_change(arguments, terminal):
             return FAILED
-        name = admin.add(arguments.policy, say, is_default=arguments.default).name
+        name = admin.add(arguments.policy, say, is_default=arguments.default, own=own).name
         words = ["policy", "add", str(arguments.policy), *["--default"] * arguments.default]
+        words += ["--own-drives", *planned.own_drives] if own else []
         journal.note(directory, journal.current_author(terminal.environ), *words)
+        if arguments.classes:
+            _set_classes(directory, name, planned.policy.storage_classes, terminal)
         say(f"done; create a bucket in it with: objstore bucket create BUCKET --policy {name}")
     if arguments.json:
         terminal.say(json.dumps({"applied": not arguments.plan, **_to_json(planned, arguments.default)}, indent=2))
@@ -130,14 +171,34 @@ def _add(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _default(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    if arguments.policy.scheme is not None:
-        raise CommandError(f"{arguments.policy}: policy default takes only the name of a policy", code=USAGE)
     directory = existing_directory(arguments)
     name = PolicyAdmin(directory).make_default(arguments.policy.name).name
     journal.note(directory, journal.current_author(terminal.environ), "policy", "default", name)
     text = f"new buckets now get the policy {name}; existing buckets keep theirs"
     terminal.say(json.dumps({"default": name}) if arguments.json else text)
     return OK
+
+
+def _classes(arguments: argparse.Namespace, terminal: Terminal) -> int:
+    classes = list(dict.fromkeys(arguments.classes))
+    name = _set_classes(existing_directory(arguments), arguments.policy.name, classes, terminal)
+    text = f"the policy {name} now stores {', '.join(classes) or 'no storage class'}; existing objects do not move"
+    terminal.say(json.dumps({"name": name, "storage_classes": classes}) if arguments.json else text)
+    return OK
+
+
+def _set_classes(directory: ClusterDirectory, name: str, classes: Sequence[str], terminal: Terminal) -> str:
+    """Returns the policy's name as the cluster spells it."""
+    name = PolicyAdmin(directory).set_classes(name, classes).name
+    options = (f"--class={each}" for each in classes)
+    journal.note(directory, journal.current_author(terminal.environ), "policy", "classes", name, *options)
+    return name
+
+
+def _class(text: str) -> str:
+    if not CLASS_NAME.fullmatch(text.upper()):
+        raise argparse.ArgumentTypeError("expected a name such as COLD or GLACIER_IR, but not STANDARD")
+    return text.upper()
 
 
 def _to_json(listing: PolicyListing, is_default: bool) -> dict[str, Any]:
@@ -149,6 +210,8 @@ def _to_json(listing: PolicyListing, is_default: bool) -> dict[str, Any]:
         "is_default": is_default,
         "is_deprecated": policy.is_deprecated,
         "is_pending": listing.is_pending,
+        "storage_classes": policy.storage_classes,
+        "own_drives": listing.own_drives,
         **listing.guarantees.to_json(),
     }
 
@@ -160,4 +223,4 @@ def _size(text: str) -> int:
         raise argparse.ArgumentTypeError(str(error)) from None
 
 
-_ACTIONS = {"list": _list, "recommend": _recommend, "add": _add, "default": _default}
+_ACTIONS = {"list": _list, "recommend": _recommend, "add": _add, "default": _default, "classes": _classes}
