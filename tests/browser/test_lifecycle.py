@@ -44,6 +44,10 @@ def test_rules_are_added_edited_and_removed_and_others_are_kept(owner, ask):
     owner.sees("2 rules, 1 disabled")
 
     owner.presses("Edit lifecycle")
+    owner.types("Move objects after (days)", "3")
+    owner.types("Storage class for objects", "cold")
+    owner.presses("Save")
+    owner.sees("The storage class COLD has no storage policy.")
     owner.sees("Remove the rule")
     owner.runs("document.querySelectorAll('dialog fieldset button').forEach((button) => button.click())")
     save()

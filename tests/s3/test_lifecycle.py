@@ -69,7 +69,7 @@ INVALID = {
     "markers by tag": ([rule(LONE_MARKERS, tag("a", "b"))], "InvalidRequest"),
     "uploads by size": ([rule(abort(1), SIZE)], "InvalidRequest"),
     "keep 101": ([rule(noncurrent(1, kept=101))], "InvalidArgument"),
-    "transition": ([rule(expire(90) + TRANSITION)], "NotImplemented"),
+    "transition": ([rule(expire(90) + TRANSITION)], "InvalidStorageClass"),
     "unclosed": (["<Rule>"], "MalformedXML"),
 }
 
@@ -78,7 +78,7 @@ INVALID = {
 @minio_differs(
     "'(Invalid(Argument|StorageClass)|InternalError)' ==",
     "MinIO has other codes. AWS's list of errors has MalformedXML for a document that does not match the schema.",
-    cases="no rule|1001|status|no action|1.5|days and date|two conditions|unknown condition|by size|transition",
+    cases="no rule|1001|status|no action|1.5|days and date|two conditions|unknown condition|by size",
 )
 @minio_differs("'' ==", "MinIO accepts these rules. AWS's user guide does not.", cases="as text|by tag|keep 101")
 def test_invalid_rules_are_refused_and_change_nothing(main, bucket, rules, code):

@@ -15,6 +15,7 @@
     python -m tests.sim --mix moves --seeds 1..40      no request may fail when a drive is lost during a ring change
     python -m tests.sim --mix growth --seeds 1..40     reads stay consistent while the replica count rises (growing.py)
     python -m tests.sim --mix buckets --seeds 1..10    clients notice nothing while buckets change policy (buckets.py)
+    python -m tests.sim --mix classes --seeds 1..10    the same while objects change their storage class (classes.py)
     python -m tests.sim --mix locks --faults 3         no locked version is lost, although clocks are ahead (locks.py)
     python -m tests.sim --mix events --seeds 1..40     every acknowledged change reaches its target (events.py)
     python -m tests.sim --engine memory --seeds 1..40  any mix, with the objects in the memory engine (stores.py)

@@ -43,7 +43,7 @@ from tests.support.storage_nodes import ProxyClient
 _ACCOUNT = ACCOUNT.rpartition("/")[2]
 _BUSY, _QUIET = [f"{STAYS}/o{number}" for number in range(3)], [f"{STAYS}/q{number}" for number in range(CLIENTS)]
 """All clients write the busy names. Each quiet one changes rarely, so that the mover and not a client converts it."""
-_OBJECTS = [*_BUSY, *_QUIET, f"{CHURNED}/o"]
+OBJECTS = [*_BUSY, *_QUIET, f"{CHURNED}/o"]
 _STEPS = 14
 _PAUSES_S = (0.0, 0.0, 0.3, 2.0, 5.0, 9.0)
 _STREAMED = 70_000
@@ -57,12 +57,12 @@ def script(seed: int, client: int) -> Iterator[tuple[float, list[Request]]]:
     """Writes of every kind, each followed by reads through the other proxy."""
     chance = random.Random(f"client {client} of {seed}")
     if client == CLIENTS:
-        yield 0.0, [Request(Verb.GET, each, 0, is_listing="/" not in each) for each in (*_OBJECTS, STAYS, CHURNED)]
+        yield 0.0, [Request(Verb.GET, each, 0, is_listing="/" not in each) for each in (*OBJECTS, STAYS, CHURNED)]
         return
     yield 0.0, [Request(Verb.PUT, _QUIET[client], 0, f"{client}.first", chance.choice(_SIZES))]
     for step in range(_STEPS):
         here, there = chance.sample((0, 1), 2)
-        path = chance.choices(([*_BUSY], _QUIET, _OBJECTS[-1:]), (7, 2, 1))[0]
+        path = chance.choices(([*_BUSY], _QUIET, OBJECTS[-1:]), (7, 2, 1))[0]
         path, tag, size = chance.choice(path), f"{client}.{step}", chance.choice(_SIZES)
         writes = chance.choices(
             (
@@ -82,7 +82,7 @@ def script(seed: int, client: int) -> Iterator[tuple[float, list[Request]]]:
         yield chance.choice(_PAUSES_S) + chance.uniform(0, 0.05), [*writes, *reads]
 
 
-_RECREATION = ((Verb.DELETE, _OBJECTS[-1]), (Verb.DELETE, CHURNED), (Verb.PUT, CHURNED))
+_RECREATION = ((Verb.DELETE, OBJECTS[-1]), (Verb.DELETE, CHURNED), (Verb.PUT, CHURNED))
 
 
 class BucketMoves:
@@ -190,7 +190,7 @@ class BucketMoves:
                 yield f"the move of {container} has not ended"
             index, rows = int(listing.headers["x-backend-storage-policy-index"]), json.loads(listing.body)
             totals[listing.headers["x-storage-policy"]] += sum(row["bytes"] for row in rows)
-            for path in (each for each in _OBJECTS if each.startswith(f"{STAYS}/") and container == STAYS):
+            for path in (each for each in OBJECTS if each.startswith(f"{STAYS}/") and container == STAYS):
                 if client.head(f"{ACCOUNT}/{path}", {"x-backend-storage-policy-index": str(1 - index)}).status != 404:
                     yield f"{path} is still in policy {1 - index}"
                 etag = client.head(f"{ACCOUNT}/{path}").headers.get("etag")

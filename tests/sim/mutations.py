@@ -51,7 +51,7 @@ from objstore.storage.packed.recovery import Recovery
 from objstore.storage.promises import WriteAdmission
 from objstore.storage.reclaim import CleaningRules
 from objstore.wire.consistency.times import DatabaseDigest
-from tests.sim import buckets, fragment_mutations, lifecycle, version_mutations
+from tests.sim import buckets, classes, fragment_mutations, lifecycle, version_mutations
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST
 
@@ -308,6 +308,7 @@ MUTATIONS: dict[str, Callable[[], None]] = {
     **lifecycle.MUTATIONS,
     **fragment_mutations.MUTATIONS,
     **buckets.MUTATIONS,
+    **classes.MUTATIONS,
     **version_mutations.MUTATIONS,
     "one answer": _one_answer,
     "clocks trusted": _clocks_trusted,

@@ -17,7 +17,7 @@ import eventlet
 
 from objstore.core.policy import ErasureScheme
 from objstore.replication import backfill
-from tests.sim import blackout, buckets, growing, lost_write, moving, rsync
+from tests.sim import blackout, buckets, classes, growing, lost_write, moving, rsync
 from tests.sim.checks import Checks
 from tests.sim.clients import ACCOUNT, Clients
 from tests.sim.conversation import Conversation, Script, churn, race, script
@@ -45,7 +45,7 @@ from tests.support.memory_files import MEMORY, has_attributes
 ROUNDS_AT_LEAST, ROUNDS_AT_MOST = 2, 7
 JUDGED = {
     "reads": script, "churn": churn, "race": race, "moves": moving.script, "growth": growing.script,
-    "buckets": buckets.script,
+    "buckets": buckets.script, "classes": buckets.script,
 }  # fmt: skip
 """The mixes that check the responses to clients, and the script that the clients follow in each."""
 MIXES = (
@@ -124,8 +124,8 @@ def run_seed(
     HOST.trace = lambda text: outcome.trace.append(f"{HOST.now_s:.5f} {text.replace(place, '')}")
     world_with = partial(World, root, engine=engine, scheme=scheme)
     try:
-        if mix == "buckets":
-            _move_buckets(world_with(2, skews_s=(0.0,)), outcome, troubles)
+        if mix in ("buckets", "classes"):
+            _move_buckets(world_with(2, skews_s=(0.0,)), outcome, troubles, mix)
         elif mix in JUDGED:
             _converse(world_with(skews_s=(0.0,)), outcome, troubles, JUDGED[mix])
         elif mix == "locks":
@@ -258,9 +258,10 @@ def _write_versions(world: World, outcome: Outcome, names: Sequence[str]) -> Non
     outcome.unanswered = sum(not each.status for each in clients.exchanges)
 
 
-def _move_buckets(world: World, outcome: Outcome, names: Sequence[str]) -> None:
+def _move_buckets(world: World, outcome: Outcome, names: Sequence[str], mix: str) -> None:
     _start_strong(world, has_moves="moved" in names)
-    operations, problems, outcome.kinds = buckets.BucketMoves(world, outcome.seed, names).run()
+    scenario = buckets.BucketMoves if mix == "buckets" else classes.ClassChanges
+    operations, problems, outcome.kinds = scenario(world, outcome.seed, names).run()
     for operation in operations:
         HOST.trace(f"told {operation}")
     outcome.problems += problems

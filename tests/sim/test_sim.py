@@ -427,3 +427,15 @@ def test_clients_notice_nothing_while_their_buckets_move(faults, options):
 @pytest.mark.parametrize("mutation", ["scans skipped", "retired without metadata", "late uploads ignored"])
 def test_mutations_of_a_move_are_noticed(mutation):
     assert_heard("buckets", mutation, "none")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("options", [(), ("--scheme", "2+2", "--engine", "packed")], ids=["copies", "2+2"])
+@pytest.mark.parametrize("faults", ["none", "2"])
+def test_clients_notice_nothing_while_objects_change_their_class(faults, options):
+    seeds_pass(1, 4, "--mix", "classes", "--faults", faults, *options)
+
+
+@pytest.mark.long
+def test_a_body_that_is_deleted_too_early_is_noticed():
+    assert_heard("classes", "bodies released without a check", "none")

@@ -30,6 +30,7 @@ default = yes
 POLICIES = ("gold", "silver")
 _SECOND_POLICY = """[storage-policy:1]
 name = silver
+storage_classes = COLD, COLDER
 """
 _ERASURE_CODING = """policy_type = erasure_coding
 ec_type = {0.ec_type}

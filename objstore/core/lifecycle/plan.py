@@ -113,6 +113,7 @@ class LifecyclePlanner:
         """
         found: deque[DueRemoval] = deque(maxlen=DUE_VERSIONS_MAX)
         moving: list[DueRemoval] = []
+        movers = [rule for rule in rules if rule.transitions or rule.noncurrent_transitions]
         linked = successor = None
         newer: tuple[ListedVersion, ...] = ()
         count = 0
@@ -126,18 +127,19 @@ class LifecyclePlanner:
                     # The version precedes an unversioned object, or is newer than a version that was restored.
                     since, successor = max(since, current.changed), None
                 found += self._noncurrent(rules, key, current, version, since, successor, newer)
-                if not version.is_marker and len(moving) < DUE_VERSIONS_MAX:
+                if movers and not version.is_marker and len(moving) < DUE_VERSIONS_MAX:
                     candidate = TransitionCandidate(since, version.size_bytes, version.storage_class, len(newer))
-                    moving += self._transition(rules, candidate, key, current, version, successor)
+                    moving += self._transition(movers, candidate, key, current, version, successor)
                 if not version.is_marker and len(newer) < KEPT_VERSIONS_MAX:
                     newer += (version,)
             successor = version
         last: list[DueRemoval] = []
         if current is not None and (current.version_id is None or linked is not None):
             last = self._expired(rules, key, current, linked)
-            since = current.changed if linked is None else linked.written
-            candidate = TransitionCandidate(since, (linked or current).size_bytes, current.storage_class)
-            moving += self._transition(rules, candidate, key, current, linked)
+            if movers:
+                since = current.changed if linked is None else linked.written
+                candidate = TransitionCandidate(since, (linked or current).size_bytes, current.storage_class)
+                moving += self._transition(movers, candidate, key, current, linked)
         elif current is None and count == 1 and successor is not None and successor.is_marker:
             last = self._lone_marker(rules, key, successor)
         return [*reversed(found), *last, *moving] if found or moving else last

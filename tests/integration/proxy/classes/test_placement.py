@@ -5,9 +5,11 @@ import hashlib
 import json
 import random
 import time
+from collections import Counter
 
 import pytest
 
+from objstore.container.passes.lifecycle import sweep
 from objstore.core.stubs import STUB
 from objstore.daemon.pass_ import EVERYTHING
 from objstore.http.wsgi import dispatch
@@ -193,6 +195,20 @@ def test_the_sweep_deletes_only_old_bodies_without_a_stub(world, monkeypatch):
     assert [world.s3("DELETE", bucket, "k").status, world.s3("DELETE", bucket).status] == [204, 204]
     world.sweep(bucket)
     assert world.body_containers(bucket) == []
+
+
+@long
+def test_one_node_sweeps_a_container_once_a_day(world, monkeypatch):
+    bucket, counts = cold_object(world), Counter()
+    with monkeypatch.context() as crash:
+        crash.setattr(ClassBodies, "release", lambda *arguments: False)
+        world.put(bucket, "k")
+    monkeypatch.setattr(sweep, "SWEEP_DAYS", 1)
+    started, start = [], sweep.BodySweep.__init__
+    monkeypatch.setattr(sweep.BodySweep, "__init__", lambda *arguments: started.append(start(*arguments)))
+    for _ in range(2):
+        counts += world.run(*world.body_containers(bucket), days=8)
+    assert (len(started), counts, world.bodies(bucket)) == (1, {"bodies_released": 1}, [])
 
 
 def test_an_outdated_proxy_gets_no_stub(world, monkeypatch):
