@@ -3,7 +3,7 @@
     > OPTIONS                                  < X-Objstore-Stubs: yes       the object server knows stubs
     > GET or HEAD of a stub
     > User-Agent: proxy-server <pid> stubs     < as for the object, but without a body, and whatever the Range
-    > User-Agent: proxy-server <pid>           < 503, for the proxies of Swift and of earlier releases
+    > User-Agent: proxy-server <pid>           < 403, for the proxies of Swift and of earlier releases
     > PUT or DELETE that replaces a stub       < X-Backend-Objstore-Replaced-Stub: <its reference>
 
 The mark is part of the User-Agent so that requests for other objects need no further header.

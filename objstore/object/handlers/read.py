@@ -64,7 +64,9 @@ class ReadHandler:
         if stored.is_expired(self._context.clock.now()) and not opens_expired(request.header):
             return not_found(stored)
         if is_misread(request.header, stored.headers):
-            return plain(HTTPStatus.SERVICE_UNAVAILABLE, OUTDATED_PROXY)
+            sender = request.environ.get("REMOTE_ADDR")
+            self._context.logger.warning("proxy=%s: it does not know storage classes; upgrade or remove it", sender)
+            return plain(HTTPStatus.FORBIDDEN, OUTDATED_PROXY)  # After a 5xx, it would stop using this drive.
         headers = object_headers(stored)
         etag = compared_etag(request.header, stored.headers, stored.etag)
         modified_s = stored.timestamp.ceil_seconds

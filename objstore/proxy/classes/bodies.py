@@ -11,7 +11,7 @@ from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
-from objstore.http.wsgi.subrequest import child_environ
+from objstore.http.wsgi.subrequest import IteratorInput, child_environ
 from objstore.proxy.consistency.conditional_write import WriteAttempt
 from objstore.proxy.consistency.container_write import ContainerWrites
 from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectChanges
@@ -56,7 +56,13 @@ class ClassBodies:
             self._supported_until_s = green.monotonic() + _SUPPORT_S
 
     def store(
-        self, environ: Environ, owner: Names, stub: Stub, body: RequestBody, length: int | None, content_type: str
+        self,
+        environ: Environ,
+        owner: Names,
+        stub: Stub,
+        body: RequestBody | IteratorInput,
+        length: int | None,
+        content_type: str,
     ) -> Response:
         """Stores a body, and returns the response to its PUT. It is compared with the stub's ETag, if there is one."""
         change = self._change(environ, "PUT", owner, stub)

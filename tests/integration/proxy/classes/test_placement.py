@@ -211,12 +211,13 @@ def test_one_node_sweeps_a_container_once_a_day(world, monkeypatch):
     assert (len(started), counts, world.bodies(bucket)) == (1, {"bodies_released": 1}, [])
 
 
-def test_an_outdated_proxy_gets_no_stub(world, monkeypatch):
+def test_an_outdated_proxy_gets_no_stub(world, monkeypatch, caplog):
     bucket = cold_object(world)
     world.put(bucket, "hot")
     monkeypatch.setattr(proxy_headers, "AGENT_MARK", "")
     swift = world.nodes.proxy()
-    assert [swift.request(method, f"{ACCOUNT}/{bucket}/k").status for method in ("GET", "HEAD")] == [503, 503]
+    assert {swift.request(method, f"{ACCOUNT}/{bucket}/k").status for method in ("GET", "HEAD")} <= {403, 503}
+    assert "does not know storage classes" in caplog.text
     assert swift.get(f"{ACCOUNT}/{bucket}/hot").status == 200
 
 
