@@ -19,7 +19,7 @@ from objstore.core.stubs import BODIES_ACCOUNT, BodyContainer, Stub
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.moves import MOVES
 from objstore.object_layer.listing_rows import pop_parameters, rewrite_listing
-from objstore.proxy.classes.uploads import CLASS_KEY
+from objstore.proxy.handlers.stub_put import CLASS_KEY
 from objstore.proxy.mover import transition
 from tests.sim import buckets
 from tests.sim.clients import ACCOUNT

@@ -13,8 +13,8 @@ from objstore.http.wsgi.environ import RESOLVES_IN_DOUBT, Environ
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response
 from objstore.peers.exchange import BackendRequest
-from objstore.proxy.classes.reading import followed
 from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
+from objstore.proxy.handlers.stub_read import followed
 from objstore.proxy.headers import client_headers, object_headers, trace_headers
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.moves.forms import Names, for_policy, object_reader, spanned_policies

@@ -18,8 +18,6 @@ from objstore.http.wsgi.environ import CONDITION, CONTENT_TYPE_PARAMETERS, META_
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, bad_request, page
 from objstore.peers.exchange import BackendRequest
-from objstore.proxy.classes.bodies import ClassBodies
-from objstore.proxy.classes.uploads import CLASS_KEY, ClassUploads
 from objstore.proxy.consistency.conditional_write import WriteAttempt
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
@@ -28,6 +26,8 @@ from objstore.proxy.handlers.locked_writes import guard_post, is_post_guarded, p
 from objstore.proxy.handlers.object_acls import mark_container
 from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectChanges
 from objstore.proxy.handlers.object_put import ObjectPuts
+from objstore.proxy.handlers.stub_bodies import ClassBodies
+from objstore.proxy.handlers.stub_put import CLASS_KEY, ClassUploads
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.moves.records import MoveRecords
 from objstore.proxy.moves.write import Rerouted

@@ -18,8 +18,8 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import CONDITION, Environ
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import IteratorInput
-from objstore.proxy.classes.bodies import ClassBodies
 from objstore.proxy.handlers.object_change import ObjectChange
+from objstore.proxy.handlers.stub_bodies import ClassBodies
 from objstore.proxy.mover.conversion import ObjectConverter
 from objstore.proxy.mover.stored_name import ConversionFailed, StoredName, pieces_of, stored_headers
 from objstore.proxy.moves.forms import PolicyForm, SpanningReader, current_form

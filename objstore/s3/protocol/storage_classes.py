@@ -1,7 +1,7 @@
 """The storage class of an object. The module is pure.
 
 A class other than STANDARD is kept in the object's system metadata, and as a parameter in its listing row so that a
-listing reads no object. The proxy places the body if the class has a policy (proxy/classes/). Otherwise it is a label.
+listing reads no object. The proxy places the body if the class has a policy (core/stubs.py). Otherwise it is a label.
 """
 
 from __future__ import annotations

@@ -20,8 +20,8 @@ from objstore.object.passes.expire.settings import ObjectExpirerSettings
 from objstore.peers.batch_client import BatchClient
 from objstore.peers.queue_rows import QueueRows, direct_client
 from objstore.proxy import headers as proxy_headers
-from objstore.proxy.classes.bodies import ClassBodies
 from objstore.proxy.handlers import object_read
+from objstore.proxy.handlers.stub_bodies import ClassBodies
 from objstore.runtime import green
 from tests.support.clock import SimClock
 from tests.support.encryption import encrypting
@@ -186,7 +186,7 @@ def test_the_sweep_deletes_only_old_bodies_without_a_stub(world, monkeypatch):
     monkeypatch.setattr(ClassBodies, "release", lambda *arguments: False)
     assert world.s3("PUT", bucket, "k", body=b"second", headers=COLD).status == 200
     with monkeypatch.context() as crash:
-        crash.setattr("objstore.proxy.classes.uploads.upload_footers", lambda *arguments: 1 / 0)
+        crash.setattr("objstore.proxy.handlers.stub_put.upload_footers", lambda *arguments: 1 / 0)
         assert world.s3("PUT", bucket, "never", body=b"x", headers=COLD).status == 500
     monkeypatch.undo()
     assert world.sweep(bucket, days=6) == {}

@@ -18,10 +18,10 @@ from objstore.http.wsgi.environ import CONDITION, UPLOAD_FOOTERS
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page, response_for_error
 from objstore.http.wsgi.subrequest import BytesInput
-from objstore.proxy.classes.bodies import ClassBodies
 from objstore.proxy.consistency.removal_check import read_stored
 from objstore.proxy.handlers.object_change import ObjectChange, ObjectChanges
 from objstore.proxy.handlers.object_put import ObjectPuts, upload_footers
+from objstore.proxy.handlers.stub_bodies import ClassBodies
 from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.responses import failure
 from objstore.proxy.services import Services
