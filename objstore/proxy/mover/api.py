@@ -80,7 +80,7 @@ class MoveRequests:
             return failure(HTTPStatus.NOT_FOUND)
         if target is None:
             return _json(HTTPStatus.OK, self._progress(state))
-        plan = plan_move(self._infos, environ, account, state, target)
+        plan = plan_move(self._infos, environ, account, state, target, bucket)
         planned = _plan(plan, target.name, state.usage(outside=target.index))
         if request.method == "GET" or plan.refusals:
             status = HTTPStatus.OK if request.method == "GET" else HTTPStatus.CONFLICT

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from objstore.core.bucket_move import MoveInProgress, hidden_containers, move_towards
 from objstore.core.policy import Policy
 from objstore.core.sizes import describe_size
+from objstore.core.stubs import Stub
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.moves import StoredRecord
 from objstore.peers.exchange import BackendRequest
@@ -63,7 +64,9 @@ class MovePlan:
     refusals: list[str]
 
 
-def plan_move(infos: InfoCache, environ: Environ, account: str, state: BucketState, target: Policy) -> MovePlan:
+def plan_move(
+    infos: InfoCache, environ: Environ, account: str, state: BucketState, target: Policy, bucket: str
+) -> MovePlan:
     services, info = infos.services, state.own.info
     policies = services.cluster.policies
     try:
@@ -81,7 +84,8 @@ def plan_move(infos: InfoCache, environ: Environ, account: str, state: BucketSta
     survey = DriveSurvey(services.caller, {name: _ring_survey(place) for name, place in places.items()})
     survey.run()
     placements = [_placement(each, survey.rings[each.ring_name]) for each in (source, target)]
-    space = estimate_space(state.usage(outside=target.index)[1], *placements)
+    staying_bytes = 0 if info.is_moving else _bytes_in_classes(infos, environ, account, bucket)
+    space = estimate_space(max(0, state.usage(outside=target.index)[1] - staying_bytes), *placements)
     refusals = [
         f"the drive {each.drive} needs {describe_size(each.needed_bytes)} and has {describe_size(each.free_bytes)} free"
         for each in space.shortages[:_DRIVES_NAMED]
@@ -96,6 +100,16 @@ def plan_move(infos: InfoCache, environ: Environ, account: str, state: BucketSta
 def policy_name(infos: InfoCache, index: int) -> str:
     policy = infos.services.cluster.policies.by_index(index)
     return str(index) if policy is None else policy.name
+
+
+def _bytes_in_classes(infos: InfoCache, environ: Environ, account: str, bucket: str) -> int:
+    """Returns the size of the bodies that stay in the policies of their storage classes. Only their stubs move."""
+    containers = (
+        Stub(policy.index, name, "", 0, "").body((account, container, ""))[:2]
+        for name, policy in infos.storage_classes().items()
+        for container in (bucket, *hidden_containers(bucket))
+    )
+    return sum(infos.container(environ, *names, fresh=True).bytes_used for names in containers)
 
 
 def _ring_survey(place: RingLocation) -> RingSurvey:

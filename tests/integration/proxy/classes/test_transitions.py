@@ -147,6 +147,7 @@ def test_a_bucket_moves_with_its_stubs_and_transitions_wait_meanwhile(world):
     world.run(bucket, days=32)
     world.put(bucket, "later", BODY)
     assert world.s3("PUT", bucket, "replaced", body=b"old", headers=COLD).status == 200
+    assert moves.report(bucket, "silver")["plan"]["needed_bytes"] < 3 * len(BODY)  # Two replicas of one object.
     moves.start(bucket, "silver")
     moves.advance(bucket)
     assert world.run(bucket, days=33)[FAILURES] == 1

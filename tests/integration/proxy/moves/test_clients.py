@@ -7,7 +7,7 @@ import pytest
 from objstore.core.bucket_move import MovePhase
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.moves import ConversionResult
-from objstore.proxy.mover import conversion
+from objstore.proxy.mover import conversion, stored_name
 from objstore.proxy.mover.conversion import ConversionFailed
 from objstore.runtime.clock import SystemClock
 from objstore.wire.object_change import expiration
@@ -163,9 +163,9 @@ def test_the_original_stays_while_its_copy_cannot_be_read_back(world):
 
 
 def test_the_original_stays_if_its_copy_reads_back_wrong(world, monkeypatch):
-    bucket, pieces = Bucket(world).moving(), conversion._pieces
+    bucket, pieces = Bucket(world).moving(), stored_name.pieces_of
     is_copy = lambda found: "_" in found.headers["x-backend-data-timestamp"]  # noqa: E731
-    monkeypatch.setattr(conversion, "_pieces", lambda found: [b"bad"] if is_copy(found) else pieces(found))
+    monkeypatch.setattr(stored_name, "pieces_of", lambda found: [b"bad"] if is_copy(found) else pieces(found))
     with pytest.raises(ConversionFailed, match="not the original's ETag"):
         world.convert(bucket.name, "o")
     assert "gold" in world.holders(bucket.name, "o")

@@ -103,6 +103,7 @@ def test_a_bucket_counts_once_with_its_hidden_containers_and_an_outdated_replica
     replicas = [kept, kept, kept._replace(stored_bytes=99), gone, gone._replace(changed="2", is_deleted=True)]
     replicas += [kept._replace(container=f"\0versions\0{name}", creator="") for name in ("kept", "gone")]
     assert buckets_of([*replicas, kept._replace(container="old", creator="")]).sizes == {
+        "class": {"STANDARD": (30,)},
         "bucket": {"AUTH_a/kept": (20, 1), "AUTH_a/old": (10, 1)},
         "user": {"a:u": (20, 1), "a": (10, 1)},
     }
