@@ -1,0 +1,180 @@
+"""Changes of a bucket's catalog of snapshots.
+
+The catalog is one object, which only conditional writes change. Each revision is then published: it is copied to the
+metadata of the bucket and of its versions container, where every write finds it in the cached info. A copy has the
+timestamp that the revision states, so a late one cannot replace a newer one.
+
+A snapshot is added, published, and only then marked as ready. A change of metadata ends after the leases of all proxies
+have expired, so every write that begins after that pins its key.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from objstore.core.names import RESERVED, ClientPath
+from objstore.core.snapshots import (
+    CATALOG_NAME,
+    KeyPins,
+    Snapshot,
+    SnapshotCatalog,
+    SnapshotRefused,
+    SnapshotSchedule,
+    catalog_of,
+    snapshots_container,
+)
+from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import versions_container
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import INFO, RESOLVES_IN_DOUBT, Environ
+from objstore.http.wsgi.response import Response
+from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_layer.contents import EmptyRecord
+from objstore.object_layer.errors import StoreUnavailable
+from objstore.object_layer.request import info_of, is_enabled
+from objstore.object_layer.snapshots.pins import unless_changed
+from objstore.object_layer.store import Applied, InDoubt, ObjectStore
+from objstore.object_layer.subrequests import internal_environ, list_page, path_of
+from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.wire import container_info
+from objstore.wire.header_values import headers_with_prefix
+from objstore.wire.request import POLICY_INDEX
+
+_ATTEMPTS = 100
+"""How often a change is attempted. Each failure means that another change has succeeded."""
+_SWEEP_ROWS, _SWEEP_CONCURRENCY = 1000, 8
+_OF_OBJECT, _OF_CONTAINER = "x-object-sysmeta-", "x-container-sysmeta-"
+_FAILED = "The snapshots of the bucket could not be changed."
+
+
+class BucketSnapshots:
+    """The snapshots of one bucket. The caller has authorized the client."""
+
+    def __init__(self, store: ObjectStore, environ: Environ, bucket: ClientPath) -> None:
+        self._store = store
+        self._environ = environ
+        self._bucket = bucket = bucket._replace(obj=None)
+        self._published = bucket, bucket._replace(container=versions_container(bucket.container or ""))
+        self._hidden = bucket._replace(container=snapshots_container(bucket.container or ""))
+        self._name = self._hidden._replace(obj=CATALOG_NAME)
+
+    def read(self) -> SnapshotCatalog:
+        found = self._store.head(self._environ | {RESOLVES_IN_DOUBT: True}, self._name)
+        return catalog_of(headers_with_prefix(found.headers, _OF_OBJECT) if found.is_there else {})
+
+    def create(self, name: str) -> Snapshot:
+        self._prepare()
+        now_s = int(self._store.clock.now().seconds)
+        added = self._change(lambda catalog: catalog.adding(name, now_s))
+        found = self._finish(added).named(name)
+        if found is None or found.epoch != added.revision:
+            raise SnapshotRefused("OperationAborted", f"Another request has created or deleted {name!r} meanwhile.")
+        return found
+
+    def delete(self, name: str) -> None:
+        is_known = self.read().named(name) is not None
+        self._publish(self._change(lambda catalog: catalog.without({name})))  # An earlier attempt may have failed here.
+        if not is_known:
+            raise SnapshotRefused("NoSuchSnapshot", f"The bucket has no snapshot {name[:64]!r}.")
+
+    def set_schedule(self, schedule: SnapshotSchedule | None) -> None:
+        if schedule is not None:
+            self._prepare()
+        self._publish(self._change(lambda catalog: catalog._replace(schedule=schedule)))
+
+    def maintain(self, now_s: int) -> SnapshotCatalog:
+        """Follows the schedule, and completes interrupted changes. Several nodes may do so at the same time."""
+        if not info_of(self._environ, self._bucket).exists:
+            return self._change(lambda catalog: SnapshotCatalog(*catalog[:2]))
+        try:
+            self._finish(self._change(lambda catalog: catalog.adding_due(now_s)))
+        finally:  # At the limit, this makes room for the next attempt.
+            catalog = self._change(lambda catalog: catalog.without_outdated(now_s))
+            if not self._is_published(catalog):
+                self._publish(catalog)
+        return catalog
+
+    def sweep(self, catalog: SnapshotCatalog, marker: str) -> str:
+        """Deletes the obsolete pins in one page of keys. Returns the marker for the next page, or '' after the last."""
+        store, environ = self._store, self._environ
+
+        def delete(record: tuple[ClientPath, KeyPins]) -> None:
+            store.delete(environ, record[0], condition=partial(unless_changed, store, environ, *record))
+
+        query = {"prefix": RESERVED, "marker": marker or CATALOG_NAME, "limit": str(_SWEEP_ROWS)}
+        rows = list_page(store.app, environ, self._hidden, query)
+        records = [(self._hidden._replace(obj=row["name"]), KeyPins.load(row["content_type"])) for row in rows]
+        list(bounded_map(_SWEEP_CONCURRENCY, delete, [each for each in records if each[1].is_obsolete(catalog)]))
+        if not (rows or marker or info_of(environ, self._bucket).exists):
+            store.delete(environ, self._name, condition=partial(self._unless_changed, catalog))
+            store.delete(environ, self._hidden)
+        return rows[-1]["name"] if rows else ""
+
+    def _prepare(self) -> None:
+        """Checks that the bucket can have snapshots, and creates the hidden container. Raises LockRefused too."""
+        info = info_of(self._environ, self._bucket)
+        if not is_enabled(info):
+            raise SnapshotRefused("InvalidBucketState", "Snapshots need versioning. Enable versioning first.")
+        self._environ[INFO].check_lock_support(info.policy_index, for_snapshots=True)
+        if not info_of(self._environ, self._hidden).exists:
+            self._send("PUT", self._hidden, {POLICY_INDEX: str(info.policy_index)})
+
+    def _finish(self, catalog: SnapshotCatalog) -> SnapshotCatalog:
+        """Makes the snapshots of a catalog ready, and returns the new catalog."""
+        if all(each.is_ready for each in catalog.snapshots):
+            return catalog
+        self._publish(catalog)
+        ready = self._change(lambda later: later.ready_until(catalog.revision))
+        self._publish(ready)
+        return ready
+
+    def _change(self, change: Callable[[SnapshotCatalog], SnapshotCatalog], *, always: bool = False) -> SnapshotCatalog:
+        """Stores change(catalog) as the next revision if it differs, and returns the catalog."""
+        for _ in range(_ATTEMPTS):
+            old = self.read()
+            if (new := change(old)) == old and not always:
+                return old
+            # A container's deletion has cleared its metadata with a timestamp before its latest PUT.
+            created = [container_info.put_at(self._send("HEAD", each).headers).ticks for each in self._published]
+            new = new._replace(revision=old.revision + 1, stamp_ticks=max(old.stamp_ticks, *created) + 1)
+            headers = {_OF_OBJECT + name: value for name, value in new.pieces().items()}
+            record = EmptyRecord(headers, partial(self._unless_changed, old))
+            result = self._store.write(self._environ, self._name, record)
+            if isinstance(result, Applied):
+                return new
+            if isinstance(result, InDoubt):
+                break
+        raise StoreUnavailable(_FAILED)
+
+    def _unless_changed(self, catalog: SnapshotCatalog) -> Response | None:
+        try:
+            found = self._store.head(self._environ, self._name)
+        except StoreUnavailable as error:
+            return error.response
+        stored = catalog_of(headers_with_prefix(found.headers, _OF_OBJECT) if found.is_there else {})
+        return None if stored == catalog else Response(HTTPStatus.PRECONDITION_FAILED)
+
+    def _publish(self, catalog: SnapshotCatalog) -> None:
+        """Returns when every proxy uses this revision or a later one."""
+        for _ in range(2 if catalog.revision else 0):
+            headers = {_OF_CONTAINER + name: value for name, value in catalog.pieces().items()}
+            headers["x-timestamp"] = Timestamp(catalog.stamp_ticks).internal
+            list(bounded_map(2, partial(self._send, "POST", headers=headers), self._published))
+            if self._is_published(catalog):
+                return
+            # A failed deletion of the bucket has restored the old metadata with a later timestamp.
+            catalog = self._change(lambda same: same, always=True)
+        if catalog.revision:
+            raise StoreUnavailable(_FAILED)
+
+    def _is_published(self, catalog: SnapshotCatalog) -> bool:
+        infos = [info_of(self._environ, each) for each in self._published]
+        return all(catalog_of(each.sysmeta).revision >= catalog.revision for each in infos if each.exists)
+
+    def _send(self, method: str, container: ClientPath, headers: dict[str, str] | None = None) -> SubResponse:
+        response = self._store.forward(internal_environ(self._environ, method, path_of(container), **(headers or {})))
+        response.discard()
+        if not response.is_success and response.status != HTTPStatus.NOT_FOUND:
+            raise StoreUnavailable(_FAILED)
+        return response

@@ -1,0 +1,109 @@
+"""Pinning, which records a key's state for the snapshots that were created since its last change.
+
+The state is that of the key's listing row. A write that began before a snapshot can change the row later without having
+pinned it, and a reader may see that. A pin is therefore made in three steps:
+
+1. It is stored as UNDECIDED. From then on, readers do not trust the row, and help to decide the pin.
+2. The row is read. It is at least as new as any that a reader has trusted.
+3. The state replaces UNDECIDED by a conditional write, so all requests agree on one.
+"""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from functools import partial
+
+from objstore.core.listing import WRITE_TIMES
+from objstore.core.names import RESERVED, ClientPath
+from objstore.core.row_etag import split
+from objstore.core.snapshots import (
+    ABSENT,
+    UNDECIDED,
+    KeyPins,
+    SnapshotCatalog,
+    plain_state,
+    snapshots_container,
+)
+from objstore.core.timestamp import Timestamp
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.listing_rows import Row
+from objstore.http.wsgi.response import Response
+from objstore.object_layer.contents import EmptyRecord
+from objstore.object_layer.errors import StoreUnavailable
+from objstore.object_layer.store import Applied, Conflicted, NameState, ObjectStore, Refused, Superseded
+from objstore.object_layer.subrequests import list_page
+from objstore.object_layer.versions.key import contended
+from objstore.object_layer.versions.listing import version_of_row
+
+_ATTEMPTS = 10
+"""How often a pin is attempted while other requests change it."""
+
+
+def read_pins(store: ObjectStore, environ: Environ, key: ClientPath) -> KeyPins:
+    return pins_in(store.head(environ, record_of(key)))
+
+
+def pin(store: ObjectStore, environ: Environ, key: ClientPath, catalog: SnapshotCatalog, epoch: int) -> KeyPins:
+    """Returns the key's pins, after adding one for the snapshot `epoch` if that is necessary."""
+    name, opened = record_of(key), None
+    for _ in range(_ATTEMPTS):
+        pins = pins_in(store.head(environ, name))
+        if pins.state_in(epoch) not in (None, UNDECIDED):
+            return pins
+        # The UNDECIDED pin of another request is written again, because listings may not have it yet.
+        if opened != pins:
+            opened = pins.opened(epoch, catalog)
+            if not _replace(store, environ, name, pins, opened):
+                opened = None
+                continue
+        decided = opened.decided(state_of_row(current_row(store, environ, key), key))
+        if _replace(store, environ, name, opened, decided):
+            return decided
+    raise contended()
+
+
+def current_row(store: ObjectStore, environ: Environ, key: ClientPath) -> Row | None:
+    rows = list_page(store.app, environ, key, {"prefix": key.obj or "", "limit": "1", WRITE_TIMES: "true"})
+    return rows[0] if rows and rows[0]["name"] == key.obj else None
+
+
+def state_of_row(row: Row | None, bucket: ClientPath) -> str:
+    """Returns the state of a key that has this row, which may or may not have passed the symlink filter."""
+    if row is None:
+        return ABSENT
+    parameters = split(row["hash"])[1]
+    if "symlink_target" in parameters:
+        row = {**row, "symlink_path": f"/v1/account/{parameters['symlink_target']}"}
+    if (version_id := version_of_row(row, bucket.container or "")) is not None:
+        return version_id
+    written = datetime.fromisoformat(row["last_modified"]).replace(tzinfo=UTC)
+    return plain_state(Timestamp.from_seconds(written.timestamp()).normal)
+
+
+def record_of(key: ClientPath) -> ClientPath:
+    """Returns the name under which the pins of a key are stored."""
+    return key._replace(container=snapshots_container(key.container or ""), obj=f"{RESERVED}{key.obj}")
+
+
+def pins_in(record: NameState) -> KeyPins:
+    return KeyPins.load(record.headers["content-type"] if record.is_there else "")
+
+
+def unless_changed(store: ObjectStore, environ: Environ, name: ClientPath, pins: KeyPins) -> Response | None:
+    """Is the condition of a write that replaces or deletes these pins."""
+    try:
+        return None if pins_in(store.head(environ, name)) == pins else Response(HTTPStatus.PRECONDITION_FAILED)
+    except StoreUnavailable as error:
+        return error.response
+
+
+def _replace(store: ObjectStore, environ: Environ, name: ClientPath, old: KeyPins, new: KeyPins) -> bool:
+    """Returns False if another request has changed the pins."""
+    condition = partial(unless_changed, store, environ, name, old)
+    result = store.write(environ, name, EmptyRecord({"content-type": new.dump()}, condition))
+    if isinstance(result, Conflicted | Superseded) or (isinstance(result, Refused) and result.has_failed_condition):
+        return False
+    if not isinstance(result, Applied):
+        raise StoreUnavailable("The object's version could not be recorded for the bucket's snapshots.")
+    return True

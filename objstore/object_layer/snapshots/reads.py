@@ -1,0 +1,181 @@
+"""Reading a snapshot: its listing, and the version that it has of one key.
+
+A key without a pin has its current version, unless its newest version is not the current one. That version may belong
+to a write that began before the snapshot and can still take effect, so the reader pins the key first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
+from itertools import islice
+
+from objstore.core.listing import WRITE_TIMES
+from objstore.core.names import RESERVED, ClientPath
+from objstore.core.row_etag import split
+from objstore.core.snapshots import (
+    ABSENT,
+    READS_SNAPSHOT,
+    UNDECIDED,
+    KeyPins,
+    catalog_of,
+    is_plain_state,
+    plain_state,
+    snapshots_container,
+)
+from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import (
+    AFTER_IDS,
+    NULL,
+    NULL_PARAMETER,
+    is_deleted,
+    is_plain_time,
+    parse_version_name,
+    versions_container,
+)
+from objstore.http.wsgi.environ import ACCEPTS_ROWS
+from objstore.http.wsgi.listing_rows import Row, is_json_listing
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.subrequest import SubResponse, call
+from objstore.object_layer.listing_rows import pop_parameters, send_listing
+from objstore.object_layer.request import ObjectRequest
+from objstore.object_layer.snapshots.pins import current_row, pin, read_pins, state_of_row
+from objstore.object_layer.store import ObjectStore
+from objstore.object_layer.subrequests import list_page
+from objstore.object_layer.versions.key import KeyVersions
+from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.object_read import WRITTEN
+
+_PAGE_ROWS = 1024
+_FOLDER_PAGE_ROWS = 64
+"""The size of the pages after a common prefix has filled one, because most of their rows are skipped too."""
+_LAST_CHARACTER = "\U0010ffff"
+
+
+def list_snapshot(store: ObjectStore, request: ObjectRequest) -> SubResponse:
+    """Lists the objects of the snapshot in READS_SNAPSHOT. Each row also describes its version."""
+    environ, query = request.environ, Request(request.environ).query
+    response = store.forward({**environ, "QUERY_STRING": "format=json&limit=1", ACCEPTS_ROWS: True})
+    if not is_json_listing(response):  # The proxy has refused the client.
+        return response
+    response.discard()
+    reader = SnapshotReader(store, request, environ[READS_SNAPSHOT])
+    rows = reader.rows(query.get("prefix", ""), query.get("marker", ""), query.get("delimiter", ""))
+    return call(partial(send_listing, response, list(islice(rows, int(query["limit"])))), environ)
+
+
+class SnapshotReader:
+    """Reads one snapshot of the request's bucket with the system's permissions."""
+
+    def __init__(self, store: ObjectStore, request: ObjectRequest, name: str) -> None:
+        self._store = store
+        self._environ = request.environ
+        self._bucket = request.path._replace(obj=None)
+        self._versions = self._bucket._replace(container=versions_container(request.path.container or ""))
+        self._catalog = catalog_of(request.info.sysmeta)
+        self._epoch = self._catalog.readable(name).epoch
+
+    def version_id(self, key: str) -> str | None:
+        """Returns the id with which S3 reads the snapshot's version of a key, or None if it has none."""
+        store, environ, path = self._store, self._environ, self._bucket._replace(obj=key)
+        current = current_row(store, environ, path)
+        state = read_pins(store, environ, path).state_in(self._epoch)
+        newest = next(self._version_rows(key, 1), None) if state is None else None
+        state = self._settled(path, state, current, newest)
+        if not is_plain_state(state):
+            return None if state == ABSENT else state
+        found = store.head(environ, path)
+        is_same = found.is_there and plain_state(timestamp_in(found.headers, WRITTEN).normal) == state
+        if is_same and "x-delete-at" not in found.headers:
+            return NULL
+        KeyVersions(store, environ, path).keep_current()  # Unlike the object, its copy does not expire.
+        row = self._row_of(key, state, ())
+        return None if row is None else _id_of(row)
+
+    def rows(self, prefix: str, marker: str, delimiter: str) -> Iterator[Row]:
+        """Yields the rows after a marker, as a listing of a container does."""
+        folder, size = _folder_of(marker, prefix, delimiter), _PAGE_ROWS
+        after: str | None = folder + _LAST_CHARACTER if folder else marker
+        while after is not None:
+            keys, after = self._page(prefix, after, min(size, self._store.page_rows or size))
+            for key, current, pins, versions in keys:
+                if folder and key.startswith(folder):
+                    continue
+                if (row := self._row(key, current, pins, versions)) is not None:
+                    folder = _folder_of(key, prefix, delimiter)
+                    yield {"subdir": folder} if folder else row
+            size = _PAGE_ROWS
+            if after is not None and folder and after.startswith(folder):
+                after, size = max(after, folder + _LAST_CHARACTER), _FOLDER_PAGE_ROWS
+
+    def _page(
+        self, prefix: str, after: str, size: int
+    ) -> tuple[list[tuple[str, Row | None, KeyPins, Sequence[Row]]], str | None]:
+        """Returns the next keys with their rows, pins and newest versions. The last key follows if more may exist."""
+
+        def page(container: ClientPath, start: str, marker: str) -> list[Row]:
+            query = {"prefix": start + prefix, "marker": marker, "limit": str(size), WRITE_TIMES: "true"}
+            return list_page(self._store.app, self._environ, container, query)
+
+        # A key is pinned before its row changes, and copied before it is replaced. The rows are therefore read first.
+        records = self._bucket._replace(container=snapshots_container(self._bucket.container or ""))
+        current = {row["name"]: row for row in page(self._bucket, "", after)}
+        pins = {row["name"][1:]: row["content_type"] for row in page(records, RESERVED, RESERVED + (after or "\0~"))}
+        versions: dict[str, list[Row]] = {}
+        listed = page(self._versions, RESERVED, f"{RESERVED}{after}{RESERVED}{AFTER_IDS}")
+        for row in listed:
+            versions.setdefault(row["name"][1:].rpartition(RESERVED)[0], []).append(row)
+        pages: list[tuple[Mapping[str, object], int]] = [(current, len(current)), (pins, len(pins)), (versions, len(listed))]
+        last = min((max(keys) for keys, count in pages if count == size), default=None)
+        names = sorted(key for key in {*current, *pins, *versions} if last is None or key <= last)
+        return [(key, current.get(key), KeyPins.load(pins.get(key, "")), versions.get(key, ())) for key in names], last
+
+    def _row(self, key: str, current: Row | None, pins: KeyPins, versions: Sequence[Row]) -> Row | None:
+        path = self._bucket._replace(obj=key)
+        state = self._settled(path, pins.state_in(self._epoch), current, next(iter(versions), None))
+        if state == ABSENT:
+            return None
+        if is_plain_state(state) and current is not None and state_of_row(current, path) == state:
+            return {**current, "version_id": NULL, "is_latest": True}
+        if (row := self._row_of(key, state, versions)) is None:
+            return None
+        version_id, written = _id_of(row), Timestamp.parse(_written(row)).isoformat
+        pop_parameters(row, (NULL_PARAMETER,))
+        return {**row, "name": key, "last_modified": written, "version_id": version_id, "is_latest": True}
+
+    def _settled(self, key: ClientPath, state: str | None, current: Row | None, newest: Row | None) -> str:
+        """Returns a key's state in the snapshot. `state` is that of its pins, which were read after `current`."""
+        if state is None:
+            state = state_of_row(current, key)
+            if newest is None or state == (ABSENT if is_deleted(newest["content_type"]) else _id_of(newest)):
+                return state
+        elif state != UNDECIDED:
+            return state
+        return pin(self._store, self._environ, key, self._catalog, self._epoch).state_in(self._epoch) or ABSENT
+
+    def _row_of(self, key: str, state: str, known: Sequence[Row]) -> Row | None:
+        """Returns the row of the version in a state. `known` are some of the key's rows."""
+
+        def is_wanted(row: Row) -> bool:
+            return state == (plain_state(_written(row)) if is_plain_state(state) else _id_of(row))
+
+        return next(filter(is_wanted, known), None) or next(filter(is_wanted, self._version_rows(key)), None)
+
+    def _version_rows(self, key: str, expected: int = 0) -> Iterator[Row]:
+        return self._store.rows(self._environ, self._versions, f"{RESERVED}{key}{RESERVED}", expected=expected)
+
+
+def _id_of(row: Row) -> str:
+    return (parse_version_name(row["name"]) or ("", ""))[1]
+
+
+def _written(row: Row) -> str:
+    """Returns when a version was written. That differs from its id if a POST changed it before it became a version."""
+    written = split(row["hash"])[1].get(NULL_PARAMETER, "")
+    return written if is_plain_time(written) else _id_of(row)
+
+
+def _folder_of(key: str, prefix: str, delimiter: str) -> str:
+    """Returns the common prefix that a listing shows in place of a key, or ''."""
+    end = key.find(delimiter, len(prefix)) if delimiter and key.startswith(prefix) else -1
+    return "" if end < 0 else key[: end + len(delimiter)]

@@ -1,0 +1,129 @@
+"""The operations that manage the snapshots of a bucket. They extend S3, and doc/formats/objects.md describes them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TypeVar
+
+from objstore.core.errors import BadRequest
+from objstore.core.snapshots import SnapshotSchedule, alias_of, catalog_of, check_snapshot_name
+from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.response import Response
+from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_layer.request import ObjectRequest
+from objstore.object_layer.service import ObjectService, responding
+from objstore.object_layer.snapshots.catalog import BucketSnapshots
+from objstore.object_layer.store import ObjectStore
+from objstore.s3.access.settings import authorized_info
+from objstore.s3.call import S3Call
+from objstore.s3.protocol.documents import Content, document
+from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implemented
+from objstore.s3.protocol.times import document_time
+
+_T = TypeVar("_T")
+SCHEDULE_FIELDS = {"every": "EverySeconds", "keep": "KeepCount", "keep-for": "KeepSeconds"}
+"""The parameter and the element for each field of SnapshotSchedule."""
+
+
+def list_snapshots(call: S3Call) -> Response:
+    catalog = catalog_of(authorized_info(call).sysmeta)
+    content: list[tuple[str, Content]] = [
+        (
+            "Snapshot",
+            [
+                ("Name", each.name),
+                ("Bucket", alias_of(call.bucket, each.name)),
+                ("CreationDate", document_time(Timestamp(each.created_s * TICKS_PER_SECOND).isoformat)),
+                ("IsScheduled", each.is_scheduled),
+                ("IsReady", each.is_ready),
+            ],
+        )
+        for each in catalog.snapshots
+    ]
+    if catalog.schedule is not None:
+        content.append(("Schedule", list(zip(SCHEDULE_FIELDS.values(), catalog.schedule, strict=True))))
+    return Response(HTTPStatus.OK, {"content-type": "application/xml"}, document("ListSnapshotsResult", content))
+
+
+def create(call: S3Call) -> Response:
+    name = _name(call)
+    _change(call, lambda snapshots: snapshots.create(name))
+    return Response(HTTPStatus.OK, {"location": f"/{alias_of(call.bucket, name)}"})
+
+
+def delete(call: S3Call) -> Response:
+    name = _name(call)
+    _change(call, lambda snapshots: snapshots.delete(name))
+    return Response(HTTPStatus.NO_CONTENT)
+
+
+def put_schedule(call: S3Call) -> Response:
+    texts = {name: call.query.get(name) or "0" for name in SCHEDULE_FIELDS}
+    for name, text in texts.items():
+        if not (text.isascii() and text.isdigit() and len(text) < 16):
+            raise invalid_argument(name, text, f"{name} must be a non-negative integer.")
+    schedule = SnapshotSchedule(*map(int, texts.values()))
+    try:
+        schedule.check()
+    except BadRequest as error:
+        raise S3Error("InvalidArgument", error.reason) from None
+    _change(call, lambda snapshots: snapshots.set_schedule(schedule))
+    return Response(HTTPStatus.OK)
+
+
+def delete_schedule(call: S3Call) -> Response:
+    _change(call, lambda snapshots: snapshots.set_schedule(None))
+    return Response(HTTPStatus.NO_CONTENT)
+
+
+def in_object_layer(
+    call: S3Call, account: str, bucket: str, function: Callable[[ObjectStore, ObjectRequest], _T]
+) -> _T:
+    """Returns the result of a function that the object layer runs with the system's permissions. Raises S3Error."""
+    results: list[_T] = []
+
+    def operation(store: ObjectStore, request: ObjectRequest) -> SubResponse:
+        results.append(function(store, request))
+        return request.respond(Response(HTTPStatus.NO_CONTENT))
+
+    def execute(objects: ObjectService, request: ObjectRequest) -> SubResponse:
+        return responding(operation, objects.store, request)
+
+    facts = {keys.OBJECT_CALL: execute}
+    response = call.subrequest("HEAD", account=account, bucket=bucket, is_authorized=True, facts=facts)
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
+    if not results:
+        raise not_implemented("snapshots without the filter versioned_writes")
+    return results[0]
+
+
+def _change(call: S3Call, change: Callable[[BucketSnapshots], object]) -> None:
+    authorized_info(call)
+    in_object_layer(
+        call,
+        call.account,
+        call.bucket,
+        lambda store, request: change(BucketSnapshots(store, request.environ, request.path)),
+    )
+
+
+def _name(call: S3Call) -> str:
+    name = call.query.get("name", "")
+    try:
+        check_snapshot_name(name)
+    except BadRequest as error:
+        raise invalid_argument("name", name, error.reason) from None
+    return name
+
+
+OPERATIONS = {
+    ("GET", "bucket", "snapshots"): list_snapshots,
+    ("PUT", "bucket", "snapshots"): create,
+    ("DELETE", "bucket", "snapshots"): delete,
+    ("PUT", "bucket", "snapshot-schedule"): put_schedule,
+    ("DELETE", "bucket", "snapshot-schedule"): delete_schedule,
+}

@@ -1,0 +1,81 @@
+"""The read-only buckets that show snapshots, under the names of core.snapshots.alias_of().
+
+A request for one becomes a request for the source bucket that names versions. It therefore needs the permissions for
+old versions, and a policy that denies the same request for current objects refuses it too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+from objstore.authz.operation import GrantedBy, Permission
+from objstore.core.snapshots import READS_SNAPSHOT, SnapshotRefused, alias_of, catalog_of
+from objstore.core.timestamp import ZERO
+from objstore.http.wsgi.environ import S3_REQUEST
+from objstore.http.wsgi.response import Response
+from objstore.object_layer.snapshots.reads import SnapshotReader
+from objstore.s3.actions import amend, s3_request
+from objstore.s3.call import S3Call
+from objstore.s3.operations.snapshots import in_object_layer
+from objstore.s3.protocol.documents import element
+from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.target import SUBRESOURCES
+
+_READABLE = {
+    "object": {"", "acl", "attributes", "legal-hold", "retention", "tagging"},
+    "bucket": {"", "acl", "encryption", "location", "object-lock", "versioning", "versions"},
+}
+_NO_VERSION = ZERO.normal
+"""Stands for a key that a snapshot lacks, so that the client is authorized before it learns that."""
+
+
+def read_snapshot(operation: Callable[[S3Call], Response], name: str, call: S3Call) -> Response:
+    """Executes an operation on the snapshot `name` of the call's bucket."""
+    alias, subresource = alias_of(call.bucket, name), next(iter(SUBRESOURCES.intersection(call.query)), "")
+    if call.method not in ("GET", "HEAD"):
+        raise S3Error("AccessDenied", f"{alias} is a snapshot of the bucket {call.bucket}, and cannot be changed.")
+    if subresource not in _READABLE[call.target.level]:
+        raise S3Error("NotImplemented", f"A snapshot has no ?{subresource}. Send the request to {call.bucket}.")
+    _check_exists(call, call.account, call.bucket, name)
+    if call.target.key is not None:
+        return _read_object(operation, name, call)
+    if call.method == "GET" and subresource in ("", "versions"):
+        call.environ[READS_SNAPSHOT] = name
+        _require(call, {**call.query, "versions": ""}, "s3:ListBucket")
+    response = operation(call)
+    if isinstance(response.body, bytes):
+        response.body = response.body.replace(element("Name", call.bucket).encode(), element("Name", alias).encode(), 1)
+    return response
+
+
+def version_in_snapshot(call: S3Call, account: str, bucket: str, name: str, key: str, asked: str | None) -> str:
+    """Returns the id of a key's version in a snapshot, or one that no version has. `asked` is the client's."""
+    _check_exists(call, account, bucket, name)
+    found = in_object_layer(call, account, bucket, lambda store, request: SnapshotReader(store, request, name).version_id(key))
+    return found if found is not None and asked in (None, found) else _NO_VERSION
+
+
+def _read_object(operation: Callable[[S3Call], Response], name: str, call: S3Call) -> Response:
+    asked = call.query.get("versionId")
+    action = call.environ[S3_REQUEST].action.replace("ObjectVersion", "Object")
+    call.query = {**call.query, "versionId": version_in_snapshot(call, call.account, call.bucket, name, call.key, asked)}
+    _require(call, call.query, action, "s3:GetObject" if action.endswith("Attributes") else action)
+    try:
+        return operation(call)
+    except S3Error as error:
+        if error.code == "NoSuchVersion" and asked is None:
+            raise S3Error("NoSuchKey", fields={"Key": call.key}) from None
+        raise
+
+
+def _require(call: S3Call, query: Mapping[str, str], *undenied: str) -> None:
+    """Has the call authorized as a request with this query. No policy may deny the actions `undenied`."""
+    call.environ[S3_REQUEST] = s3_request(call.environ, call.target, query, call.signed)
+    amend(call.environ, {}, *(Permission(action, GrantedBy.DEFAULT) for action in set(undenied)))
+
+
+def _check_exists(call: S3Call, account: str, bucket: str, name: str) -> None:
+    try:
+        catalog_of(call.info(account, bucket).sysmeta).readable(name)
+    except SnapshotRefused as error:
+        raise S3Error(error.code, str(error), {"BucketName": alias_of(bucket, name)}) from None
