@@ -30,6 +30,7 @@ from objstore.core.http.headers import environ_key
 from objstore.core.names import RESERVED
 from objstore.core.object_tags import stored_tags
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
+from objstore.core.undo import AT
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, client_path_of
 from objstore.http.wsgi.listing import selection_of
@@ -193,7 +194,8 @@ def _of_container(environ: Environ) -> Operation:
         lists = tuple(environ[key] for key in _LIST_KEYS if environ.get(key))
         return Operation(method, account, bucket, None, permissions, access_lists=lists)
     if method == "GET":
-        action = "s3:ListBucket" if parameter(environ, "versions") is None else "s3:ListBucketVersions"
+        is_of_versions = any(parameter(environ, name) is not None for name in ("versions", AT))
+        action = "s3:ListBucketVersions" if is_of_versions else "s3:ListBucket"
         return Operation(method, account, bucket, None, (Permission(action),), _listing_values(Request(environ)))
     action = "s3:ListBucket" if method == "HEAD" else "s3:DeleteBucket"
     return Operation(method, account, bucket, None, (Permission(action),))

@@ -7,15 +7,17 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote, unquote, urlsplit
 
 from objstore.client.errors import ClientError, RequestRefused, Stopped
-from objstore.client.exchange import BytesBody, ReplayableBody
+from objstore.client.exchange import BytesBody, ReplayableBody, StreamingResponse
 from objstore.client.login import ApiResponse
 from objstore.client.session import Headers, Session
 from objstore.core.names import quoted
+from objstore.core.undo import AT, NEXT_MARKER, SHOWN_AT
 from objstore.http.status import HTTPStatus, is_success
 
 PUBLIC_READ_STATEMENT = "ObjstorePublicRead"
@@ -56,10 +58,14 @@ class BulkResult:
 
 
 class Account:
-    """One account. Every method raises ClientError, whose subclass RequestRefused carries the status."""
+    """One account. Every method raises ClientError, whose subclass RequestRefused carries the status.
 
-    def __init__(self, session: Session) -> None:
+    at: The time, in Unix seconds, as of which objects are read, listed and copied, or '' for the present.
+    """
+
+    def __init__(self, session: Session, at: str = "") -> None:
         self.session = session
+        self.at = at
         self._info: Mapping[str, Any] | None = None
 
     @property
@@ -68,12 +74,27 @@ class Account:
 
     def head(self, path: str = "", query: Mapping[str, str] | None = None) -> Headers | None:
         """Returns the headers of an account, container or object, or None if it does not exist."""
-        response = self.session.request("HEAD", path, query=query, also=(HTTPStatus.NOT_FOUND,))
-        return response.headers if response.status != HTTPStatus.NOT_FOUND else None
+        response = self.session.request("HEAD", path, query=self._dated(query), also=(HTTPStatus.NOT_FOUND,))
+        return self._checked(response.headers) if response.status != HTTPStatus.NOT_FOUND else None
 
     def get(self, path: str, query: Mapping[str, str] | None = None, headers: Headers | None = None) -> ApiResponse:
         """Sends a GET for a short body, which is loaded into memory."""
-        return self.session.request("GET", path, query=query, headers=headers)
+        return self.session.request("GET", path, query=self._dated(query), headers=headers)
+
+    @contextmanager
+    def reading(self, path: str, headers: Headers) -> Iterator[StreamingResponse]:
+        """Works like Session.reading()."""
+        with self.session.reading(path, query=self._dated(), headers=headers) as response:
+            self._checked(response.headers)
+            yield response
+
+    def _dated(self, query: Mapping[str, str] | None = None) -> Mapping[str, str] | None:
+        return {**(query or {}), AT: self.at} if self.at else query
+
+    def _checked(self, headers: Headers) -> Headers:
+        if self.at and SHOWN_AT not in headers:
+            raise ClientError("this cluster cannot read a bucket as of an earlier time")
+        return headers
 
     def put(
         self,
@@ -145,7 +166,7 @@ class Account:
         The server sends whitespace as a heartbeat, which keeps the connection alive during a large copy.
         """
         headers = {"X-Copy-From": quoted(source), **_REPORT}
-        response = self.session.request("PUT", to, query={"heartbeat": "on"}, headers=headers)
+        response = self.session.request("PUT", to, query=self._dated({"heartbeat": "on"}), headers=headers)
         found = response.headers if response.status != HTTPStatus.ACCEPTED else _copy_report(f"PUT {to}", response.body)
         return found.get("etag", "").strip('"')
 
@@ -187,21 +208,33 @@ class Account:
     def _listing(
         self, path: str, prefix: str, delimiter: str, limit: int, is_unseen_empty: bool
     ) -> Iterator[ListingEntry]:
-        marker = ""
-        while True:
-            query = {"format": "json", "limit": str(limit or _PAGE_ROWS), "prefix": prefix, "marker": marker}
-            if delimiter:
-                query["delimiter"] = delimiter
-            also = (HTTPStatus.NOT_FOUND, HTTPStatus.FORBIDDEN) if is_unseen_empty else ()
-            response = self.session.request("GET", path, query=query, also=also)
-            rows = _rows(response.body) if is_success(response.status) else []
-            # A page that does not advance past the marker would cause an endless loop.
-            if not rows or rows[-1].name <= marker:
-                return
-            yield from rows
+        query = {"limit": str(limit or _PAGE_ROWS), "prefix": prefix, **({"delimiter": delimiter} if delimiter else {})}
+        also = (HTTPStatus.NOT_FOUND, HTTPStatus.FORBIDDEN) if is_unseen_empty else ()
+        for rows, _ in self.pages(path, query, also):
+            yield from map(_row, rows)
             if limit:
                 return
-            marker = rows[-1].name
+
+    def pages(
+        self, path: str, query: Mapping[str, str], also: Iterable[int] = ()
+    ) -> Iterator[tuple[list[dict[str, Any]], Headers]]:
+        """Yields the rows and the headers of each page of a listing. The statuses in `also` end it."""
+        marker = ""
+        while True:
+            page_query = self._dated({"format": "json", **query, "marker": marker})
+            response = self.session.request("GET", path, query=page_query, also=also)
+            if not is_success(response.status):
+                return
+            headers = self._checked(response.headers)
+            rows, last = _rows(response.body)
+            last = unquote(headers.get(NEXT_MARKER, "")) or last
+            # A page that does not advance would cause an endless loop. One of an earlier state can end with the folder
+            # that contains its marker.
+            is_end = last <= marker and not (self.at and last and last != marker and marker.startswith(last))
+            yield [] if is_end else rows, headers
+            if is_end:
+                return
+            marker = last
 
     # Capabilities of the cluster
 
@@ -273,9 +306,11 @@ def _copy_report(what: str, body: bytes) -> Mapping[str, str]:
     return report
 
 
-def _rows(body: bytes) -> list[ListingEntry]:
+def _rows(body: bytes) -> tuple[list[dict[str, Any]], str]:
+    """Returns the rows of a page, and the name of the last one."""
     try:
-        return [_row(item) for item in json.loads(body)]
+        rows = json.loads(body)
+        return rows, ["", *(_row(item).name for item in rows)][-1]
     except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
         raise ClientError("the listing cannot be parsed") from None
 

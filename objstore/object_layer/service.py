@@ -24,12 +24,14 @@ from objstore.core.events.rules import NOTIFICATIONS
 from objstore.core.events.watchers import WATCHED
 from objstore.core.names import ClientPath
 from objstore.core.object_lock import LockRefused
+from objstore.core.undo import AT
 from objstore.core.uploads import BUCKET_FLAG, UPLOAD_ID
 from objstore.core.version_names import NULL, parse_id
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, WSGIApp
 from objstore.http.wsgi.internal_client import InternalClient
+from objstore.http.wsgi.query import parameter
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
@@ -42,7 +44,7 @@ from objstore.object_layer.request import ObjectRequest, is_enabled
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.subrequests import internal_environ, path_of
 from objstore.object_layer.uploads import StoredUpload, UploadContainer
-from objstore.object_layer.versions import deletions, reads, writes
+from objstore.object_layer.versions import deletions, past, reads, writes
 from objstore.object_layer.versions.key import with_version
 from objstore.runtime.clock import Clock
 from objstore.wire.object_change import REPLACED_UPLOAD
@@ -67,6 +69,8 @@ class ObjectService:
 
     def get(self, request: ObjectRequest) -> SubResponse:
         """Executes a GET or a HEAD."""
+        if request.environ.get("QUERY_STRING") and parameter(request.environ, AT) is not None:
+            return responding(partial(past.get, self.get), self._store, request)
         sysmeta = request.info.sysmeta
         if NOTIFICATIONS in sysmeta or WATCHED in sysmeta:
             return optional_events.accessed(request, partial(self._read, request), self._store.clock)
@@ -92,10 +96,10 @@ class ObjectService:
 
     def list_objects(self, request: ObjectRequest) -> SubResponse:
         """Executes the GET of a bucket."""
-        return responding(listings.of_objects, self._store, request)
+        return responding(_listing_of(request, listings.of_objects), self._store, request)
 
     def list_versions(self, request: ObjectRequest) -> SubResponse:
-        return responding(listings.of_versions, self._store, request)
+        return responding(_listing_of(request, listings.of_versions), self._store, request)
 
     # Multipart uploads. These operations raise OperationRefused, and are requested with OBJECT_CALL.
 
@@ -228,6 +232,10 @@ def responding(operation: Operation, store: ObjectStore, request: ObjectRequest)
         return request.respond(page(HTTPStatus.BAD_REQUEST, error.reason))
     except OperationRefused as refused:
         return request.respond(refused.response)
+
+
+def _listing_of(request: ObjectRequest, ordinary: Operation) -> Operation:
+    return ordinary if parameter(request.environ, AT) is None else past.list_objects
 
 
 def _without_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:

@@ -25,10 +25,11 @@ from objstore.core.http.headers import environ_key
 from objstore.core.http.ranges import unsatisfied
 from objstore.core.info import ContainerInfo
 from objstore.core.memo import by_name
-from objstore.core.names import wsgi_of
+from objstore.core.names import quoted, wsgi_of
 from objstore.core.object_lock import LockRefused
 from objstore.core.quota import CONTAINER_QUOTA, QuotaExceeded, quota_message
 from objstore.core.timestamp import http_date
+from objstore.core.undo import AT, S3_AT
 from objstore.core.uploads import NoSuchUpload
 from objstore.core.version_names import is_plain_time
 from objstore.http.status import HTTPStatus
@@ -69,6 +70,7 @@ _FORWARDED = frozenset(
     }
 )
 """The client headers that mean the same in the Swift API. All others are translated or dropped."""
+_AT_KEY = environ_key(S3_AT)
 _GONE = (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
 _UNREADABLE_CONTENT = (
     "The object's content is in parts, segments or a symlink's target that are missing, have changed or are not "
@@ -126,6 +128,12 @@ class S3Call:
     def header(self, name: str) -> str | None:
         """Returns the value of a request header as a WSGI string."""
         return self.environ.get(environ_key(name))
+
+    @property
+    def past_query(self) -> str:
+        """The parameter of the Swift API for the earlier time at which the client reads, or ''."""
+        at = self.environ.get(_AT_KEY) or self.query.get(S3_AT)
+        return f"&{AT}={quoted(at)}" if at else ""
 
     # The target of the request
 

@@ -30,7 +30,7 @@ def expiration_of_read(call: S3Call, stored: Mapping[str, str]) -> dict[str, str
     found: list[tuple[float, str]] = []
     if (delete_at := stored.get("x-delete-at", "")).isdigit():
         found.append((int(delete_at), _DELETE_AT_RULE))
-    if rules is not None and "versionId" not in call.query:
+    if rules is not None and "versionId" not in call.query and not call.past_query:
         size = stored.get("content-range", "").rpartition("/")[2] or stored.get("content-length", "")
         size_bytes = int(size) if size.isdigit() else 0
         first = rules.first_expiry(call.key, modified(stored).seconds, size_bytes, tags.load(stored))

@@ -99,6 +99,9 @@ FEATURES = {
     "x-amz-object-lock-event-hold": Feature("event holds", (), ("OFF",)),
     "x-amz-object-lock-event-hold-duration-days": Feature("event holds"),
     "x-amz-object-lock-event-hold-duration-years": Feature("event holds"),
+    "x-amz-objstore-at": Feature(
+        "an earlier time in this operation", (("GET", "object", ""), ("HEAD", "object", ""), ("GET", "bucket", ""))
+    ),
     "x-amz-rename-source": Feature("RenameObject"),
     "x-amz-write-offset-bytes": Feature("appending to an object"),
 }

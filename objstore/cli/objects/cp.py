@@ -7,8 +7,9 @@ import json
 import re
 
 from objstore.cli.login import add_arguments as add_login
+from objstore.cli.moments import add_at_option
 from objstore.cli.objects.progress import ProgressLines
-from objstore.cli.objects.remote import format_size, printable, with_account
+from objstore.cli.objects.remote import as_of, format_size, printable, with_account
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.transfer.planner import CopyOptions, CopyPlanner
@@ -55,6 +56,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--keep-segments", action="store_true", help="keep the segments of large objects that are overwritten"
     )
     parser.add_argument("-q", "--quiet", action="store_true", help="do not print progress or a summary")
+    add_at_option(parser)
     parser.add_argument("--json", action="store_true", help="print one JSON object per file, then one with the totals")
     add_login(parser)
 
@@ -71,6 +73,7 @@ def _copy(account: Account, arguments: argparse.Namespace, terminal: Terminal) -
         arguments.follow,
         arguments.force,
         UploadOptions(arguments.segment_size, arguments.force, arguments.keep_segments),
+        as_of(account, arguments, terminal).at,
     )
     jobs = CopyPlanner(account, workers, options).jobs(arguments.sources, arguments.destination)
     lines = ProgressLines(terminal, progress, is_quiet=arguments.quiet or arguments.json)

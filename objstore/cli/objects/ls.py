@@ -7,7 +7,8 @@ import json
 from collections.abc import Iterator
 
 from objstore.cli.login import add_arguments as add_login
-from objstore.cli.objects.remote import format_size, not_found_message, place, printable, with_account
+from objstore.cli.moments import add_at_option
+from objstore.cli.objects.remote import as_of, format_size, not_found_message, place, printable, with_account
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.client.account import Account, ListingEntry
 from objstore.client.errors import RequestRefused
@@ -35,6 +36,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--prefix", help="only names below NAME that start with this prefix")
     parser.add_argument("--delimiter", default="/", help="character at which names are grouped (default: %(default)s)")
+    add_at_option(parser)
     parser.add_argument("--json", action="store_true", help="print one JSON object per line")
     parser.add_argument("--help", action="help", help="show this help and exit")
     add_login(parser)
@@ -46,7 +48,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 def _run(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
     try:
-        return _list(account, arguments, terminal)
+        return _list(as_of(account, arguments, terminal), arguments, terminal)
     except RequestRefused as error:
         if error.status != HTTPStatus.NOT_FOUND:
             raise

@@ -5,10 +5,12 @@ from __future__ import annotations
 import argparse
 import io
 import re
+import time
 from collections.abc import Callable
 
 from objstore.admin.buckets.s3_client import S3Client, S3Credentials
 from objstore.cli.login import account_of, environment
+from objstore.cli.moments import described
 from objstore.cli.terminal import FAILED, USAGE, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.errors import ClientError, Stopped
@@ -54,6 +56,16 @@ def with_s3(arguments: argparse.Namespace, terminal: Terminal, run: Callable[[S3
         return run(S3Client(account, [pair for pair in (*pairs, from_variables) if len(pair.key_id.split()) == 1]))
 
     return with_account(arguments, terminal, run_with_client)
+
+
+def as_of(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> Account:
+    """Returns the account as of the option --at, and shows how that time was understood."""
+    if arguments.at is None:
+        return account
+    if "place" in arguments and not arguments.place.container:
+        raise CommandError("--at needs a bucket", code=USAGE)
+    terminal.stderr.write(f"as of {described(arguments.at, time.time())}\n")
+    return Account(account.session, arguments.at.normal)
 
 
 def bucket_name(text: str) -> str:

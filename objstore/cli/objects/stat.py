@@ -6,8 +6,9 @@ import argparse
 import json
 
 from objstore.cli.login import add_arguments as add_login
-from objstore.cli.objects.remote import format_size, not_found_message, place, printable, with_account
-from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
+from objstore.cli.moments import add_at_option
+from objstore.cli.objects.remote import as_of, format_size, not_found_message, place, printable, with_account
+from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.location import RemoteLocation
 from objstore.client.session import Headers
@@ -29,6 +30,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "place", type=place, nargs="?", default=RemoteLocation(), metavar="[objstore:]CONTAINER[/OBJECT]"
     )
+    add_at_option(parser)
     parser.add_argument("--json", action="store_true", help="print all headers as one JSON object")
     parser.add_argument("--secrets", action="store_true", help="also show keys, which are hidden by default")
     add_login(parser)
@@ -40,7 +42,9 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 def _stat(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
     where: RemoteLocation = arguments.place
-    headers = account.head(where.path)
+    if arguments.at is not None and not where.name:
+        raise CommandError("--at needs an object; list a bucket with objstore ls --at", code=USAGE)
+    headers = as_of(account, arguments, terminal).head(where.path)
     if headers is None:
         raise CommandError(not_found_message(where), code=FAILED)
     if not arguments.secrets:

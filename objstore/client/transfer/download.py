@@ -176,7 +176,7 @@ class _Download:
         if byte_range.position or byte_range.end != self._info.size_bytes:
             headers["Range"] = f"bytes={byte_range.position}-{byte_range.end - 1}"
         try:
-            with self._account.session.reading(self._place.path, headers=headers) as response:
+            with self._account.reading(self._place.path, headers) as response:
                 self._check_head(response.status, response.headers, "Range" in headers, byte_range)
                 for data in response.pieces(CHUNK_BYTES):
                     position = byte_range.position

@@ -36,15 +36,18 @@ class CopyOptions:
     follows_links: bool = False
     always: bool = False
     upload: UploadOptions = field(default_factory=UploadOptions)
+    at: str = ""
+    """The time as of which remote sources are read, as in Account."""
 
 
 class CopyPlanner:
     def __init__(self, account: Account, workers: Workers, options: CopyOptions) -> None:
         self._account = account
+        self._sources = Account(account.session, options.at) if options.at else account
         self._options = options
         self._uploader = Uploader(account, workers, options.upload)
-        self._downloader = Downloader(account, workers, always=options.always)
-        self._server = ServerCopier(account, workers, always=options.always)
+        self._downloader = Downloader(self._sources, workers, always=options.always)
+        self._server = ServerCopier(account, workers, always=options.always, at=options.at)
 
     def jobs(self, sources: Sequence[str], destination: str) -> Jobs:
         """Returns the jobs of a copy.
@@ -73,6 +76,8 @@ class CopyPlanner:
         is_tree = os.path.isdir(source) if place is None else place.is_directory
         if is_tree and not self._options.is_recursive:
             raise ClientError(f"{source}: is a directory; copy it with -r")
+        if self._options.at and not (place and place.container):
+            raise ClientError(f"{source}: only a bucket or its objects can be copied as of an earlier time")
         if place is None and not os.path.exists(source):
             raise ClientError(f"{source}: no such file or directory")
         if place is not None and to is not None and self._options.is_recursive:
@@ -166,7 +171,7 @@ class CopyPlanner:
 
         `above` is the prefix of each path in the download directory.
         """
-        for row in self._account.objects(base.container, base.below):
+        for row in self._sources.objects(base.container, base.below):
             place = RemoteLocation(base.container, row.name)
             try:
                 is_directory = row.name.endswith("/") or row.content_type in _DIRECTORY_TYPES
@@ -196,7 +201,7 @@ class CopyPlanner:
         name = _last_part(source)
         if self._options.is_recursive:
             base = to if is_one else to.child(name)
-            rows = self._account.objects(source.container, source.below)
+            rows = self._sources.objects(source.container, source.below)
             others = self._account.objects(base.container, base.below, is_unseen_empty=True)
             cut, other_cut = len(source.below), len(base.below)
             is_any = False

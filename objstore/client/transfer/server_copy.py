@@ -19,18 +19,20 @@ from objstore.client.transfer.workers import JobResult, JobStatus, Workers
 
 
 class ServerCopier:
-    def __init__(self, account: Account, workers: Workers, *, always: bool = False) -> None:
+    def __init__(self, account: Account, workers: Workers, *, always: bool = False, at: str = "") -> None:
+        """at: The time as of which the sources are read, as in Account."""
         self._account = account
+        self._sources = Account(account.session, at) if at else account
         self._workers = workers
         self._always = always
         self._containers = DestinationContainers(account)
 
     def copy(self, source: RemoteLocation, to: RemoteLocation, there: RemoteObjectInfo | None) -> JobResult:
         """Copies an object. `there` describes the existing destination, if known. Raises ClientError."""
-        info = head_object(self._account, source)
+        info = head_object(self._sources, source)
         if info is None:
             raise ClientError(f"{source}: no such object")
-        if source == to:
+        if source == to and not self._sources.at:
             raise ClientError(f"{source}: cannot copy an object onto itself")
         if there is not None and there.is_manifest and not there.is_sure:
             there = head_object(self._account, to)
@@ -48,10 +50,10 @@ class ServerCopier:
     def _copy(self, source: RemoteLocation, to: RemoteLocation) -> str:
         """Copies an object with one request, and returns the ETag of the copy."""
         with self._workers.slots:
-            return self._account.copy(source.path, to.path)
+            return self._sources.copy(source.path, to.path)
 
     def _copy_large(self, source: RemoteLocation, to: RemoteLocation, info: RemoteObjectInfo) -> str:
-        pieces = fetch_segments(self._account, source)
+        pieces = fetch_segments(self._sources, source)
         segments = to.segments_container
         self._containers.ensure(segments, like=to.container, prefix=to.name)
         prefix = f"{segments_prefix(to.name)}copy-{info.etag}/"

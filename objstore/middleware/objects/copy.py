@@ -61,7 +61,7 @@ _NOT_FOR_THE_TARGET = (
     keys.ACL,
     keys.PATH,
 )
-_SOURCE_QUERY = frozenset({"multipart-manifest", "part-number", "symlink", "version-id"})
+_SOURCE_QUERY = frozenset({"multipart-manifest", "part-number", "symlink", "version-id", "at"})
 _LINK = frozenset({"x-symlink-target", "x-symlink-target-account", "x-symlink-target-etag"})
 """The headers of a symlink that is copied as a symlink. The copy has the same target."""
 _LIMITS = (READS, DELETES, DYNAMIC_READS)

@@ -28,7 +28,7 @@ Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 NOT_SIGNED = frozenset({
     "multipart-manifest", "part-number", "heartbeat", "async",  # the structure, upload and deletion of large objects
     "symlink",  # the target of a symlink
-    "version-id",  # data other than the current version
+    "version-id", "at",  # data other than the current version
     "extract-archive", "bulk-delete",  # many objects instead of one
     "versions", "version_marker", "format", "limit", "prefix", "delimiter", "end_marker", "path", "reverse",  # listings
 })  # fmt: skip

@@ -21,6 +21,7 @@ def may_read_tags(call: S3Call) -> bool:
             return False
     request: S3Request = call.environ[S3_REQUEST]
     facts = {S3_REQUEST: request._replace(action=f"{request.action}Tagging")}
-    response = call.subrequest("HEAD", key=call.key, query=query_of_version(call.query.get("versionId")), facts=facts)
+    query = query_of_version(call.query.get("versionId")) + call.past_query
+    response = call.subrequest("HEAD", key=call.key, query=query, facts=facts)
     response.discard()
     return response.is_success

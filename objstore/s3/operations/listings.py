@@ -10,10 +10,12 @@ import json
 from base64 import b64decode, urlsafe_b64encode
 from binascii import Error as NotBase64
 from collections.abc import Callable, Mapping, Sequence
+from urllib.parse import unquote
 
 from objstore.core.errors import BodyTooLarge
 from objstore.core.listing import WRITE_TIMES
 from objstore.core.names import quoted
+from objstore.core.undo import NEXT_MARKER
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.listing_rows import ListingRows, Row, rows_of
@@ -54,7 +56,7 @@ def _version_1(call: S3Call) -> Response:
         *([("EncodingType", "url")] if page.is_encoded else []),
         ("IsTruncated", page.is_truncated),
     ]
-    if page.is_truncated and delimiter:
+    if page.is_truncated and (delimiter or call.past_query):
         head.append(("NextMarker", encode(page.last)))
     return page.render(head, call.owner, restored=restore_statuses(call))
 
@@ -126,21 +128,27 @@ class ObjectPage:
         # The request is sent even for max-keys=0, to check that the bucket exists and the client may list it.
         parameters = {
             "limit": str(max(most, 1) + 1),
-            "marker": common_prefix(marker, prefix, delimiter) or marker,
+            # A page of an earlier state can end inside a common prefix that it has not shown.
+            "marker": marker if call.past_query else common_prefix(marker, prefix, delimiter) or marker,
             "prefix": prefix,
             "delimiter": delimiter,
             WRITE_TIMES: "true",
         }
         query = "&".join([f"{name}={quoted(value)}" for name, value in parameters.items() if value])
-        response = call.subrequest("GET", query=f"format=json&{query}", facts={keys.ACCEPTS_ROWS: True})
+        response = call.subrequest(
+            "GET", query=f"format=json&{query}{call.past_query}", facts={keys.ACCEPTS_ROWS: True}
+        )
         if not response.is_success:
             raise call.failure(response)
         is_text = not isinstance(response.body, ListingRows)
         try:
             listing = response.read(LISTING_BYTES_MAX).decode() if is_text else rows_of(response)
-            return cls(listing, most, is_encoded=is_encoded)
+            page = cls(listing, most, is_encoded=is_encoded)
         except (ValueError, BodyTooLarge):
             raise S3Error("InternalError") from None
+        if NEXT_MARKER in response.headers and most and not page.is_truncated:
+            page.is_truncated, page.last = True, unquote(response.headers[NEXT_MARKER])
+        return page
 
     @property
     def count(self) -> int:

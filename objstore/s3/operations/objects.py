@@ -50,7 +50,7 @@ _DATE_CONDITIONS = ("HTTP_IF_MODIFIED_SINCE", "HTTP_IF_UNMODIFIED_SINCE", "HTTP_
 
 def read(call: S3Call) -> Response:
     """Handles GetObject and HeadObject."""
-    query = version_query(call)
+    query = version_query(call) + call.past_query
     encryption.prepare_read(call)
     part = call.query.get("partNumber")
     if part is not None:

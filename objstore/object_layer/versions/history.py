@@ -1,0 +1,182 @@
+"""Finds the version that each key had at a time, from the rows of a bucket and of its versions container.
+
+The version at a time is the last one that was written by then. A key whose last version is a delete marker did not
+exist. Only write times count, so the result does not change unless a version is deleted permanently.
+
+The reads have the system's permissions. The functions raise StoreUnavailable.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from typing import NamedTuple
+
+from objstore.core.listing import WRITE_TIMES, Selection
+from objstore.core.names import ClientPath
+from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import (
+    AFTER_IDS,
+    NULL,
+    NULL_PARAMETER,
+    is_deleted,
+    is_plain_time,
+    parse_version_name,
+    version_name,
+    versions_container,
+)
+from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.listing_rows import Row
+from objstore.object_layer.listing_rows import pop_parameters
+from objstore.object_layer.store import ObjectStore
+from objstore.object_layer.subrequests import list_page
+from objstore.object_layer.versions.listing import version_of_row
+
+_FEW_ROWS, _MANY_ROWS = 50, 1000
+"""The size of a read grows from the first to the second while its rows are used."""
+_PAGE_COST = 20_000
+"""The rows after which a page ends, however few of them it shows."""
+_READ_COST = 200
+"""What a read costs besides its rows."""
+_LAST_CHARACTER = "\U0010ffff"
+
+
+class ListedVersion(NamedTuple):
+    """A version or delete marker.
+
+    id: Its id in the Swift API, which is `null` only for a current object that is not in the versions container.
+    written: When it was written, in the form of an id. A null version's id is the time of its last POST instead.
+    is_null: Whether S3 calls it `null`.
+    """
+
+    id: str
+    written: str
+    is_null: bool
+    row: Row
+
+    @property
+    def is_marker(self) -> bool:
+        return is_deleted(self.row.get("content_type", ""))
+
+
+@dataclass(slots=True)
+class KeyHistory:
+    """The versions of a key, newest first. A long history has only its newest versions and those around one time.
+
+    current_id: The id of the version that readers see, or '' if there is none.
+    """
+
+    name: str
+    versions: list[ListedVersion] = field(default_factory=list)
+    current_id: str = ""
+
+    def version_at(self, at: Timestamp) -> ListedVersion | None:
+        """Returns the version that the key had at a time, or None if it did not exist."""
+        found = next((version for version in self.versions if version.written <= at.normal), None)
+        return None if found is None or found.is_marker else found
+
+
+class HistoryPage(NamedTuple):
+    """next_marker: Where the listing continues if the page has ended before its limit, and otherwise ''."""
+
+    rows: list[Row]
+    next_marker: str = ""
+
+
+class BucketHistory:
+    """The histories of a bucket's keys, for the request `environ`. Each includes the version at the time `at`."""
+
+    def __init__(self, store: ObjectStore, environ: Environ, bucket: ClientPath, at: Timestamp) -> None:
+        self._store = store
+        self._environ = environ
+        self._bucket = bucket._replace(obj=None)
+        self._hidden = self._bucket._replace(container=versions_container(bucket.container or ""))
+        self._at = at
+
+    def of_key(self, name: str) -> KeyHistory:
+        current = self._rows(self._bucket, 1, prefix=name)
+        versions = self._rows(self._hidden, _FEW_ROWS, prefix=f"\0{name}\0")
+        found = self._grouped(current, versions).get(name) or KeyHistory(name)
+        return self._completed(found) if len(versions) == self._size(_FEW_ROWS) else found
+
+    def page(self, selection: Selection, show: Callable[[KeyHistory], Row | None]) -> HistoryPage:
+        """Lists the keys for which show() returns a row, and the folders that contain such a key.
+
+        A marker that is a folder skips it. A marker inside a folder does not, because a page can end there.
+        """
+        prefix, delimiter, marker = selection.prefix, selection.delimiter, selection.marker
+
+        def folder_of(name: str) -> str:
+            end = name.find(delimiter, len(prefix)) if delimiter and name.startswith(prefix) else -1
+            return name[: end + len(delimiter)] if end >= 0 else ""
+
+        rows: list[Row] = []
+        listed_folder = marker if folder_of(marker) == marker else ""
+        after, size, cost = marker + _LAST_CHARACTER if listed_folder else marker, _FEW_ROWS, 0
+        # A key that has the name of its folder cannot end a page, because that marker would skip the folder.
+        while cost < _PAGE_COST or (marker != listed_folder and marker == folder_of(marker)):
+            histories, has_more = self._after(prefix, after, size)
+            for history in histories:
+                if len(rows) >= selection.limit:
+                    return HistoryPage(rows)
+                folder = folder_of(history.name)
+                if folder and folder == listed_folder:
+                    continue
+                marker = history.name
+                if (row := show(history)) is not None:
+                    rows.append({"subdir": folder} if folder else row)
+                    marker, listed_folder = folder or marker, folder
+            if not (has_more and histories) or len(rows) >= selection.limit:
+                return HistoryPage(rows)
+            cost += size + _READ_COST
+            after, size = histories[-1].name, min(size * 4, _MANY_ROWS)
+            if marker == listed_folder:
+                after, size = max(after, marker + _LAST_CHARACTER), _FEW_ROWS
+        return HistoryPage(rows, marker)
+
+    def _after(self, prefix: str, after: str, size: int) -> tuple[list[KeyHistory], bool]:
+        """Returns the histories of the next keys, and whether there may be more keys."""
+        # The bucket comes first, because an object is stored as a version before it leaves its key.
+        current = self._rows(self._bucket, size, prefix=prefix, marker=after)
+        versions = self._rows(self._hidden, size, prefix=f"\0{prefix}", marker=after and f"\0{after}\0{AFTER_IDS}")
+        found = sorted(self._grouped(current, versions).values(), key=lambda history: history.name)
+        has_more = len(current) == self._size(size)
+        if has_more:
+            found = [history for history in found if history.name <= current[-1]["name"]]
+        if len(versions) < self._size(size):
+            return found, has_more
+        cut = versions[-1]["name"][1:].rpartition("\0")[0]  # The read has ended among the versions of this key.
+        return [history for history in found if history.name < cut] or [self._completed(found[0])], True
+
+    def _completed(self, history: KeyHistory) -> KeyHistory:
+        """Adds the two versions around the time. The later one may be a null version that was written before it."""
+        if all(version.written > self._at.normal for version in history.versions):
+            prefix, marker = f"\0{history.name}\0", version_name(history.name, Timestamp(self._at.ticks + 1))
+            later = self._rows(self._hidden, 1, prefix=prefix, marker=f"{marker}{AFTER_IDS}", reverse="true")
+            rows = [*later, *self._rows(self._hidden, 1, prefix=prefix, marker=marker)]
+            history.versions += self._grouped([], rows).get(history.name, KeyHistory("")).versions
+        return history
+
+    def _grouped(self, current: list[Row], versions: list[Row]) -> dict[str, KeyHistory]:
+        found = {}
+        for row in current:
+            linked = version_of_row(row, self._bucket.container or "")
+            history = found[row["name"]] = KeyHistory(row["name"], [], linked or NULL)
+            if linked is None:
+                written = datetime.fromisoformat(row["last_modified"]).replace(tzinfo=UTC).timestamp()
+                history.versions.append(ListedVersion(NULL, Timestamp.from_seconds(written).normal, True, row))
+        for row in versions:
+            if (parsed := parse_version_name(row["name"])) is not None:
+                name, version_id = parsed
+                null = pop_parameters(row, (NULL_PARAMETER,)).get(NULL_PARAMETER, "")
+                version = ListedVersion(version_id, null if is_plain_time(null) else version_id, bool(null), row)
+                (found.get(name) or found.setdefault(name, KeyHistory(name))).versions.append(version)
+        return found
+
+    def _rows(self, container: ClientPath, size: int, **query: str) -> list[Row]:
+        query |= {"limit": str(self._size(size)), WRITE_TIMES: "true"}
+        return list_page(self._store.app, self._environ, container, query)
+
+    def _size(self, wanted: int) -> int:
+        return min(wanted, self._store.page_rows or wanted)
