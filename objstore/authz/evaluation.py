@@ -36,10 +36,12 @@ from objstore.authz.policy.actions import (
     BY_BUCKET_ACL,
     BY_OBJECT_ACL,
     CHANGES_ACCOUNT,
+    DELETE_SNAPSHOT,
     OWNER_ONLY_ACTIONS,
     POLICY_ACTIONS,
     SWIFT_ACL_ACTIONS,
 )
+from objstore.authz.policy.admin_actions import for_admin_actions
 from objstore.authz.policy.document import AccessPolicy, PolicyRequest, PolicyStatement
 from objstore.authz.policy.identity_policy import S3_ARN
 from objstore.authz.reasons import (
@@ -189,6 +191,8 @@ class Evaluation:
         self._names = frozenset(names)
         # An ACL's grants to the owner are for the account's administrators, whom the auth filter admits.
         self._grantees = self._names - {self._owner}
+        if principal is not None and DELETE_SNAPSHOT in self._actions:
+            principal = replace(principal, policy=for_admin_actions(principal.policy))
         self._principal = principal
         self._values = ConditionValues(
             environ, names, self._owner, self._operation.values, self._object_headers, principal
@@ -321,7 +325,7 @@ class Evaluation:
         permissions = self._permissions()
         if any(each.granted_by is GrantedBy.ACCOUNT_RIGHTS for each in permissions):
             return False
-        if not self._policy_is_usable():
+        if not self._policy_is_usable() or DELETE_SNAPSHOT in self._actions:
             statements = (None,) * len(permissions)
         of_bucket = statements
         if of_identity:

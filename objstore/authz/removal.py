@@ -26,8 +26,10 @@ from functools import partial
 from typing import Protocol
 
 from objstore.authz.object_lock import BYPASSES, ROLLS_BACK
+from objstore.authz.snapshots import PinsUnavailable, snapshot_objection
 from objstore.core.errors import ClocksUnavailable, DomainError
 from objstore.core.info import ContainerInfo
+from objstore.core.names import VERSIONS_PREFIX
 from objstore.core.object_lock import LOCK, Now, lock_of
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import INFO, Environ, InfoService, client_path_of
@@ -71,7 +73,10 @@ class RemovalRule(Protocol):
         """Returns whether the rule may protect objects of this container. Other containers pay nothing for it."""
 
     def objection(self, removal: ObjectRemoval) -> str | None:
-        """Returns a message for the client if the object must be kept, or else None. Raises ClocksUnavailable."""
+        """Returns a message for the client if the object must be kept, or else None.
+
+        Raises ClocksUnavailable or PinsUnavailable.
+        """
 
 
 class RemovalRefused(DomainError):
@@ -95,6 +100,18 @@ class ObjectLockRule:
         return lock_of(removal.headers).objection(removal.now, bypasses=BYPASSES in environ)
 
 
+class SnapshotRule:
+    """Keeps the versions that a snapshot contains. Snapshots end with their account, so the reaper is exempt."""
+
+    def guards(self, account: str, container: str, info: ContainerInfo) -> bool:
+        return info.has_snapshots and container.startswith(VERSIONS_PREFIX)
+
+    def objection(self, removal: ObjectRemoval) -> str | None:
+        if removal.environ is None or _has_been_moved(removal):
+            return None
+        return snapshot_objection(removal.environ, removal.names, removal.container, removal.headers)
+
+
 def _has_been_moved(removal: ObjectRemoval) -> bool:
     """Returns whether the object is in the wrong storage policy, and the right one has it with the same lock."""
     if removal.environ is None or removal.policy_index == removal.container.policy_index:
@@ -108,7 +125,7 @@ def _has_been_moved(removal: ObjectRemoval) -> bool:
     )
 
 
-RULES: list[RemovalRule] = [ObjectLockRule()]
+RULES: list[RemovalRule] = [ObjectLockRule(), SnapshotRule()]
 """The rules, which are the same in every process of a cluster."""
 
 
@@ -128,7 +145,7 @@ def check_removal(removal: ObjectRemoval) -> RemovalRefused | None:
         if rule.guards(*removal.names[:2], removal.container):
             try:
                 objection = rule.objection(removal)
-            except ClocksUnavailable as error:
+            except (ClocksUnavailable, PinsUnavailable) as error:
                 return RemovalUndecided(str(error))
             if objection is not None:
                 return RemovalRefused(objection)
@@ -138,8 +155,10 @@ def check_removal(removal: ObjectRemoval) -> RemovalRefused | None:
 def removal_refusal(removal: ObjectRemoval) -> Response | None:
     """Returns a 403 if check_removal() refuses the removal, a 503 if it cannot decide, or else None."""
     error = check_removal(removal)
-    if error is None:
-        return None
+    return None if error is None else removal_response(error)
+
+
+def removal_response(error: RemovalRefused) -> Response:
     if isinstance(error, RemovalUndecided):
         return response_for_error(HTTPStatus.SERVICE_UNAVAILABLE, error)
     response = response_for_error(HTTPStatus.FORBIDDEN, error)

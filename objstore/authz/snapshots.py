@@ -52,7 +52,9 @@ def snapshot_objection(
         states = {version_id, plain_state(headers.get(NULL_WRITTEN, version_id))}
     # A key is pinned before it changes, so the pins are read last.
     current = state_of(stored_headers(environ, account, bucket, key))
-    pins = KeyPins.load(stored_headers(environ, account, snapshots_container(bucket), RESERVED + key).get("content-type", ""))
+    pins = KeyPins.load(
+        stored_headers(environ, account, snapshots_container(bucket), RESERVED + key).get("content-type", "")
+    )
     for snapshot in catalog_of(info.sysmeta).snapshots:
         state = pins.state_in(snapshot.epoch)
         if (current if state in (None, UNDECIDED) else state) in states:

@@ -59,6 +59,7 @@ COMMANDS = {
     "rm": "delete objects, or containers with all their contents",
     "stat": "show the metadata of an account, a container or an object",
     "versions": "list the versions of an object, or restore one",
+    "snapshot": "create, list, delete and schedule the snapshots of a bucket",
     "expire": "set or clear the expiry time of an object",
     "tag": "show, add, change and remove the tags of an object or a container",
     "lock": "show or change the retention and the legal hold of an object",
@@ -67,7 +68,7 @@ COMMANDS = {
     "share": "grant, list and revoke access to a container for other users or the public",
 }
 _OBJECT_COMMANDS = frozenset(
-    {"bucket", "ls", "cp", "rm", "stat", "versions", "expire", "tag", "lock", "temp-url", "access", "share"}
+    {"bucket", "ls", "cp", "rm", "stat", "versions", "expire", "tag", "lock", "temp-url", "access", "share", "snapshot"}
 )
 _UNRECORDED = _OBJECT_COMMANDS | {"status", "ready", "iam", "import"}
 """The commands without an audit record: health checks, and clients whose requests the proxy records."""

@@ -20,6 +20,7 @@ from enum import Enum
 from functools import lru_cache
 from typing import NamedTuple
 
+from objstore.core.snapshots import snapshots_container
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import hidden_container
 from objstore.core.version_names import versions_container
@@ -98,9 +99,9 @@ class BucketMove(NamedTuple):
         return f"{list(MovePhase).index(self.phase)} {self.phase.value} {self.source} {self.target} {self.step}"
 
 
-def hidden_containers(bucket: str) -> tuple[str, str]:
-    """Returns the names of the containers that move with a bucket: those of its versions and of its parts."""
-    return versions_container(bucket), hidden_container(bucket)
+def hidden_containers(bucket: str) -> tuple[str, ...]:
+    """Returns the names of the containers that move with a bucket: those of its versions, parts and snapshots."""
+    return versions_container(bucket), hidden_container(bucket), snapshots_container(bucket)
 
 
 @lru_cache(maxsize=256)

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from objstore.core.bucket_move import BucketMove
 from objstore.core.http.headers import is_true
 from objstore.core.object_lock import BUCKET_LOCK, VERSIONS_LOCKED
+from objstore.core.snapshots import CATALOG, catalog_of
 
 SHARDED_STATES = ("sharding", "sharded")
 _EMPTY: Mapping[str, str] = {}
@@ -95,6 +96,11 @@ class ContainerInfo:
     def holds_locks(self) -> bool:
         """Whether this is the versions container of a bucket with object lock."""
         return VERSIONS_LOCKED in self.sysmeta
+
+    @property
+    def has_snapshots(self) -> bool:
+        """Whether this is a bucket with snapshots, or its versions container."""
+        return CATALOG in self.sysmeta and bool(catalog_of(self.sysmeta).snapshots)
 
     @property
     def keeps_versions(self) -> bool:

@@ -24,6 +24,8 @@ SNAPSHOTS_MAX = 200
 """The limit for one bucket. The pins of a key must fit into one header."""
 INTERVAL_MIN_S = 300
 PERIOD_MAX_S = 100 * 366 * 86400
+SCHEDULE_FIELDS = {"every": "EverySeconds", "keep": "KeepCount", "keep-for": "KeepSeconds"}
+"""The parameter and the element for each field of SnapshotSchedule in the S3 API."""
 CATALOG = "objstore-snapshots"
 """The system metadata with the catalog."""
 CATALOG_NAME = f"{RESERVED}{RESERVED}catalog"

@@ -21,6 +21,7 @@ from objstore.core.version_names import (
 )
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.subrequest import BytesInput, IteratorInput, SubResponse
 from objstore.object_layer.links import (
     ALLOW_RESERVED,
@@ -158,13 +159,15 @@ class DeleteMarker:
 
 @dataclass(frozen=True, slots=True)
 class EmptyRecord:
-    """An object that consists of these headers."""
+    """An object that consists of these headers. With a `condition`, its write is conditional."""
 
     headers: Mapping[str, str]
+    condition: BeforeCommit | None = None
     is_repeatable = True
 
     def request(self, environ: Environ, name: ClientPath) -> Environ:
-        return internal_environ(environ, "PUT", path_of(name), **self.headers)
+        put = internal_environ(environ, "PUT", path_of(name), **self.headers)
+        return put if self.condition is None else put | {keys.CONDITION: self.condition}
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,7 @@ from urllib.parse import unquote
 from objstore.core.http.headers import environ_key, is_true
 from objstore.core.names import RESERVED, ClientPath, text_of
 from objstore.core.row_etag import STORAGE_CLASS, joined, split
-from objstore.core.version_names import parse_version_name
+from objstore.core.version_names import VERSION_LINK, parse_version_name
 from objstore.http.wsgi.environ import Environ
 from objstore.wire.container_update import ROW_ETAG
 
@@ -27,7 +27,7 @@ VERSION_PATH = "x-backend-version-name"
 percent-encoded name in the versions container."""
 LOOP_EXTEND = SYSMETA + "symloop-extend"
 ALLOW_RESERVED = SYSMETA + "allow-reserved-names"
-VERSIONS_SYMLINK = SYSMETA + "versions-symlink"
+VERSIONS_SYMLINK = VERSION_LINK
 OVERRIDE_ETAG = ROW_ETAG
 EMPTY_ETAG = "d41d8cd98f00b204e9800998ecf8427e"
 _INHERITED_PARAMETERS = ("s3_etag", "slo_etag", STORAGE_CLASS)

@@ -18,12 +18,14 @@ from functools import partial
 
 from objstore.authz.check import denial
 from objstore.authz.object_lock import lock_refusal
+from objstore.authz.snapshots import snapshot_refusal
 from objstore.core.body_checksum import Checksum
 from objstore.core.errors import BadRequest
 from objstore.core.events.rules import NOTIFICATIONS
 from objstore.core.events.watchers import WATCHED
 from objstore.core.names import ClientPath
 from objstore.core.object_lock import LockRefused
+from objstore.core.snapshots import READS_SNAPSHOT, SnapshotRefused
 from objstore.core.undo import AT
 from objstore.core.uploads import BUCKET_FLAG, UPLOAD_ID
 from objstore.core.version_names import NULL, parse_id
@@ -41,6 +43,7 @@ from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.order import Order
 from objstore.object_layer.parts import PartCleanup, UploadedObject, uploaded_object
 from objstore.object_layer.request import ObjectRequest, is_enabled
+from objstore.object_layer.snapshots.reads import list_snapshot
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.subrequests import internal_environ, path_of
 from objstore.object_layer.uploads import StoredUpload, UploadContainer
@@ -66,6 +69,11 @@ class ObjectService:
         self._store = ObjectStore(app, clock, page_rows)
         self._parts = PartCleanup(self._store)
         self._own_policies = own_policies
+
+    @property
+    def store(self) -> ObjectStore:
+        """The store, for the operations that OBJECT_CALL brings along."""
+        return self._store
 
     def get(self, request: ObjectRequest) -> SubResponse:
         """Executes a GET or a HEAD."""
@@ -228,6 +236,8 @@ def responding(operation: Operation, store: ObjectStore, request: ObjectRequest)
         return operation(store, request)
     except LockRefused as error:
         return request.respond(lock_refusal(error))
+    except SnapshotRefused as error:
+        return request.respond(snapshot_refusal(error))
     except BadRequest as error:
         return request.respond(page(HTTPStatus.BAD_REQUEST, error.reason))
     except OperationRefused as refused:
@@ -235,6 +245,8 @@ def responding(operation: Operation, store: ObjectStore, request: ObjectRequest)
 
 
 def _listing_of(request: ObjectRequest, ordinary: Operation) -> Operation:
+    if READS_SNAPSHOT in request.environ:
+        return list_snapshot
     return ordinary if parameter(request.environ, AT) is None else past.list_objects
 
 

@@ -134,9 +134,9 @@ class ObjectStore:
         response.discard()
         return _state_of(response)
 
-    def open(self, environ: Environ, name: ClientPath) -> NameState:
+    def open(self, environ: Environ, name: ClientPath, *, if_expired: bool = False) -> NameState:
         """Works like head(), but the response has the body, and the caller must close it."""
-        return _state_of(read_current(self.app, environ, path_of(name)))
+        return _state_of(read_current(self.app, environ, path_of(name), if_expired=if_expired))
 
     def rows(
         self,

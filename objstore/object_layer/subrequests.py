@@ -13,6 +13,7 @@ from objstore.http.wsgi.environ import Environ, WSGIApp
 from objstore.http.wsgi.listing_rows import Row, is_json_listing, rows_of
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
 from objstore.object_layer.errors import StoreUnavailable
+from objstore.wire.object_read import OPEN_EXPIRED
 from objstore.wire.request import ALLOW_RESERVED
 
 SOURCE = "VW"
@@ -35,9 +36,12 @@ def internal_environ(environ: Environ, method: str, path: str, query: str = "", 
     return child
 
 
-def read_current(app: WSGIApp, environ: Environ, path: str, method: str = "GET") -> SubResponse:
-    """Reads the newest copy of an object, without following a symlink."""
-    return call(app, internal_environ(environ, method, path, "symlink=get", x_newest="true"))
+def read_current(
+    app: WSGIApp, environ: Environ, path: str, method: str = "GET", *, if_expired: bool = False
+) -> SubResponse:
+    """Reads the newest copy of an object, without following a symlink. `if_expired` also finds one that has expired."""
+    opened = {OPEN_EXPIRED: "true"} if if_expired else {}
+    return call(app, internal_environ(environ, method, path, "symlink=get", x_newest="true", **opened))
 
 
 def redirected(environ: Environ, target: ClientPath, *, is_authorized: bool) -> Environ:

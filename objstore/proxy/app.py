@@ -50,6 +50,8 @@ from objstore.http.wsgi.moves import MOVES
 from objstore.http.wsgi.readiness import READINESS
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page, response_for_error
+from objstore.object_layer.snapshots.guard import SnapshotGuard
+from objstore.object_layer.store import ObjectStore
 from objstore.peers.local.objects import LocalObjects
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
@@ -119,7 +121,9 @@ class ProxyApp:
         self._moves = ProxyMoves(records, ObjectConverter(services, self.infos, container_deletions))
         self._move_requests = MoveRequests(self.infos, records)
         self._post_metadata = containers.post
-        writes = ObjectWrites(services, self.infos, container_deletions)
+        writes = ObjectWrites(
+            services, self.infos, container_deletions, SnapshotGuard(ObjectStore(self, services.clock))
+        )
         self._accounts: dict[str, Handler] = {
             "GET": accounts.read,
             "HEAD": accounts.read,

@@ -177,8 +177,8 @@ class InfoCache:
         place = self._services.object_place(index, account, container, obj)
         return servers.replica_time(self._services, place, uses_replication(environ))
 
-    def check_lock_support(self, policy_index: int | None) -> None:
-        servers.check_support(self._services, policy_index)
+    def check_lock_support(self, policy_index: int | None, *, for_snapshots: bool = False) -> None:
+        servers.check_support(self._services, policy_index, for_snapshots=for_snapshots)
 
     @contextmanager
     def changing(self, account: str, container: str | None = None) -> Iterator[None]:

@@ -11,7 +11,7 @@ from objstore.peers.exchange import BackendRequest, wait_for_completed
 from objstore.proxy.services import RingLocation, Services
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
-from objstore.wire.object_lock import ENFORCES_LOCKS
+from objstore.wire.object_lock import ENFORCES_LOCKS, KEEPS_SNAPSHOTS
 
 _TIMEOUT_S = 5.0
 _OPTIONS = BackendRequest("OPTIONS", "/0", [("Host", "localhost")])
@@ -23,21 +23,22 @@ def replica_time(services: Services, place: RingLocation, use_replication: bool)
     return agreed_time(primaries, _options(services, primaries, use_replication))
 
 
-def check_support(services: Services, policy_index: int | None) -> None:
-    """Raises LockRefused unless the cluster can keep locks in this storage policy. None is the default policy.
+def check_support(services: Services, policy_index: int | None, *, for_snapshots: bool = False) -> None:
+    """Raises LockRefused unless the cluster can keep locks, or snapshots, in a storage policy. None is the default.
 
     Servers that do not respond are ignored, so that a node that is down does not prevent new buckets.
     """
+    feature, header = ("Snapshot support", KEEPS_SNAPSHOTS) if for_snapshots else ("Object lock", ENFORCES_LOCKS)
     index = services.cluster.policies.default.index if policy_index is None else policy_index
     place = services.object_place(index, "account", "container", "object")
     if not (services.settings.is_strong and place.settings.is_strong):
-        why = "Object lock needs strong consistency. Set consistency = strong for the cluster and the storage policy."
+        why = f"{feature} needs strong consistency. Set consistency = strong for the cluster and the storage policy."
         raise LockRefused("NotImplemented", why)
     nodes = [ReplicaLocation(device) for device in place.ring.devices if device is not None]
     servers = list({node.address: node for node in nodes}.values())
-    outdated = [headers for headers in _options(services, servers, False).values() if ENFORCES_LOCKS not in headers]
+    outdated = [headers for headers in _options(services, servers, False).values() if header not in headers]
     if outdated:
-        why = f"{len(outdated)} of {len(servers)} object servers run a release without object lock. Upgrade them first."
+        why = f"{len(outdated)} of {len(servers)} object servers lack {feature.lower()}. Upgrade them first."
         raise LockRefused("NotImplemented", why)
 
 

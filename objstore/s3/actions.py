@@ -23,6 +23,7 @@ from objstore.authz.operation import (
     precondition_values,
     tag_values,
 )
+from objstore.authz.policy.actions import DELETE_SNAPSHOT
 from objstore.authz.policy.condition_keys import COPY_SOURCE, CREATES_OBJECT, IF_MATCH, OF_SOME_ACTIONS
 from objstore.authz.policy.conditions import CONDITION_HEADERS
 from objstore.core.http.headers import environ_key
@@ -53,7 +54,7 @@ _BUCKET_ACTIONS = {
         "publicAccessBlock": "GetBucketPublicAccessBlock", "replication": "GetReplicationConfiguration",
         "requestPayment": "GetBucketRequestPayment", "tagging": "GetBucketTagging",
         "uploads": "ListBucketMultipartUploads", "versioning": "GetBucketVersioning", "versions": "ListBucketVersions",
-        "website": "GetBucketWebsite",
+        "website": "GetBucketWebsite", "snapshots": "ListBucketSnapshots",
     },
     "HEAD": {"": "ListBucket"},
     "PUT": {
@@ -63,6 +64,7 @@ _BUCKET_ACTIONS = {
         "publicAccessBlock": "PutBucketPublicAccessBlock", "tagging": "PutBucketTagging",
         "versioning": "PutBucketVersioning", "website": "PutBucketWebsite",
         "object-lock": "PutBucketObjectLockConfiguration", "logging": "PutBucketLogging",
+        "snapshots": "CreateBucketSnapshot",
     },
     "DELETE": {
         "": "DeleteBucket", "cors": "PutBucketCORS", "lifecycle": "PutLifecycleConfiguration",
@@ -121,6 +123,8 @@ def action_of(method: str, target: S3Target, query: Mapping[str, str]) -> str:
     """Returns the request's action, or '' if policies have no name for it."""
     if target.bucket is None:
         return "s3:ListAllMyBuckets"
+    if target.key is None and ("snapshot-schedule" in query or ("snapshots" in query and method == "DELETE")):
+        return DELETE_SNAPSHOT  # A schedule deletes snapshots too.
     names = (_BUCKET_ACTIONS if target.key is None else _OBJECT_ACTIONS).get(method, {})
     subresource = next((name for name in query if name and name in names), "")
     name = names.get(subresource, "")

@@ -28,6 +28,7 @@ from objstore.core.memo import by_name
 from objstore.core.names import quoted, wsgi_of
 from objstore.core.object_lock import LockRefused
 from objstore.core.quota import CONTAINER_QUOTA, QuotaExceeded, quota_message
+from objstore.core.snapshots import SnapshotRefused
 from objstore.core.timestamp import http_date
 from objstore.core.undo import AT, S3_AT
 from objstore.core.uploads import NoSuchUpload
@@ -356,7 +357,7 @@ class S3Call:
             return S3Error(answer.error.problem.value, answer.error.reason)
         if isinstance(answer.error, NoSuchUpload):
             return S3Error("NoSuchUpload", fields={"UploadId": str(answer.error)})
-        if isinstance(answer.error, LockRefused):
+        if isinstance(answer.error, LockRefused | SnapshotRefused):
             return S3Error(answer.error.code, str(answer.error))
         if answer.status == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE and "content-range" in headers:
             return invalid_range(int(headers["content-range"].rpartition("/")[2]))

@@ -19,6 +19,7 @@ from objstore.config.boot import settings_for
 from objstore.config.settings import reads
 from objstore.core.http.headers import NO_ROUTE, lowered, title
 from objstore.core.memo import by_name
+from objstore.core.snapshots import parse_alias
 from objstore.http.status import status_line
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi import environ as keys
@@ -52,6 +53,7 @@ from objstore.s3.protocol.target import SUBRESOURCES, S3Target, is_bucket_name, 
 from objstore.s3.routes import check_owner, checked_operation
 from objstore.s3.settings import S3Settings
 from objstore.s3.sharing import SwiftSharing
+from objstore.s3.snapshot_buckets import read_snapshot
 from objstore.s3.swift_subresources import SwiftSubresources
 from objstore.s3.swift_tags import SwiftTags
 from objstore.s3.website.endpoint import WebsiteRequest
@@ -184,6 +186,8 @@ class S3:
                 response.headers |= default_headers(self._settings.default_cors_origins, origin, "POST")
                 return response
         target = environ[TARGET] = target_of(environ["PATH_INFO"], bucket)
+        if (snapshot := parse_alias(target.bucket or "")) is not None:
+            target = environ[TARGET] = target._replace(bucket=snapshot[0])
         notes = notes_of(environ)
         notes.bucket, notes.key = target.bucket or "", target.key or ""
         query = query_of(environ).values
@@ -191,7 +195,7 @@ class S3:
             # The URL may be presigned, but its signature is for the request that follows the preflight.
             call = S3Call(self._app, environ, target, query, None, None, self._settings)
             return preflight(call, self._authentication.account_named(query))
-        if environ["REQUEST_METHOD"] == "POST" and _is_form_upload(environ, target, query):
+        if environ["REQUEST_METHOD"] == "POST" and snapshot is None and _is_form_upload(environ, target, query):
             assert target.bucket is not None
             return FormUpload(self._app, environ, target.bucket, self._settings).respond(
                 self._authentication, self._clock
@@ -209,6 +213,8 @@ class S3:
                 check_unsigned(environ)
             cohorts.next_stage()
             operation = checked_operation(environ, target, query)
+            if snapshot is not None:
+                operation = partial(read_snapshot, operation, snapshot[1])
             payload = payload_of(environ, signed)
             call = S3Call(self._app, environ, target, query, signed, payload, self._settings)
             check_owner(call)
@@ -252,9 +258,13 @@ def _anonymous_bucket(environ: Environ, bucket_of_host: str | None) -> str | Non
     if _is_for_swift(environ, bucket_of_host):
         return None
     if bucket_of_host is not None:
-        return bucket_of_host if is_bucket_name(bucket_of_host) else None
+        return bucket_of_host if _names_bucket(bucket_of_host) else None
     first = environ["PATH_INFO"][1:].partition("/")[0]
-    return first if is_bucket_name(first) and not is_reserved(first) else None
+    return first if _names_bucket(first) and not is_reserved(first) else None
+
+
+def _names_bucket(name: str) -> bool:
+    return is_bucket_name(name) or parse_alias(name) is not None
 
 
 @by_name

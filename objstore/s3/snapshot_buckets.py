@@ -11,15 +11,16 @@ from collections.abc import Callable, Mapping
 from objstore.authz.operation import GrantedBy, Permission
 from objstore.core.snapshots import READS_SNAPSHOT, SnapshotRefused, alias_of, catalog_of
 from objstore.core.timestamp import ZERO
+from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import S3_REQUEST
 from objstore.http.wsgi.response import Response
 from objstore.object_layer.snapshots.reads import SnapshotReader
 from objstore.s3.actions import amend, s3_request
-from objstore.s3.call import S3Call
+from objstore.s3.call import S3Call, query_of_version
 from objstore.s3.operations.snapshots import in_object_layer
 from objstore.s3.protocol.documents import element
 from objstore.s3.protocol.errors import S3Error
-from objstore.s3.protocol.target import SUBRESOURCES
+from objstore.s3.protocol.target import SUBRESOURCES, S3Target
 
 _READABLE = {
     "object": {"", "acl", "attributes", "legal-hold", "retention", "tagging"},
@@ -48,17 +49,35 @@ def read_snapshot(operation: Callable[[S3Call], Response], name: str, call: S3Ca
     return response
 
 
-def version_in_snapshot(call: S3Call, account: str, bucket: str, name: str, key: str, asked: str | None) -> str:
+def copied_version(call: S3Call, bucket: str, name: str, key: str, asked: str | None) -> str:
+    """Returns the id of the version that a copy reads from a snapshot. Raises S3Error."""
+    account = call.account_of(bucket)
+    version_id = _version_id(call, account, bucket, name, key, asked)
+    read = s3_request({"REQUEST_METHOD": "GET"}, S3Target(bucket, key), {"versionId": version_id}, call.signed)
+    facts = {S3_REQUEST: read._replace(further=(Permission("s3:GetObject", GrantedBy.DEFAULT),))}
+    query = query_of_version(version_id)
+    response = call.subrequest("HEAD", account=account, bucket=bucket, key=key, query=query, facts=facts)
+    response.discard()
+    if response.status == HTTPStatus.NOT_FOUND:
+        raise S3Error("NoSuchKey", fields={"Key": key})
+    if not response.is_success:
+        raise call.failure(response)
+    return version_id
+
+
+def _version_id(call: S3Call, account: str, bucket: str, name: str, key: str, asked: str | None) -> str:
     """Returns the id of a key's version in a snapshot, or one that no version has. `asked` is the client's."""
     _check_exists(call, account, bucket, name)
-    found = in_object_layer(call, account, bucket, lambda store, request: SnapshotReader(store, request, name).version_id(key))
+    found = in_object_layer(
+        call, account, bucket, lambda store, request: SnapshotReader(store, request, name).version_id(key)
+    )
     return found if found is not None and asked in (None, found) else _NO_VERSION
 
 
 def _read_object(operation: Callable[[S3Call], Response], name: str, call: S3Call) -> Response:
     asked = call.query.get("versionId")
     action = call.environ[S3_REQUEST].action.replace("ObjectVersion", "Object")
-    call.query = {**call.query, "versionId": version_in_snapshot(call, call.account, call.bucket, name, call.key, asked)}
+    call.query = {**call.query, "versionId": _version_id(call, call.account, call.bucket, name, call.key, asked)}
     _require(call, call.query, action, "s3:GetObject" if action.endswith("Attributes") else action)
     try:
         return operation(call)

@@ -16,6 +16,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from objstore.authz.iam.principal import PRINCIPAL
+from objstore.core.snapshots import SCHEDULE_FIELDS
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.wsgi.request import Request
@@ -35,7 +36,7 @@ SETTINGS = frozenset(
     {
         "cors", "encryption", "legal-hold", "lifecycle", "notification", "object-lock", "ownershipControls", "policy",
         "policyStatus", "publicAccessBlock", "replication", "retention", "tagging", "versioning", "website",
-        "notification-targets",
+        "notification-targets", "snapshots", "snapshot-schedule",
     }
 )  # fmt: skip
 """The available subresources. The others transfer data or need the identity of a signer."""
@@ -97,7 +98,8 @@ def _s3_query(query: Mapping[str, str]) -> dict[str, str]:
     name = query[PARAMETER]
     if name not in SETTINGS:
         raise S3Error("InvalidArgument", f"{PARAMETER} must be one of {', '.join(sorted(SETTINGS))}.")
-    return {name: ""} | _version_query(query)
+    passed = ("name", *SCHEDULE_FIELDS) if name.startswith("snapshot") else ()
+    return {name: ""} | _version_query(query) | {each: query[each] for each in passed if each in query}
 
 
 def _version_query(query: Mapping[str, str]) -> dict[str, str]:

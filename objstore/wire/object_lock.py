@@ -19,6 +19,8 @@ from objstore.core.object_lock import LOCK
 from objstore.wire.object_change import is_replicated
 
 ENFORCES_LOCKS = "x-objstore-object-lock"
+KEEPS_SNAPSHOTS = "x-objstore-snapshots"
+"""Shows in the same way that the node's proxy and daemons respect snapshots."""
 CHECKED = ("X-Backend-Objstore-Removal", "checked")
 UNCHECKED = "The object has a lock, and the sender of this request has not checked it."
 _CHECKED_NAME = CHECKED[0].lower()

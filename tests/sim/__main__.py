@@ -60,7 +60,7 @@ def main(argv: list[str] | None = None) -> int:
     gc.collect()
     gc.freeze()
     gc.disable()
-    if arguments.mix in (*JUDGED, "versions"):
+    if arguments.mix in (*JUDGED, "versions", "snapshots"):
         return _judge_reads(seeds, arguments)
     failed = []
     begun = perf_counter()
@@ -148,7 +148,8 @@ def _parser() -> argparse.ArgumentParser:
         "reads: whether every read sees what was acknowledged (reads.py); churn: the same, of one container; "
         "race: of one object; moves: whether every request succeeds when a drive is lost during a change (moving.py); "
         "growth: the same while the replica count rises (growing.py); "
-        "versions: the check of reads for versions, multipart uploads and conditions through S3 (versions.py)",
+        "versions: the check of reads for versions, multipart uploads and conditions through S3 (versions.py); "
+        "snapshots: whether snapshots have the right versions and keep them (snapshots.py)",
     )
     parser.add_argument(
         "--faults",

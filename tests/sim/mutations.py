@@ -51,7 +51,7 @@ from objstore.storage.packed.recovery import Recovery
 from objstore.storage.promises import WriteAdmission
 from objstore.storage.reclaim import CleaningRules
 from objstore.wire.consistency.times import DatabaseDigest
-from tests.sim import buckets, fragment_mutations, lifecycle, version_mutations
+from tests.sim import buckets, fragment_mutations, lifecycle, snapshots, version_mutations
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST
 
@@ -309,6 +309,7 @@ MUTATIONS: dict[str, Callable[[], None]] = {
     **fragment_mutations.MUTATIONS,
     **buckets.MUTATIONS,
     **version_mutations.MUTATIONS,
+    **snapshots.MUTATIONS,
     "one answer": _one_answer,
     "clocks trusted": _clocks_trusted,
     "containers trust clocks": _containers_trust_clocks,

@@ -36,6 +36,7 @@ from tests.sim.nodes import DAEMONS, RECONCILER, REPLICATORS, SERVER_SETTINGS
 from tests.sim.policy_split import PolicySplit
 from tests.sim.reads import converse
 from tests.sim.reaped import Reaped
+from tests.sim.snapshots import SnapshotClients
 from tests.sim.troubles import Troubles
 from tests.sim.versions import VersioningClients
 from tests.sim.world import World
@@ -50,9 +51,17 @@ JUDGED = {
 """The mixes that check the responses to clients, and the script that the clients follow in each."""
 MIXES = (
     "plain", "deep", "accounts", "rsync", "policies", "lifecycle", "locks", "events", "lost-write", "versions",
-    "blackout", *JUDGED, *SCENARIOS,
+    "snapshots", "blackout", *JUDGED, *SCENARIOS,
 )  # fmt: skip
-ERASURE_MIXES = ("plain", "accounts", "locks", "versions", *(mix for mix in JUDGED if mix != "growth"), *SCENARIOS)
+ERASURE_MIXES = (
+    "plain",
+    "accounts",
+    "locks",
+    "versions",
+    "snapshots",
+    *(mix for mix in JUDGED if mix != "growth"),
+    *SCENARIOS,
+)
 """The mixes that can run on an erasure-coded policy. The others aim at mechanisms of replication."""
 _CHANGES = {moving.script: moving.Change, growing.script: growing.Growth}
 """The change of the rings that accompanies a script."""
@@ -132,6 +141,8 @@ def run_seed(
             _lock(world_with(skews_s=(0.0,)), outcome, troubles)
         elif mix == "versions":
             _write_versions(world_with(skews_s=(0.0,)), outcome, troubles)
+        elif mix == "snapshots":
+            _write_versions(world_with(skews_s=(0.0,)), outcome, troubles, SnapshotClients)
         elif mix == "events":
             scenario = EventScenario(world_with(skews_s=(0.0,)))
             outcome.problems += scenario.play(clients, requests, faults)
@@ -242,10 +253,12 @@ def _lock(world: World, outcome: Outcome, names: Sequence[str]) -> None:
     outcome.problems += clients.problems()
 
 
-def _write_versions(world: World, outcome: Outcome, names: Sequence[str]) -> None:
+def _write_versions(
+    world: World, outcome: Outcome, names: Sequence[str], kind: type[VersioningClients] = VersioningClients
+) -> None:
     _report_rarely()
     _start_strong(world, has_moves="moved" in names)
-    clients, troubles = VersioningClients(world, outcome.seed), Troubles(world, outcome.seed)
+    clients, troubles = kind(world, outcome.seed), Troubles(world, outcome.seed)
     clients.prepare()
     troubles.begin(names)
     clients.run()

@@ -43,12 +43,16 @@ BUCKET_ACTIONS = frozenset(
         "PutInventoryConfiguration", "PutLifecycleConfiguration", "PutMetricsConfiguration",
         "PutReplicationConfiguration", "TagResource", "UntagResource",
         "ListenBucketNotification",  # An action of MinIO's.
+        "CreateBucketSnapshot", "ListBucketSnapshots",  # AWS has no snapshots.
     )
 )  # fmt: skip
 ACCOUNT_ACTIONS = frozenset({"s3:ListAllMyBuckets"})
 """Actions on an account, which a bucket policy cannot name."""
 CHANGES_ACCOUNT = "s3:PutAccountMetadata"
 """The action of a write to an account through the Swift API. AWS has no such action."""
+DELETE_SNAPSHOT = "admin:DeleteSnapshot"
+"""It is not an action of S3, because writers often have `s3:*`. That lets them change the bucket's policy too, so only
+an identity policy can grant it."""
 
 BY_BUCKET_ACL: Mapping[str, str] = {
     "s3:GetBucketLocation": READ,  # Many clients request this before anything else.
@@ -90,6 +94,6 @@ OWNER_ONLY_ACTIONS = BUCKET_ACTIONS - SWIFT_ACL_ACTIONS - {
     "s3:DeleteBucket",
     "s3:GetBucketVersioning",
     "s3:PutBucketVersioning",
-} | {"s3:PutObjectAcl", "s3:PutObjectVersionAcl", *LOCK_ACTIONS}
+} | {"s3:PutObjectAcl", "s3:PutObjectVersionAcl", DELETE_SNAPSHOT, *LOCK_ACTIONS}
 """Actions on bucket settings, on other users' access and on locks. Read or write access by an account ACL does not
 grant them."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from objstore.authz.policy.actions import DELETE_SNAPSHOT
 from objstore.authz.policy.document import AccessPolicy, PolicyPatterns, PolicyStatement
 
 ADMIN_SERVICE = "admin:"
@@ -22,8 +23,8 @@ _NAMES = """
     SiteReplicationAdd SiteReplicationDisable SiteReplicationInfo SiteReplicationOperation SiteReplicationRemove
     SiteReplicationResync StartBatchJob StorageInfo TopLocksInfo UpdatePolicyAssociation UpdateServiceAccount
 """
-ADMIN_ACTIONS = frozenset(ADMIN_SERVICE + name for name in _NAMES.split())
-"""MinIO's actions, including those of routes that are refused in any case."""
+ADMIN_ACTIONS = frozenset(ADMIN_SERVICE + name for name in _NAMES.split()) | {DELETE_SNAPSHOT}
+"""MinIO's actions, including those of routes that are refused in any case, and one of objstore's."""
 _EVERYTHING = PolicyPatterns(("*",), is_inverted=False)
 
 

@@ -196,8 +196,8 @@ class InfoService(Protocol):
     def replica_time(self, environ: Environ, account: str, container: str, obj: str) -> float:
         """Returns the Unix time that a majority of an object's replicas has reached. Raises ClocksUnavailable."""
 
-    def check_lock_support(self, policy_index: int | None) -> None:
-        """Raises LockRefused unless the cluster can keep object locks in a storage policy, or in the default one."""
+    def check_lock_support(self, policy_index: int | None, *, for_snapshots: bool = False) -> None:
+        """Raises LockRefused unless the cluster can keep object locks, or snapshots, in a policy or the default one."""
 
 
 class DeletionService(Protocol):

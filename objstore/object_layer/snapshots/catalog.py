@@ -33,8 +33,8 @@ from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_layer.contents import EmptyRecord
 from objstore.object_layer.errors import StoreUnavailable
 from objstore.object_layer.request import info_of, is_enabled
-from objstore.object_layer.snapshots.pins import unless_changed
-from objstore.object_layer.store import Applied, InDoubt, ObjectStore
+from objstore.object_layer.snapshots.pins import has_lost, unless_changed
+from objstore.object_layer.store import Applied, ObjectStore
 from objstore.object_layer.subrequests import internal_environ, list_page, path_of
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire import container_info
@@ -60,7 +60,10 @@ class BucketSnapshots:
         self._name = self._hidden._replace(obj=CATALOG_NAME)
 
     def read(self) -> SnapshotCatalog:
-        found = self._store.head(self._environ | {RESOLVES_IN_DOUBT: True}, self._name)
+        return self._stored(self._environ | {RESOLVES_IN_DOUBT: True})
+
+    def _stored(self, environ: Environ) -> SnapshotCatalog:
+        found = self._store.head(environ, self._name)
         return catalog_of(headers_with_prefix(found.headers, _OF_OBJECT) if found.is_there else {})
 
     def create(self, name: str) -> Snapshot:
@@ -105,7 +108,7 @@ class BucketSnapshots:
         query = {"prefix": RESERVED, "marker": marker or CATALOG_NAME, "limit": str(_SWEEP_ROWS)}
         rows = list_page(store.app, environ, self._hidden, query)
         records = [(self._hidden._replace(obj=row["name"]), KeyPins.load(row["content_type"])) for row in rows]
-        list(bounded_map(_SWEEP_CONCURRENCY, delete, [each for each in records if each[1].is_obsolete(catalog)]))
+        bounded_map(_SWEEP_CONCURRENCY, delete, [each for each in records if each[1].is_obsolete(catalog)])
         if not (rows or marker or info_of(environ, self._bucket).exists):
             store.delete(environ, self._name, condition=partial(self._unless_changed, catalog))
             store.delete(environ, self._hidden)
@@ -143,24 +146,22 @@ class BucketSnapshots:
             result = self._store.write(self._environ, self._name, record)
             if isinstance(result, Applied):
                 return new
-            if isinstance(result, InDoubt):
+            if not has_lost(result):
                 break
         raise StoreUnavailable(_FAILED)
 
     def _unless_changed(self, catalog: SnapshotCatalog) -> Response | None:
         try:
-            found = self._store.head(self._environ, self._name)
+            return None if self._stored(self._environ) == catalog else Response(HTTPStatus.PRECONDITION_FAILED)
         except StoreUnavailable as error:
             return error.response
-        stored = catalog_of(headers_with_prefix(found.headers, _OF_OBJECT) if found.is_there else {})
-        return None if stored == catalog else Response(HTTPStatus.PRECONDITION_FAILED)
 
     def _publish(self, catalog: SnapshotCatalog) -> None:
         """Returns when every proxy uses this revision or a later one."""
         for _ in range(2 if catalog.revision else 0):
             headers = {_OF_CONTAINER + name: value for name, value in catalog.pieces().items()}
             headers["x-timestamp"] = Timestamp(catalog.stamp_ticks).internal
-            list(bounded_map(2, partial(self._send, "POST", headers=headers), self._published))
+            bounded_map(2, partial(self._send, "POST", headers=headers), self._published)
             if self._is_published(catalog):
                 return
             # A failed deletion of the bucket has restored the old metadata with a later timestamp.

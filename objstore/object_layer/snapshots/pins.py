@@ -31,7 +31,7 @@ from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.response import Response
 from objstore.object_layer.contents import EmptyRecord
 from objstore.object_layer.errors import StoreUnavailable
-from objstore.object_layer.store import Applied, Conflicted, NameState, ObjectStore, Refused, Superseded
+from objstore.object_layer.store import Applied, NameState, ObjectStore, Overtaken, Refused, WriteResult
 from objstore.object_layer.subrequests import list_page
 from objstore.object_layer.versions.key import contended
 from objstore.object_layer.versions.listing import version_of_row
@@ -98,11 +98,16 @@ def unless_changed(store: ObjectStore, environ: Environ, name: ClientPath, pins:
         return error.response
 
 
+def has_lost(result: WriteResult) -> bool:
+    """Returns whether a conditional write has had no effect because of another one."""
+    return isinstance(result, Overtaken) or (isinstance(result, Refused) and result.has_failed_condition)
+
+
 def _replace(store: ObjectStore, environ: Environ, name: ClientPath, old: KeyPins, new: KeyPins) -> bool:
     """Returns False if another request has changed the pins."""
     condition = partial(unless_changed, store, environ, name, old)
     result = store.write(environ, name, EmptyRecord({"content-type": new.dump()}, condition))
-    if isinstance(result, Conflicted | Superseded) or (isinstance(result, Refused) and result.has_failed_condition):
+    if has_lost(result):
         return False
     if not isinstance(result, Applied):
         raise StoreUnavailable("The object's version could not be recorded for the bucket's snapshots.")

@@ -125,7 +125,11 @@ class SnapshotReader:
         listed = page(self._versions, RESERVED, f"{RESERVED}{after}{RESERVED}{AFTER_IDS}")
         for row in listed:
             versions.setdefault(row["name"][1:].rpartition(RESERVED)[0], []).append(row)
-        pages: list[tuple[Mapping[str, object], int]] = [(current, len(current)), (pins, len(pins)), (versions, len(listed))]
+        pages: list[tuple[Mapping[str, object], int]] = [
+            (current, len(current)),
+            (pins, len(pins)),
+            (versions, len(listed)),
+        ]
         last = min((max(keys) for keys, count in pages if count == size), default=None)
         names = sorted(key for key in {*current, *pins, *versions} if last is None or key <= last)
         return [(key, current.get(key), KeyPins.load(pins.get(key, "")), versions.get(key, ())) for key in names], last

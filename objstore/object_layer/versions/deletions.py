@@ -17,6 +17,7 @@ from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable, unavailable
 from objstore.object_layer.order import Committing
 from objstore.object_layer.request import ObjectRequest, at_version, is_enabled, without_id
+from objstore.object_layer.snapshots.guard import plain_refusal
 from objstore.object_layer.store import Applied, InDoubt, ObjectStore, WriteResult, is_gone
 from objstore.object_layer.versions import promotion
 from objstore.object_layer.versions.commit import commit, new_id
@@ -86,6 +87,8 @@ def _delete_s3_version(key: KeyVersions, request: ObjectRequest) -> SubResponse:
     # The removal check runs here too, because the previous version is made current before the DELETE is sent.
     if is_plain:
         request.authorize()
+        if (kept := plain_refusal(key.environ, key.path, request.info)) is not None:
+            raise OperationRefused(kept)
     elif (denied := _deletion_refusal(key, at)) is not None:
         raise OperationRefused(denied)
     elif request.is_expiry:

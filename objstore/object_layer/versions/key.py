@@ -34,7 +34,7 @@ from objstore.object_layer.contents import DeleteMarker, ExactCopy, StoredVersio
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.links import VERSIONS_SYMLINK, SymlinkTarget, as_stored, row_etags_of
 from objstore.object_layer.order import Committing, Correcting, Exactly, Order
-from objstore.object_layer.request import version_of
+from objstore.object_layer.request import info_of, version_of
 from objstore.object_layer.store import (
     Applied,
     Conflicted,
@@ -154,14 +154,16 @@ class KeyVersions:
 
     def keep_current(self) -> None:
         """Copies the current object to a version unless it is one, and leaves it in place."""
-        is_there, headers, response = self.store.open(self.environ, self.path)
+        # A snapshot may contain the object although it has expired, and finds the copy by its mark as the null version.
+        has_snapshots = info_of(self.environ, self.path).has_snapshots
+        is_there, headers, response = self.store.open(self.environ, self.path, if_expired=has_snapshots)
         try:
             if not is_there or is_true(headers.get(VERSIONS_SYMLINK)):
                 response.discard()
                 return
             at = Timestamp.parse(headers.get("x-timestamp", ""))
             # Expiry applies only to the current object. Like a DELETE, it leaves the versions in place.
-            copy = ExactCopy(response, expires=False, is_null=keys.S3_REQUEST in self.environ)
+            copy = ExactCopy(response, expires=False, is_null=has_snapshots or keys.S3_REQUEST in self.environ)
             name = version_of(self.path, at)
             result = self.store.write(self.environ, name, copy, Exactly(at))
         except InvalidTimestamp:

@@ -59,7 +59,15 @@ _ROW_ETAG, _ROW_ETAG_KEY = title(ROW_ETAG), environ_key(ROW_ETAG)
 class ObjectPuts:
     """Executes object PUTs. There is one instance per worker."""
 
-    def __init__(self, services: Services, deletions: ContainerDeletions, changes: ObjectChanges) -> None:
+    def __init__(
+        self,
+        services: Services,
+        deletions: ContainerDeletions,
+        changes: ObjectChanges,
+        last_check: Callable[[ObjectChange], Response | None] = lambda change: None,
+    ) -> None:
+        """last_check: Runs when a body has arrived, after the callbacks of the filters. It may refuse the write."""
+        self._last_check = last_check
         self._services = services
         self._deletions = deletions
         self._changes = changes
@@ -138,7 +146,7 @@ class ObjectPuts:
             footers = _footers(request, etag)
         except EtagMismatch:
             return _mismatch(change.stamp)
-        refused = _before_commit(request)
+        refused = _before_commit(request) or self._last_check(change)
         if refused is not None:
             return refused
         if (later := self._changes.with_current_move(change)) is not change:
@@ -228,7 +236,7 @@ class ObjectPuts:
             footers = _footers(change.request, etag)
         except EtagMismatch:
             return _mismatch(change.stamp)
-        refused = _before_commit(change.request)
+        refused = _before_commit(change.request) or self._last_check(change)
         if (later := self._changes.with_current_move(change)) is not change:
             change, conditional = later, self._changes.comparison(later)
         if refused is None and isinstance(conditional, SpanningWrite):

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import partial
 
 from objstore.authz.check import denial
+from objstore.authz.removal import is_unavailable
 from objstore.core.constraints import check_metadata, check_name
 from objstore.core.errors import BadRequest, BodyTooLarge
 from objstore.core.http.headers import is_true, title
@@ -16,6 +17,7 @@ from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import CONDITION, CONTENT_TYPE_PARAMETERS, META_VALUE_LENGTH, NEVER_EXPIRES
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, bad_request, page
+from objstore.object_layer.snapshots.guard import SnapshotGuard
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.conditional_write import WriteAttempt
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
@@ -28,7 +30,7 @@ from objstore.proxy.handlers.object_put import ObjectPuts
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.moves.records import MoveRecords
 from objstore.proxy.moves.write import Rerouted
-from objstore.proxy.object_policy import object_policy
+from objstore.proxy.object_policy import names_policy, object_policy
 from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.responses import failure, replaced_upload, write_response
 from objstore.proxy.services import Services, uses_replication
@@ -57,12 +59,15 @@ _SHOWN_AFTER_POST = tuple(
 
 
 class ObjectWrites:
-    def __init__(self, services: Services, infos: InfoCache, deletions: ContainerDeletions) -> None:
+    def __init__(
+        self, services: Services, infos: InfoCache, deletions: ContainerDeletions, snapshots: SnapshotGuard
+    ) -> None:
         self._services = services
         self._infos = infos
         self._deletions = deletions
         self._changes = ObjectChanges(services, MoveRecords(infos, ContainerWrites(services, infos)))
-        self._puts = ObjectPuts(services, deletions, self._changes)
+        self._snapshots = snapshots
+        self._puts = ObjectPuts(services, deletions, self._changes, self._snapshot_refusal)
 
     def put(self, request: Request, path: ClientPath) -> Response:
         authorized = self._authorize(request, path)
@@ -90,7 +95,20 @@ class ObjectWrites:
         check_metadata(
             request.headers(), "object", self._services.cluster.limits, request.environ.get(META_VALUE_LENGTH)
         )
-        return self._where_stored(self._change(request, path, *authorized, may_expire=True), self._post)
+        change = self._change(request, path, *authorized, may_expire=True)
+        return self._snapshot_refusal(change) or self._where_stored(change, self._post)
+
+    def _snapshot_refusal(self, change: ObjectChange) -> Response | None:
+        """Keeps what the bucket's snapshots contain. It reads the info again, because an upload can outlast a lease."""
+        environ = change.request.environ
+        info = self._infos.container_leased(environ, *change.names[:2])
+        if not info.has_snapshots:
+            is_unknown = not info.exists and is_unavailable(info) and self._infos.is_strong
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE) if is_unknown else None
+        if names_policy(environ):
+            return None  # The daemon only moves the object to that policy.
+        check = self._snapshots.before_post if change.request.method == "POST" else self._snapshots.before_change
+        return check(environ, ClientPath("v1", *change.names), info)
 
     def _where_stored(self, change: ObjectChange, execute: Callable[[ObjectChange], Response]) -> Response:
         """Executes a POST or DELETE. During a move, that happens in the policy that has the object."""
@@ -189,7 +207,8 @@ class ObjectWrites:
         authorized = self._authorize(request, path)
         if isinstance(authorized, Response):
             return authorized
-        return self._where_stored(self._change(request, path, *authorized, may_expire=False), self._delete)
+        change = self._change(request, path, *authorized, may_expire=False)
+        return self._snapshot_refusal(change) or self._where_stored(change, self._delete)
 
     def _delete(self, change: ObjectChange) -> Response:
         written = self._changes.execute(change, self._changes.comparison(change), partial(self._remove, change))

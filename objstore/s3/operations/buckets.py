@@ -13,6 +13,7 @@ from objstore.authz.s3_acl import CANNED_OF_BUCKETS
 from objstore.core.info import ContainerInfo
 from objstore.core.names import quoted, wsgi_of
 from objstore.core.policy import POLICY_NAME
+from objstore.core.snapshots import SnapshotRefused
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import is_swift_upload_container
 from objstore.http.status import HTTPStatus
@@ -255,7 +256,7 @@ def head(call: S3Call) -> Response:
 def delete(call: S3Call) -> Response:
     account = call.account
     response = call.subrequest("DELETE")
-    if response.status == HTTPStatus.CONFLICT:
+    if response.status == HTTPStatus.CONFLICT and not isinstance(response.error, SnapshotRefused):
         response.discard()
         raise S3Error("BucketNotEmpty", fields={"BucketName": call.bucket})
     if not response.is_success:

@@ -11,6 +11,7 @@ from objstore.core.activity.record import COPY_SOURCE_ACTION
 from objstore.core.encryption import default_encryption
 from objstore.core.http.headers import header_name, title
 from objstore.core.names import quoted, wsgi_of
+from objstore.core.snapshots import parse_alias
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import UPLOAD_FOOTERS
 from objstore.http.wsgi.hooks import COPY_OBSERVER
@@ -33,6 +34,7 @@ from objstore.s3.protocol.errors import S3Error, invalid_argument
 from objstore.s3.protocol.metadata import stored_headers, uninherited_headers
 from objstore.s3.protocol.times import conditional_read, document_time, modified
 from objstore.s3.sharing import claim_for_upload
+from objstore.s3.snapshot_buckets import copied_version
 from objstore.wire.object_read import ETAG_IS_AT
 
 SOURCE_HEADER = "HTTP_X_AMZ_COPY_SOURCE"
@@ -66,6 +68,8 @@ class CopySource:
         if not bucket or not key or version == "":
             why = "x-amz-copy-source must have the form bucket/key."
             raise invalid_argument("x-amz-copy-source", call.environ[SOURCE_HEADER], why)
+        if (snapshot := parse_alias(bucket)) is not None:
+            bucket, version = snapshot[0], copied_version(call, *snapshot, key, version)
         account = call.account_of(bucket)
         expected = call.environ.get("HTTP_X_AMZ_SOURCE_EXPECTED_BUCKET_OWNER")
         if expected is not None and expected != call.owner_of(account):

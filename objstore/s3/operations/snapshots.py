@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import TypeVar
 
 from objstore.core.errors import BadRequest
-from objstore.core.snapshots import SnapshotSchedule, alias_of, catalog_of, check_snapshot_name
+from objstore.core.snapshots import SCHEDULE_FIELDS, SnapshotSchedule, alias_of, catalog_of, check_snapshot_name
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -23,8 +23,6 @@ from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implement
 from objstore.s3.protocol.times import document_time
 
 _T = TypeVar("_T")
-SCHEDULE_FIELDS = {"every": "EverySeconds", "keep": "KeepCount", "keep-for": "KeepSeconds"}
-"""The parameter and the element for each field of SnapshotSchedule."""
 
 
 def list_snapshots(call: S3Call) -> Response:

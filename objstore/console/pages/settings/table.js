@@ -12,6 +12,7 @@ import * as policy from "./policy.js";
 import * as publicAccess from "./public_access.js";
 import * as quota from "./quota.js";
 import * as sharing from "./sharing.js";
+import * as snapshots from "./snapshots.js";
 import * as tags from "./tags.js";
 import * as versioning from "./versioning.js";
 import * as website from "./website.js";
@@ -32,6 +33,7 @@ const FEATURES = {
     Sharing: sharing,
     Policy: policy,
     Versioning: versioning,
+    Snapshots: snapshots,
     "Object lock": objectLock,
     Lifecycle: lifecycle,
     Encryption: encryption,

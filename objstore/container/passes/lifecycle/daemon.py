@@ -5,7 +5,8 @@ has left work. The primaries of the bucket's database take turns by day. A prima
 responds with the bucket's rules, so a node that is down delays nothing, and one whose daemon does not run delays the
 removals by a day. If two nodes scan the same bucket, they only waste work.
 
-discovery.py finds the buckets, scan.py lists one, and removal.py removes what is due.
+discovery.py finds the buckets, scan.py lists one, and removal.py removes what is due. snapshots.py follows the
+schedules of snapshots.
 """
 
 from __future__ import annotations
@@ -29,9 +30,11 @@ from objstore.container.passes.lifecycle.discovery import (
 from objstore.container.passes.lifecycle.removal import CHANGED_SINCE, PROTECTED, LifecycleRemover
 from objstore.container.passes.lifecycle.scan import BucketScan
 from objstore.container.passes.lifecycle.settings import ContainerLifecycleSettings
+from objstore.container.passes.lifecycle.snapshots import SnapshotUpkeep
 from objstore.core.lifecycle.plan import LifecycleAction, LifecyclePlanner
 from objstore.core.lifecycle.rules import DAY_S
 from objstore.core.names import quoted
+from objstore.core.snapshots import SNAPSHOTS_PREFIX
 from objstore.core.version_names import BACKDATE_MAX_S
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.pass_ import EVERYTHING, FAILURES, Counts, PassReport, PassScope
@@ -85,6 +88,7 @@ class ContainerLifecycle:
     name: str = "container-lifecycle"
     _running: dict[ApplyLifecycle, BucketScan] = field(default_factory=dict, init=False)
     _last: dict[ApplyLifecycle, _LastScan] = field(default_factory=dict, init=False)
+    _upkeep: dict[ApplyLifecycle, SnapshotUpkeep] = field(default_factory=dict, init=False)
     _scope: PassScope = field(default=EVERYTHING, init=False)
     _discovered_s: float = field(default=0.0, init=False)
 
@@ -96,7 +100,7 @@ class ContainerLifecycle:
         for job in self.discovery.jobs(scope):
             found.add(job)
             yield job
-        for known in (self._running, self._last):
+        for known in (self._running, self._last, self._upkeep):
             for job in known.copy().keys() - found:
                 known.pop(job, None)
 
@@ -112,6 +116,8 @@ class ContainerLifecycle:
         if isinstance(job, UnreadableContainerJob):
             _log.error("job=%s problem=%r: the container could not be read", job.key, job.reason)
             return {FAILURES: 1}
+        if job.bucket.startswith(SNAPSHOTS_PREFIX):
+            return self._maintain_snapshots(job)
         counts: Counter[str] = Counter()
         try:
             self._advance(job, self._running.pop(job, None), counts)
@@ -125,6 +131,13 @@ class ContainerLifecycle:
     def finished(self, report: PassReport) -> Mapping[str, object]:
         """Returns no recon values. `objstore status` shows the counts."""
         return {}
+
+    def _maintain_snapshots(self, job: ApplyLifecycle) -> Counts:
+        bucket, now_s = job.bucket.removeprefix(SNAPSHOTS_PREFIX), self.now_s()
+        upkeep = self._upkeep.setdefault(job, SnapshotUpkeep(self.remover.client, job.account, bucket))
+        day, primaries = int(now_s // self.settings.day_seconds), self.discovery.ring().primaries(job.partition)
+        is_turn, until_s = primaries[day % len(primaries)].id == job.device_id, self.clock.monotonic() + JOB_S
+        return upkeep.run(now_s, day if is_turn else None, lambda: self.clock.monotonic() < until_s)
 
     def _advance(self, job: ApplyLifecycle, scan: BucketScan | None, counts: Counter[str]) -> None:
         """Runs one slice of the bucket's scan, if it needs one. Raises RulesNotApplied or ListingFailed."""

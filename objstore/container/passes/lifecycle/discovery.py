@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 
 from objstore.core.errors import DeviceUnavailable
 from objstore.core.lifecycle.rules import STORED
+from objstore.core.snapshots import SNAPSHOTS_PREFIX
 from objstore.daemon.pass_ import PassJob, PassScope
 from objstore.db import metadata, on_disk
 from objstore.db.container.broker import read_info
@@ -87,10 +88,14 @@ class BucketDiscovery:
 
 
 def names_if_has_rules(location: Location) -> tuple[str, str] | None:
-    """Returns the account and the container if the database has lifecycle rules. Raises UnreadableDatabase."""
+    """Returns the account and the container if the database has lifecycle rules, or is that of a bucket's snapshots.
+
+    Raises UnreadableDatabase.
+    """
     path = location.current()
     if path is None:
         return None
     info = container_stat_of(location) or read_file(path, read_info)
     names = {name.lower() for name, _ in metadata.live(metadata.parse(info.metadata))}
-    return (info.account, info.container) if RULES_HEADER in names else None
+    of_snapshots = info.container.startswith(SNAPSHOTS_PREFIX) and info.put_timestamp > info.delete_timestamp
+    return (info.account, info.container) if RULES_HEADER in names or of_snapshots else None

@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from objstore.authz.bucket_access import POLICY
 from objstore.authz.check import caller_has_policies, denial, is_owner
 from objstore.authz.object_lock import lock_refusal
+from objstore.authz.snapshots import dependence_refusal
 from objstore.core.http.headers import environ_key, is_true
 from objstore.core.info import ContainerInfo
 from objstore.core.limits import Limits
@@ -165,6 +166,8 @@ class ContainerVersions:
             raise OperationRefused(denied)
         if info.has_object_lock and not is_on:
             raise LockRefused("InvalidBucketState", "Versioning cannot be suspended in a bucket with object lock.")
+        if not is_on and (refused := dependence_refusal(info, "InvalidBucketState", "suspend versioning")):
+            raise OperationRefused(refused)
         if not (is_on or keys.S3_REQUEST in environ):
             environ[_key(_SYS_ENABLED)] = "False"
             return self._app(environ, start_response)
@@ -222,7 +225,8 @@ class ContainerVersions:
     def delete(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
         """Deletes a container that has a hidden container. The hidden one is deleted first, and only if both are
         empty."""
-        denied = denial(Request(environ))
+        info = environ[keys.INFO].container(environ, path.account, path.container)
+        denied = denial(Request(environ)) or dependence_refusal(info, "BucketNotEmpty", "delete it")
         if denied is not None:
             return denied(environ, start_response)
         own = call(self._app, internal_environ(environ, "HEAD", environ["PATH_INFO"], x_newest="true"))

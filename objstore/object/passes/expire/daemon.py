@@ -278,7 +278,8 @@ class ObjectExpirer:
     def _policy_of(self, names: tuple[str, str]) -> int | None:
         """Returns the container's policy, or None if it is unknown or the container may be sharded or guarded.
 
-        The objects of a guarded container must go through the proxy, which runs the removal check (authz/removal.py).
+        The objects of a guarded container must go through the proxy, which runs the removal check (authz/removal.py),
+        and so must those of a bucket with snapshots.
         Those of a container with notification rules are deleted singly too, because each may have an event, and so are
         those of a container that is being moved, because either policy can have them.
 
@@ -290,7 +291,9 @@ class ObjectExpirer:
             response.discard()
             policy = unsharded_policy(response.status, response.headers)
             info = decode(response.status, response.headers)
-            is_special = is_guarded(*names, info) or NOTIFICATIONS in info.sysmeta or info.is_moving
+            is_special = (
+                is_guarded(*names, info) or NOTIFICATIONS in info.sysmeta or info.is_moving or info.has_snapshots
+            )
             is_batched = policy is not None and not is_special
             self._policies[names] = policy if is_batched else None
         return self._policies[names]

@@ -1,0 +1,401 @@
+"""Snapshots through both APIs: their contents, what they keep, who may use them, and their schedule."""
+
+import random
+from urllib.parse import quote, urlencode
+
+import pytest
+
+from objstore.core import snapshots
+from objstore.core.snapshots import alias_of, snapshots_container
+from objstore.http.wsgi.environ import BEFORE_COMMIT
+from objstore.object_layer.snapshots import reads
+from objstore.runtime.concurrency.bounded_map import bounded_map
+from tests.support.both_apis import Site
+from tests.support.iam import OWNER, Iam, allow, deny, policy
+from tests.support.lifecycle import LONE_MARKERS, LifecycleWorld, expire, noncurrent, rule
+from tests.support.object_filters import FilteredClient
+from tests.support.s3_site import Reply
+
+ACCOUNT = "/v1/AUTH_main"
+
+
+class Bucket:
+    """A bucket of the owner. Its methods return replies, and `target` is what follows the bucket's name."""
+
+    def __init__(self, site, *, is_versioned=True):
+        self.site, self.name = site, site.bucket()
+        if is_versioned:
+            self.set_versioning("Enabled")
+
+    def __call__(self, method, target="", body=b"", *, at=None, who=OWNER, **headers):
+        name = self.name if at is None else alias_of(self.name, at)
+        reply = Reply(self.site.s3(who, method, f"/{name}{target}", body, **headers))
+        reply.code = reply.text("Code") if reply.status >= 400 and reply.body else ""
+        return reply
+
+    def set_versioning(self, status):
+        return self(
+            "PUT",
+            "?versioning",
+            f"<VersioningConfiguration><Status>{status}</Status></VersioningConfiguration>".encode(),
+        )
+
+    def put(self, key, body):
+        assert (reply := self("PUT", f"/{quote(key)}", body)).status == 200, reply.body
+        return reply.headers.get("x-amz-version-id", "null")
+
+    def swift(self, method, key, query="", **headers):
+        return self.site.swift(OWNER, method, f"/{self.name}/{key}", query=query, **headers)
+
+    def snapshot(self, name="s"):
+        assert (reply := self("PUT", f"?snapshots&name={name}")).status == 200, reply.body
+
+    def forget(self, name="s"):
+        assert (reply := self("DELETE", f"?snapshots&name={name}")).status == 204, reply.body
+
+    def contents(self, at="s"):
+        """Returns the body of each listed key, after comparing it with the listing."""
+        listing = self("GET", "?list-type=2", at=at)
+        replies = {key: self("GET", f"/{quote(key)}", at=at) for key in listing.texts("Key")}
+        assert [each.headers["etag"] for each in replies.values()] == listing.texts("ETag"), listing.body
+        assert [str(len(each.body)) for each in replies.values()] == listing.texts("Size")
+        return {key: each.body for key, each in replies.items()}
+
+
+@pytest.fixture(scope="module")
+def site(nodes):
+    return Site(nodes.proxy(), min_segment_size="1", storage_domain="s3.example")
+
+
+@pytest.fixture
+def bucket(site):
+    return Bucket(site)
+
+
+@pytest.fixture(scope="module")
+def kept(site):
+    """A bucket whose snapshot `s` has the first of two versions of `k`."""
+    bucket = Bucket(site)
+    bucket.first = bucket.put("k", b"first")
+    bucket.snapshot()
+    bucket.put("k", b"second")
+    bucket.put("later", b"later")
+    return bucket
+
+
+# Contents
+
+
+def test_each_snapshot_keeps_its_state_while_the_bucket_changes(bucket):
+    for key in ("same", "replaced", "deleted", "gone"):
+        bucket.put(key, b"1")
+    bucket("DELETE", "/gone")
+    bucket.snapshot("one")
+    bucket.put("replaced", b"22")
+    bucket.put("gone", b"22")
+    bucket("DELETE", "/deleted")
+    bucket.snapshot("two")
+    bucket.snapshot("three")
+    bucket.forget("three")
+    bucket.put("same", b"333")
+    assert bucket.contents("one") == {"deleted": b"1", "replaced": b"1", "same": b"1"}
+    assert bucket.contents("two") == {"gone": b"22", "replaced": b"22", "same": b"1"}
+    assert bucket("GET", "/gone", at="one").code == "NoSuchKey"
+    assert bucket("GET", at="three").code == "NoSuchBucket"
+
+
+@pytest.mark.long
+def test_pages_and_common_prefixes_are_those_of_the_bucket_at_that_time(bucket, monkeypatch):
+    monkeypatch.setattr(reads, "_PAGE_ROWS", 3)
+    monkeypatch.setattr(reads, "_FOLDER_PAGE_ROWS", 2)
+    chance = random.Random(1)
+
+    def change():
+        for _ in range(30):
+            key = "".join(chance.choices("ab/é1", k=chance.randint(1, 3)))
+            bucket.put(key, b"x") if chance.random() < 0.7 else bucket("DELETE", f"/{quote(key)}")
+
+    def pages(at):
+        for query in ({}, {"delimiter": "/"}, {"delimiter": "1"}, {"prefix": "a", "delimiter": "b"}):
+            token = [""]
+            while token:
+                asked = urlencode({"list-type": 2, "max-keys": 4, "continuation-token": token[0], **query})
+                page = bucket("GET", f"?{asked}", at=at)
+                yield page.texts("Key"), page.texts("Prefix"), page.texts("LastModified")
+                token = page.texts("NextContinuationToken")
+
+    change()
+    wanted = list(pages(None))
+    bucket.snapshot()
+    change()
+    assert list(pages("s")) == wanted
+
+
+def test_a_snapshot_follows_the_link_that_the_swift_api_has_moved(bucket):
+    old = bucket.put("k", b"old")
+    new = bucket.put("k", b"new")
+    assert bucket.swift("PUT", "k", f"version-id={old}").status == 201
+    bucket.snapshot()
+    assert bucket.swift("PUT", "k", f"version-id={new}").status == 201
+    assert bucket.contents() == {"k": b"old"}
+
+
+def test_an_imported_version_with_an_old_id_is_not_added(bucket):
+    bucket.snapshot()
+    reply = bucket("PUT", "/k", b"x", x_amz_objstore_modified="2020-01-01T00:00:00Z")
+    assert reply.headers["x-amz-version-id"] == "1577836800.00000"
+    assert bucket.contents() == {}
+
+
+def test_a_write_that_failed_before_the_snapshot_and_appears_later_is_not_added(site, nodes, bucket):
+    """The link is written after the snapshot has been read, by a proxy that has checked for snapshots before it."""
+    bucket.put("k", b"old")
+    proxy, seen = nodes.proxy(), []
+    puts = proxy.app._objects["PUT"].__self__._puts
+    check = puts._last_check
+
+    def stall(change):
+        refusal = check(change)
+        if change.names[1] == bucket.name:
+            bucket.snapshot()
+            seen.append(bucket("GET", at="s").texts("Size"))
+        return refusal
+
+    puts._last_check = stall
+    assert FilteredClient(proxy).put(f"{ACCOUNT}/{bucket.name}/k", body=b"later").status == 201
+    assert (seen, bucket("GET", "/k").body, bucket.contents()) == ([["3"]], b"later", {"k": b"old"})
+
+
+def test_an_upload_that_began_before_versioning_cannot_replace_what_a_snapshot_has(site):
+    bucket = Bucket(site, is_versioned=False)
+    bucket.put("k", b"old")
+
+    def meanwhile():
+        bucket.set_versioning("Enabled")
+        bucket.snapshot()
+
+    late = site.system.put(f"{ACCOUNT}/{bucket.name}/k", body=b"new", environ={BEFORE_COMMIT: meanwhile})
+    assert (late.status, bucket.contents()) == (403, {"k": b"old"})
+
+
+def test_objects_from_before_versioning_are_kept(site):
+    bucket = Bucket(site, is_versioned=False)
+    keys = ("by-s3", "by-swift", "deleted", "same")
+    for key in keys:
+        bucket.put(key, key.encode())
+    bucket.set_versioning("Enabled")
+    bucket.snapshot()
+    assert "snapshot 's'" in bucket("DELETE", "/same?versionId=null").text("Message")
+    assert bucket.swift("DELETE", "same", "version-id=null").status == 403
+    assert bucket.swift("POST", "by-swift", x_object_meta_a="b").status == 202
+    assert bucket.swift("PUT", "by-swift").status == 201
+    bucket.put("by-s3", b"new")
+    assert bucket("DELETE", "/deleted").status == 204
+    assert [bucket("DELETE", f"/{key}?versionId=null").status for key in keys] == [403] * 4
+    assert bucket.contents() == {key: key.encode() for key in keys}
+
+
+def test_tags_are_shared_with_the_bucket_but_a_post_cannot_replace_the_content(bucket):
+    bucket.put("k", b"body")
+    bucket.snapshot()
+    bucket("PUT", "/k?tagging", b"<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>")
+    assert bucket("GET", "/k?tagging", at="s").texts("Value") == ["b"]
+    assert bucket.swift("POST", "k", x_object_manifest=f"{bucket.name}/other").status == 403
+    assert bucket.swift("POST", "k", content_type="application/x-deleted;swift_versions_deleted=1").status in (400, 403)
+    assert bucket.contents() == {"k": b"body"}
+
+
+# The read-only bucket
+
+
+def test_a_snapshot_is_read_like_a_bucket(kept):
+    assert (kept("HEAD", at="s").status, kept("GET", "?location", at="s").status) == (200, 200)
+    assert kept("GET", at="s").text("Name") == alias_of(kept.name, "s")
+    assert kept("GET", "?versions", at="s").texts("VersionId") == [kept.first]
+    assert kept("GET", "/k", at="s", range="bytes=1-2").body == b"ir"
+    assert kept("HEAD", f"/k?versionId={kept.first}", at="s").headers["content-length"] == "5"
+    current = kept("HEAD", "/k").headers["x-amz-version-id"]
+    assert kept("GET", f"/k?versionId={current}", at="s").code == "NoSuchVersion"
+    assert kept("PUT", "/copy", x_amz_copy_source=f"{alias_of(kept.name, 's')}/k").status == 200
+    assert kept("GET", "/copy").body == b"first"
+    assert kept("PUT", "/copy", x_amz_copy_source=f"{alias_of(kept.name, 's')}/later").code == "NoSuchKey"
+
+
+@pytest.mark.parametrize(
+    "request_",
+    [
+        "PUT ",
+        "DELETE ",
+        "PUT /k",
+        "DELETE /k",
+        "POST /k?uploads",
+        "POST ?delete",
+        "PUT ?policy",
+        "DELETE ?snapshots&name=s",
+    ],
+)
+def test_a_snapshot_refuses_writes(kept, request_):
+    reply = kept(*request_.split(" "), at="s")
+    assert (reply.code, "is a snapshot" in reply.text("Message")) == ("AccessDenied", True)
+
+
+def test_a_container_of_the_swift_api_cannot_take_over_the_name(site, kept):
+    alias = alias_of(kept.name, "s")
+    assert [site.swift(OWNER, "PUT", path).status for path in (f"/{alias}", f"/{alias}/k")] == [201, 201]
+    assert kept.contents() == {"k": b"first"}
+
+
+# Permissions
+
+
+def test_reading_needs_the_permissions_for_versions_and_obeys_every_deny(site, kept):
+    resources = [f"arn:aws:s3:::{kept.name}", f"arn:aws:s3:::{kept.name}/*"]
+    current, old = ["s3:GetObject", "s3:ListBucket"], ["s3:GetObjectVersion", "s3:ListBucketVersions"]
+
+    def statuses(who, *statements):
+        document = policy(*({**each, "Principal": "*"} for each in statements))
+        assert kept("PUT", "?policy", document.encode()).status == 204
+        return [kept("GET", target, at="s", who=who).status for target in ("/k", "", "?versions")]
+
+    assert statuses(None, allow(current, resources)) == [403] * 3
+    assert statuses(None, allow(old, resources)) == [200] * 3
+    for actions in (old, current):
+        assert statuses(OWNER, deny(actions, resources)) == [403] * 3
+        assert kept("PUT", "/copy", x_amz_copy_source=f"{alias_of(kept.name, 's')}/k").status == 403
+    kept("DELETE", "?policy")
+
+
+def test_a_writer_with_every_action_of_s3_cannot_delete_a_snapshot(site, bucket):
+    bucket.snapshot()
+    writers = [Iam(site).user(allow(actions))[1] for actions in ("s3:*", "*")]
+    for_all = policy({**allow("*", f"arn:aws:s3:::{bucket.name}"), "Principal": "*"})
+    assert bucket("PUT", "?policy", for_all.encode(), who=writers[0]).status == 204
+    for who in (*writers, "main:member", None):
+        assert bucket("DELETE", "?snapshots&name=s", who=who).status == 403
+        assert bucket("PUT", "?snapshot-schedule&every=300&keep=1", who=who).status == 403
+    keeper = Iam(site).user(allow("s3:*"), allow("admin:DeleteSnapshot"))[1]
+    assert bucket("DELETE", "?snapshots&name=s", who=keeper).status == 204
+
+
+# What a snapshot keeps
+
+
+def test_only_the_versions_of_a_snapshot_are_kept_from_deletion(bucket):
+    before, held = bucket.put("k", b"before"), bucket.put("k", b"held")
+    bucket.snapshot()
+    for is_current in (True, False):
+        assert "snapshot 's'" in bucket("DELETE", f"/k?versionId={held}").text("Message")
+        assert bucket.swift("DELETE", "k", f"version-id={held}").status == 403
+        assert (bucket("GET", "/k").body == b"held") == is_current
+        after = bucket.put("k", b"after")
+    assert [bucket("DELETE", f"/k?versionId={each}").status for each in (before, after)] == [204, 204]
+    assert bucket.contents() == {"k": b"held"}
+    bucket.forget()
+    assert bucket("DELETE", f"/k?versionId={held}").status == 204
+
+
+def test_a_bucket_with_a_snapshot_keeps_versioning_and_cannot_be_deleted(site, bucket):
+    bucket.snapshot()
+    for reply, code in (
+        (bucket.set_versioning("Suspended"), "InvalidBucketState"),
+        (bucket("DELETE"), "BucketNotEmpty"),
+    ):
+        assert (reply.code, "snapshot 's'" in reply.text("Message")) == (code, True)
+    assert site.swift(OWNER, "POST", f"/{bucket.name}", x_versions_enabled="false").status == 409
+    assert site.swift(OWNER, "DELETE", f"/{bucket.name}").status == 409
+    bucket.forget()
+    assert [bucket(method).status for method in ("DELETE", "PUT")] == [204, 200]
+    assert bucket("PUT", "?snapshots&name=s").code == "InvalidBucketState"
+    bucket.set_versioning("Enabled")
+    bucket.snapshot()
+    assert bucket.contents() == {}
+
+
+def test_lifecycle_rules_reclaim_a_version_and_its_pins_only_after_the_snapshot(nodes):
+    world = LifecycleWorld(nodes)
+    bucket = world.bucket(rule(expire(1) + noncurrent(1)), rule(LONE_MARKERS), versioning="Enabled")
+    world.put(bucket, "k")
+    held = world.put(bucket, "k")
+    assert world.s3("PUT", bucket, query={"snapshots": "", "name": "s"}).status == 200
+    for days in (3, 6):
+        world.run(bucket, days)
+    assert world.versions(bucket) == ["marker", held]
+    assert world.s3("DELETE", bucket, query={"snapshots": "", "name": "s"}).status == 204
+    for days in (9, 12):
+        world.run(bucket, days)
+    assert world.versions(bucket) == []
+    assert world.s3("DELETE", bucket).status == 204
+    for days in (13, 14):
+        assert not world.run(snapshots_container(bucket), days)
+    hidden = f"/v1/AUTH_a/{snapshots_container(bucket)}"
+    assert world.proxy.head(hidden, {"x-backend-allow-reserved-names": "true"}).status == 404
+
+
+# The catalog
+
+
+def test_concurrent_creations_through_different_proxies_lose_none_and_observe_the_limit(nodes, bucket, monkeypatch):
+    monkeypatch.setattr(snapshots, "SNAPSHOTS_MAX", 4)
+    sites = [Site(nodes.proxy()) for _ in range(5)]
+    statuses = bounded_map(
+        5, lambda n: sites[n].s3(OWNER, "PUT", f"/{bucket.name}?snapshots&name=s{n}").status, range(5)
+    )
+    assert sorted(statuses) == [200] * 4 + [400]
+    assert sorted(bucket("GET", "?snapshots").texts("Name")) == [f"s{n}" for n in range(5) if statuses[n] == 200]
+
+
+@pytest.mark.long
+def test_a_key_can_differ_in_the_largest_number_of_snapshots(bucket):
+    for number in range(snapshots.SNAPSHOTS_MAX):
+        bucket.put("k", b"%d" % number)
+        bucket.snapshot(f"s{random.Random(number).getrandbits(120):x}" if number % 99 else f"s{number}")
+    bucket("DELETE", "/k")
+    assert bucket("PUT", "?snapshots&name=more").code == "TooManySnapshots"
+    assert [bucket.contents(f"s{number}") for number in (0, 99, 198)] == [{"k": b"0"}, {"k": b"99"}, {"k": b"198"}]
+
+
+@pytest.mark.parametrize(
+    ("request_", "code"),
+    [
+        ("PUT ?snapshots&name=s", "SnapshotAlreadyExists"),
+        ("PUT ?snapshots&name=a--b", "InvalidArgument"),
+        ("PUT ?snapshots", "InvalidArgument"),
+        ("DELETE ?snapshots&name=other", "NoSuchSnapshot"),
+        ("PUT ?snapshot-schedule&every=60&keep=1", "InvalidArgument"),
+        ("PUT ?snapshot-schedule&every=3600", "InvalidArgument"),
+        ("PUT ?snapshot-schedule&every=3600&keep=-1", "InvalidArgument"),
+        ("PUT ?snapshot-schedule&every=3600&keep-for=8640000", "InvalidArgument"),
+    ],
+)
+def test_invalid_requests_are_refused(kept, request_, code):
+    assert kept(*request_.split(" ")).code == code
+
+
+@pytest.mark.parametrize(
+    ("limit", "counts"), [({"keep": 2}, [1, 1, 2, 2, 2]), ({"keep-for": 200_000}, [1, 1, 2, 3, 1])]
+)
+def test_all_nodes_together_create_one_snapshot_in_each_interval_and_after_downtime(nodes, limit, counts):
+    world = LifecycleWorld(nodes)
+    bucket = world.bucket(versioning="Enabled")
+    world.s3("PUT", bucket, query={"snapshots": "", "name": "manual"})
+    assert world.s3("PUT", bucket, query={"snapshot-schedule": "", "every": 86400, **limit}).status == 200
+    found = []
+    for days, down in ((0, ()), (0, ()), (1, (0,)), (2, (1,)), (30, (2,))):
+        for daemon in world.daemons:
+            daemon.now_s = lambda days=days: 2e9 + days * 86400
+        assert not world.run(snapshots_container(bucket), days, without=down)
+        found.append(world.s3("GET", bucket, query={"snapshots": ""}).texts("Name"))
+    assert [len(names) - 1 for names in found] == counts
+    assert (found[-1][0], found[-1][-1]) == ("manual", "auto-20330617-0333")
+
+
+def test_a_bucket_whose_snapshots_are_gone_pays_nothing(nodes, bucket):
+    def request_count():
+        bucket.put("k", b"x")
+        return sum("snapshots" in environ.get("PATH_INFO", "") for *_, environ in nodes.seen)
+
+    bucket.snapshot()
+    before = request_count()
+    assert request_count() > before
+    bucket.forget()
+    assert request_count() == request_count()
