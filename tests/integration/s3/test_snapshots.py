@@ -10,10 +10,12 @@ from objstore.core.snapshots import alias_of, snapshots_container
 from objstore.http.wsgi.environ import BEFORE_COMMIT
 from objstore.object_layer.snapshots import reads
 from objstore.runtime.concurrency.bounded_map import bounded_map
+from tests.integration.object.passes.test_expire import Expiry
 from tests.support.both_apis import Site
-from tests.support.iam import OWNER, Iam, allow, deny, policy
+from tests.support.iam import OWNER, Iam, allow, deny, new_name, policy
 from tests.support.lifecycle import LONE_MARKERS, LifecycleWorld, expire, noncurrent, rule
 from tests.support.object_filters import FilteredClient
+from tests.support.object_lock import NodesWithClocks
 from tests.support.s3_site import Reply
 
 ACCOUNT = "/v1/AUTH_main"
@@ -23,7 +25,8 @@ class Bucket:
     """A bucket of the owner. Its methods return replies, and `target` is what follows the bucket's name."""
 
     def __init__(self, site, *, is_versioned=True):
-        self.site, self.name = site, site.bucket()
+        self.site, self.name = site, new_name("album")
+        assert self("PUT").status == 200
         if is_versioned:
             self.set_versioning("Enabled")
 
@@ -142,12 +145,12 @@ def test_a_snapshot_follows_the_link_that_the_swift_api_has_moved(bucket):
 
 def test_an_imported_version_with_an_old_id_is_not_added(bucket):
     bucket.snapshot()
-    reply = bucket("PUT", "/k", b"x", x_amz_objstore_modified="2020-01-01T00:00:00Z")
+    reply = bucket("PUT", "/k", b"x", x_amz_objstore_modified="1577836800")
     assert reply.headers["x-amz-version-id"] == "1577836800.00000"
     assert bucket.contents() == {}
 
 
-def test_a_write_that_failed_before_the_snapshot_and_appears_later_is_not_added(site, nodes, bucket):
+def test_a_write_that_began_before_the_snapshot_and_appears_later_is_not_added(nodes, bucket):
     """The link is written after the snapshot has been read, by a proxy that has checked for snapshots before it."""
     bucket.put("k", b"old")
     proxy, seen = nodes.proxy(), []
@@ -329,6 +332,23 @@ def test_lifecycle_rules_reclaim_a_version_and_its_pins_only_after_the_snapshot(
         assert not world.run(snapshots_container(bucket), days)
     hidden = f"/v1/AUTH_a/{snapshots_container(bucket)}"
     assert world.proxy.head(hidden, {"x-backend-allow-reserved-names": "true"}).status == 404
+
+
+@pytest.mark.long
+def test_expiry_removes_objects_from_the_bucket_but_not_from_a_snapshot(tmp_path):
+    with NodesWithClocks(tmp_path) as nodes:
+        expiry, bucket = Expiry(nodes), Bucket(Site(nodes.proxy()), is_versioned=False)
+        for key in ("null", "versioned"):
+            assert bucket.swift("PUT", key, x_delete_at=str(expiry.at)).status == 201
+            bucket.set_versioning("Enabled")
+        bucket.snapshot()
+        expiry.wait_for_queue(2)
+        nodes.let_days_pass(1)
+        expiry.run()
+        assert bucket("GET").texts("Key") == ["null"]  # It stays until it has been copied to a version.
+        assert bucket.contents() == {"null": b"", "versioned": b""}
+        expiry.run()
+        assert (bucket("GET").texts("Key"), bucket.contents()) == ([], {"null": b"", "versioned": b""})
 
 
 # The catalog
