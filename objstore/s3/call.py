@@ -28,7 +28,7 @@ from objstore.core.memo import by_name
 from objstore.core.names import quoted, wsgi_of
 from objstore.core.object_lock import LockRefused
 from objstore.core.quota import CONTAINER_QUOTA, QuotaExceeded, quota_message
-from objstore.core.snapshots import SnapshotRefused
+from objstore.core.snapshots import READS_SNAPSHOT, SnapshotRefused
 from objstore.core.timestamp import http_date
 from objstore.core.undo import AT, S3_AT
 from objstore.core.uploads import NoSuchUpload
@@ -135,6 +135,11 @@ class S3Call:
         """The parameter of the Swift API for the earlier time at which the client reads, or ''."""
         at = self.environ.get(_AT_KEY) or self.query.get(S3_AT)
         return f"&{AT}={quoted(at)}" if at else ""
+
+    @property
+    def has_short_pages(self) -> bool:
+        """Whether a page of its listing can end early, even inside a common prefix that it has not shown."""
+        return bool(self.past_query) or READS_SNAPSHOT in self.environ
 
     # The target of the request
 

@@ -37,6 +37,8 @@ def read_snapshot(operation: Callable[[S3Call], Response], name: str, call: S3Ca
         raise S3Error("AccessDenied", f"{alias} is a snapshot of the bucket {call.bucket}, and cannot be changed.")
     if subresource not in _READABLE[call.target.level]:
         raise S3Error("NotImplemented", f"A snapshot has no ?{subresource}. Send the request to {call.bucket}.")
+    if call.past_query:
+        raise S3Error("InvalidRequest", "A snapshot has only one state, and cannot be read at an earlier time.")
     _check_exists(call, call.account, call.bucket, name)
     if call.target.key is not None:
         return _read_object(operation, name, call)

@@ -6,12 +6,13 @@ to a write that began before the snapshot and can still take effect, so the read
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from itertools import islice
 
 from objstore.core.listing import WRITE_TIMES
-from objstore.core.names import RESERVED, ClientPath
+from objstore.core.names import RESERVED, ClientPath, quoted
 from objstore.core.row_etag import split
 from objstore.core.snapshots import (
     ABSENT,
@@ -24,6 +25,7 @@ from objstore.core.snapshots import (
     snapshots_container,
 )
 from objstore.core.timestamp import Timestamp
+from objstore.core.undo import NEXT_MARKER
 from objstore.core.version_names import (
     AFTER_IDS,
     NULL,
@@ -49,6 +51,8 @@ from objstore.wire.object_read import WRITTEN
 _PAGE_ROWS = 1024
 _FOLDER_PAGE_ROWS = 64
 """The size of the pages after a common prefix has filled one, because most of their rows are skipped too."""
+_EMPTY_PAGES_MAX = 20
+"""A response ends early after this many pages of keys that the snapshot lacks."""
 _LAST_CHARACTER = "\U0010ffff"
 
 
@@ -60,8 +64,10 @@ def list_snapshot(store: ObjectStore, request: ObjectRequest) -> SubResponse:
         return response
     response.discard()
     reader = SnapshotReader(store, request, environ[READS_SNAPSHOT])
-    rows = reader.rows(query.get("prefix", ""), query.get("marker", ""), query.get("delimiter", ""))
-    return call(partial(send_listing, response, list(islice(rows, int(query["limit"])))), environ)
+    found = reader.rows(query.get("prefix", ""), query.get("marker", ""), query.get("delimiter", ""), _EMPTY_PAGES_MAX)
+    rows = list(islice(found, int(query["limit"])))
+    response.header_list += [(NEXT_MARKER, quoted(reader.next_marker))] if reader.next_marker else []
+    return call(partial(send_listing, response, rows), environ)
 
 
 class SnapshotReader:
@@ -74,6 +80,7 @@ class SnapshotReader:
         self._versions = self._bucket._replace(container=versions_container(request.path.container or ""))
         self._catalog = catalog_of(request.info.sysmeta)
         self._epoch = self._catalog.readable(name).epoch
+        self.next_marker = ""
 
     def version_id(self, key: str) -> str | None:
         """Returns the id with which S3 reads the snapshot's version of a key, or None if it has none."""
@@ -92,17 +99,22 @@ class SnapshotReader:
         row = self._row_of(key, state, ())
         return None if row is None else _id_of(row)
 
-    def rows(self, prefix: str, marker: str, delimiter: str) -> Iterator[Row]:
-        """Yields the rows after a marker, as a listing of a container does."""
-        folder, size = _folder_of(marker, prefix, delimiter), _PAGE_ROWS
+    def rows(self, prefix: str, marker: str, delimiter: str, empty_pages_max: float = math.inf) -> Iterator[Row]:
+        """Yields the rows after a marker, as a listing of a container does. If it ends early, it sets `next_marker`."""
+        folder, size, empty_pages = marker if _folder_of(marker, prefix, delimiter) == marker else "", _PAGE_ROWS, 0
         after: str | None = folder + _LAST_CHARACTER if folder else marker
         while after is not None:
+            if empty_pages >= empty_pages_max:
+                self.next_marker = folder if folder and after.startswith(folder) else after
+                return
+            empty_pages += 1
             keys, after = self._page(prefix, after, min(size, self._store.page_rows or size))
             for key, current, pins, versions in keys:
                 if folder and key.startswith(folder):
                     continue
                 if (row := self._row(key, current, pins, versions)) is not None:
                     folder = _folder_of(key, prefix, delimiter)
+                    empty_pages = 0
                     yield {"subdir": folder} if folder else row
             size = _PAGE_ROWS
             if after is not None and folder and after.startswith(folder):

@@ -56,7 +56,7 @@ def _version_1(call: S3Call) -> Response:
         *([("EncodingType", "url")] if page.is_encoded else []),
         ("IsTruncated", page.is_truncated),
     ]
-    if page.is_truncated and (delimiter or call.past_query):
+    if page.is_truncated and (delimiter or call.has_short_pages):
         head.append(("NextMarker", encode(page.last)))
     return page.render(head, call.owner, restored=restore_statuses(call))
 
@@ -128,8 +128,7 @@ class ObjectPage:
         # The request is sent even for max-keys=0, to check that the bucket exists and the client may list it.
         parameters = {
             "limit": str(max(most, 1) + 1),
-            # A page of an earlier state can end inside a common prefix that it has not shown.
-            "marker": marker if call.past_query else common_prefix(marker, prefix, delimiter) or marker,
+            "marker": marker if call.has_short_pages else common_prefix(marker, prefix, delimiter) or marker,
             "prefix": prefix,
             "delimiter": delimiter,
             WRITE_TIMES: "true",

@@ -77,7 +77,7 @@ def delete_schedule(call: S3Call) -> Response:
 
 
 def in_object_layer(
-    call: S3Call, account: str, bucket: str, function: Callable[[ObjectStore, ObjectRequest], _T]
+    call: S3Call, account: str, bucket: str, function: Callable[[ObjectStore, ObjectRequest], _T], method: str = "HEAD"
 ) -> _T:
     """Returns the result of a function that the object layer runs with the system's permissions. Raises S3Error."""
     results: list[_T] = []
@@ -90,7 +90,7 @@ def in_object_layer(
         return responding(operation, objects.store, request)
 
     facts = {keys.OBJECT_CALL: execute}
-    response = call.subrequest("HEAD", account=account, bucket=bucket, is_authorized=True, facts=facts)
+    response = call.subrequest(method, account=account, bucket=bucket, is_authorized=True, facts=facts)
     if not response.is_success:
         raise call.failure(response)
     response.discard()
@@ -106,6 +106,7 @@ def _change(call: S3Call, change: Callable[[BucketSnapshots], object]) -> None:
         call.account,
         call.bucket,
         lambda store, request: change(BucketSnapshots(store, request.environ, request.path)),
+        "POST",  # The filter read_only refuses it.
     )
 
 

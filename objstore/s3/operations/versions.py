@@ -6,10 +6,13 @@ page begins (object_layer/listings.py).
 
 from __future__ import annotations
 
+from urllib.parse import unquote
+
 from objstore.core.errors import BadRequest, BodyTooLarge
 from objstore.core.listing import WRITE_TIMES
 from objstore.core.names import quoted
 from objstore.core.timestamp import ZERO, Timestamp
+from objstore.core.undo import NEXT_MARKER
 from objstore.core.version_names import parse_id
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -67,14 +70,16 @@ def list_versions(call: S3Call) -> Response:
     prefix, delimiter = query.get("prefix", ""), query.get("delimiter", "")
     limit = limit_of(call, "max-keys", call.settings.max_bucket_listing)
     is_encoded = is_url_encoded(call)
-    marker, position = common_prefix(key_marker, prefix, delimiter), ""
+    marker, position = key_marker if call.has_short_pages else common_prefix(key_marker, prefix, delimiter), ""
     if not marker:
         marker, position = key_marker, _position(call, key_marker) if id_marker == _NULL else id_marker or ""
     try:
         parse_id(position or _NULL)
     except BadRequest:
         raise invalid_argument("version-id-marker", id_marker, "The version id is not valid.") from None
-    rows = _rows(call, max(limit, 1) + 1, prefix, marker=marker, version_marker=position, delimiter=delimiter)
+    rows, next_marker = _page(
+        call, max(limit, 1) + 1, prefix, marker=marker, version_marker=position, delimiter=delimiter
+    )
     page = rows[:limit]
     is_truncated = 0 < limit < len(rows)
 
@@ -90,6 +95,9 @@ def list_versions(call: S3Call) -> Response:
         head.append(("NextKeyMarker", encode(last["name"] if "name" in last else last["subdir"])))
         if "name" in last:
             head.append(("NextVersionIdMarker", _position_of(last)))
+    elif next_marker and limit:
+        is_truncated = True
+        head.append(("NextKeyMarker", encode(next_marker)))
     head += [
         ("MaxKeys", limit),
         *([("Delimiter", encode(delimiter))] if delimiter else []),
@@ -103,15 +111,15 @@ def list_versions(call: S3Call) -> Response:
     return Response(HTTPStatus.OK, {"content-type": "application/xml"}, body)
 
 
-def _rows(call: S3Call, limit: int, prefix: str, **others: str) -> list[Row]:
-    """Returns the rows of one page of the versions listing. Raises S3Error."""
+def _page(call: S3Call, limit: int, prefix: str, **others: str) -> tuple[list[Row], str]:
+    """Returns the rows of one page of the versions listing, and the next marker if it ends early. Raises S3Error."""
     parameters = {"limit": str(limit), "prefix": prefix, WRITE_TIMES: "true", **others}
     query = "&".join([f"{name}={quoted(value)}" for name, value in parameters.items() if value])
     response = call.subrequest("GET", query=f"versions&format=json&{query}", facts={keys.ACCEPTS_ROWS: True})
     if not response.is_success:
         raise call.failure(response)
     try:
-        return rows_of(response)
+        return rows_of(response), unquote(response.headers.get(NEXT_MARKER, ""))
     except (ValueError, BodyTooLarge):
         raise S3Error("InternalError") from None
 
@@ -138,7 +146,7 @@ def _position(call: S3Call, key: str) -> str:
     position = ""
     while True:
         limit = call.settings.max_bucket_listing
-        rows = _rows(call, limit, key, marker=key if position else "", version_marker=position)
+        rows, _ = _page(call, limit, key, marker=key if position else "", version_marker=position)
         own = [row for row in rows if row.get("name") == key]
         for row in own:
             if row["version_id"] == _NULL:

@@ -134,6 +134,24 @@ def test_pages_and_common_prefixes_are_those_of_the_bucket_at_that_time(bucket, 
     assert list(pages("s")) == wanted
 
 
+@pytest.mark.parametrize(
+    ("query", "marker", "next_marker"), [("", "marker", "NextMarker"), ("versions&", "key-marker", "NextKeyMarker")]
+)
+def test_a_page_ends_early_among_keys_that_the_snapshot_lacks(bucket, monkeypatch, query, marker, next_marker):
+    monkeypatch.setattr(reads, "_PAGE_ROWS", 2)
+    monkeypatch.setattr(reads, "_EMPTY_PAGES_MAX", 1)
+    bucket.put("a/3", b"")
+    bucket.snapshot()
+    for key in ("a/1", "a/2", "b/1"):
+        bucket.put(key, b"")
+    pages, after = [], [""]
+    while after:
+        page = bucket("GET", f"?{query}delimiter=%2F&{marker}={quote(after[0], safe='')}", at="s")
+        pages.append([each for each in page.texts("Prefix") if each])
+        after = page.texts(next_marker)
+    assert (pages[0], sum(pages, [])) == ([], ["a/"])
+
+
 def test_a_snapshot_follows_the_link_that_the_swift_api_has_moved(bucket):
     old = bucket.put("k", b"old")
     new = bucket.put("k", b"new")
