@@ -35,6 +35,8 @@ from objstore.http.wsgi.response import Response, page, response_for_error
 
 REMOVAL_HEADER = "x-objstore-removal"
 """The response header that distinguishes a refused removal from a lack of permission. Its value is `refused`."""
+KEEPS_CONTENT = "objstore.keeps_content"
+"""Present if this write stores the content and the metadata that the object already has, and so removes nothing."""
 _POLICY_KEY = "HTTP_X_BACKEND_STORAGE_POLICY_INDEX"
 
 
@@ -124,6 +126,8 @@ def is_unavailable(info: ContainerInfo) -> bool:
 
 def check_removal(removal: ObjectRemoval) -> RemovalRefused | None:
     """Returns the first objection of a rule, or None if the object may be removed."""
+    if removal.is_replacement and KEEPS_CONTENT in (removal.environ or {}):
+        return None
     for rule in RULES:
         if rule.guards(*removal.names[:2], removal.container):
             try:

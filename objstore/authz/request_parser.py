@@ -55,6 +55,7 @@ _SETTINGS = (
     # A read list opens every object, which no bucket ACL of S3 can do.
     ("CONTAINER_READ", _ACCESS_LIST),
     ("CONTAINER_WRITE", _ACCESS_LIST),
+    ("VERSIONS_TRASH_", Permission("s3:PutLifecycleConfiguration", GrantedBy.ACCOUNT_RIGHTS)),
     ("VERSIONS_ENABLED", Permission("s3:PutBucketVersioning")),
     # These make the system write to, and delete from, another container.
     ("VERSIONS_", _ARCHIVE),

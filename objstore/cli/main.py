@@ -59,6 +59,8 @@ COMMANDS = {
     "rm": "delete objects, or containers with all their contents",
     "stat": "show the metadata of an account, a container or an object",
     "versions": "list the versions of an object, or restore one",
+    "restore": "return a versioned bucket to an earlier state",
+    "trash": "list, restore or purge deleted and overwritten objects",
     "expire": "set or clear the expiry time of an object",
     "tag": "show, add, change and remove the tags of an object or a container",
     "lock": "show or change the retention and the legal hold of an object",
@@ -68,7 +70,7 @@ COMMANDS = {
 }
 _OBJECT_COMMANDS = frozenset(
     {"bucket", "ls", "cp", "rm", "stat", "versions", "expire", "tag", "lock", "temp-url", "access", "share"}
-)
+) | {"restore", "trash"}
 _UNRECORDED = _OBJECT_COMMANDS | {"status", "ready", "iam", "import"}
 """The commands without an audit record: health checks, and clients whose requests the proxy records."""
 _WITH_VARIABLES = frozenset({"up", "init"})

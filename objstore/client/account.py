@@ -61,11 +61,13 @@ class Account:
     """One account. Every method raises ClientError, whose subclass RequestRefused carries the status.
 
     at: The time, in Unix seconds, as of which objects are read, listed and copied, or '' for the present.
+    version_id: The version of an object that is read and copied, or '' for the current one.
     """
 
-    def __init__(self, session: Session, at: str = "") -> None:
+    def __init__(self, session: Session, at: str = "", version_id: str = "") -> None:
         self.session = session
         self.at = at
+        self._selector = {AT: at} if at else {"version-id": version_id} if version_id else {}
         self._info: Mapping[str, Any] | None = None
 
     @property
@@ -89,7 +91,7 @@ class Account:
             yield response
 
     def _dated(self, query: Mapping[str, str] | None = None) -> Mapping[str, str] | None:
-        return {**(query or {}), AT: self.at} if self.at else query
+        return {**(query or {}), **self._selector} if self._selector else query
 
     def _checked(self, headers: Headers) -> Headers:
         if self.at and SHOWN_AT not in headers:

@@ -40,6 +40,10 @@ class RemoteLocation:
         """The prefix of the names of all objects below this location."""
         return self.name if self.is_directory else f"{self.name}/"  # A container's prefix is ''.
 
+    def covers(self, name: str) -> bool:
+        """Returns whether an object of the container is this location, or is below it."""
+        return name == self.name or name.startswith(self.below)
+
     def child(self, relative: str) -> RemoteLocation:
         return RemoteLocation(self.container, self.below + relative)
 

@@ -17,6 +17,18 @@ SHOWN_AT = "x-objstore-at"
 NEXT_MARKER = "x-objstore-next-marker"
 """The percent-encoded marker at which a short page continues. Such a page can be empty."""
 NOW = "now"
+CHANGES = "changes"
+"""The parameter of a listing with AT that lists what a restore would change. With the value TRASH, it lists the last
+version that each key has lost."""
+TRASH = "trash"
+RESTORE = "restore"
+"""The parameter of a PUT with version-id that adds the version again as a new one."""
+IF_LATEST = "if-latest"
+"""The parameter of such a PUT, or of a DELETE, with the `latest` of the key's row in the listing of CHANGES."""
+RESTORED_PARAMETER = "restored"
+"""In the etag column of a restored version's row: the id of the version that it restores."""
+BODY_OF_PARAMETER = "body_of"
+"""In the same column: the id of the version whose body it shares (object_layer/versions/shared_bodies.py)."""
 _is_seconds = re.compile(r"[0-9]{1,10}(\.[0-9]{1,9})?").fullmatch
 
 

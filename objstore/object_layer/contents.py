@@ -210,9 +210,7 @@ def mark_null(put: Environ, etag: str) -> None:
 def copy_into_put(put: Environ, found: SubResponse) -> None:
     """Copies the body and all metadata of an object into the environ of a PUT."""
     headers = found.headers
-    for name, value in headers.items():
-        if name not in _NOT_COPIED and not name.startswith("x-backend-"):
-            put.setdefault(environ_key(name), value)
+    copy_metadata(put, headers)
     _set_content_type(put, headers.get("content-type", ""))
     link = {stored: headers[shown] for shown, stored in LINK_HEADERS.items() if shown in headers}
     if link:
@@ -220,9 +218,16 @@ def copy_into_put(put: Environ, found: SubResponse) -> None:
     length = int(headers.get("content-length", "0"))
     put["CONTENT_LENGTH"] = str(length)
     put["wsgi.input"] = IteratorInput(found.body, length) if length else BytesInput()
-    # The metadata was accepted before, possibly through S3, which allows longer values than the cluster's limit.
-    put[keys.META_VALUE_LENGTH] = _META_BYTES_MAX
     put["HTTP_ETAG"] = headers.get("etag", "").strip('"')
+
+
+def copy_metadata(write: Environ, headers: Mapping[str, str]) -> None:
+    """Copies the metadata in an object's response headers into the environ of a PUT or POST."""
+    for name, value in headers.items():
+        if name not in _NOT_COPIED and not name.startswith("x-backend-"):
+            write.setdefault(environ_key(name), value)
+    # The metadata was accepted before, possibly through S3, which allows longer values than the cluster's limit.
+    write[keys.META_VALUE_LENGTH] = _META_BYTES_MAX
 
 
 def _set_content_type(put: Environ, stored: str) -> None:

@@ -50,7 +50,7 @@ def of_change(
     event = event._replace(
         at=(at if at.is_set() else now).internal,
         time=event_time(now),
-        version=event.version or headers.get(VERSION_ID.lower()),
+        version=headers.get(VERSION_ID.lower()) or event.version,
     )
     if event.name not in rules.CREATED_EVENTS:
         return event

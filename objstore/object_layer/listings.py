@@ -24,7 +24,7 @@ from objstore.object_layer.listing_rows import pop_parameters, rewrite_listing, 
 from objstore.object_layer.request import ObjectRequest
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.subrequests import list_page
-from objstore.object_layer.versions.listing import merged, show_current, version_of_row
+from objstore.object_layer.versions.listing import VERSION_PARAMETERS, merged, show_current, version_of_row
 
 _ID_CHARACTERS = frozenset("0123456789._abcdef")
 """The characters that occur in inverted timestamps."""
@@ -70,7 +70,7 @@ def of_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:
         current = [*(row for row in links if row["name"] == after and version_of_row(row, container)), *current]
     rows = merged(current, versions, container, count, reverse=reverse, after=after, is_s3=is_s3)
     for row in rows:
-        if (null := pop_parameters(row, (NULL_PARAMETER,))) and is_s3:
+        if NULL_PARAMETER in (null := pop_parameters(row, VERSION_PARAMETERS)) and is_s3:
             row["position"], row["version_id"] = row["version_id"], NULL
             if is_plain_time(null[NULL_PARAMETER]):
                 row["written"] = null[NULL_PARAMETER]

@@ -66,7 +66,7 @@ def put(store: ObjectStore, request: ObjectRequest) -> SubResponse:
         environ.pop("HTTP_X_DELETE_AT", None)  # A copy has taken it from its source.
     else:
         _check_swift_headers(environ)
-    if not request.version_id:  # Otherwise the PUT makes an existing version current.
+    if not request.version_id or request.adds_again:  # Otherwise the PUT makes an existing version current.
         lock = VersionLock.load(environ.pop(REQUESTED_LOCK_KEY, None))
         default = DefaultRetention.load(request.info.sysmeta[BUCKET_LOCK])
         if lock.retention is None and default is not None:

@@ -11,6 +11,7 @@ from objstore.core.http.headers import is_true
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.core.timestamp import Timestamp
+from objstore.core.undo import RESTORE
 from objstore.core.version_names import NULL, version_name, versions_container
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -50,6 +51,11 @@ class ObjectRequest(NamedTuple):
     def has_versions(self) -> bool:
         """Whether the container uses the object versioning API, whether versioning is enabled or suspended."""
         return bool(self.info.sysmeta.get("versions-container"))
+
+    @property
+    def adds_again(self) -> bool:
+        """Whether this PUT restores the version that it names as a new version, instead of moving the link."""
+        return query.parameter(self.environ, RESTORE) is not None
 
     def authorize(self) -> None:
         """Checks the client's permissions before steps that use the system's (CVE-2015-1856).

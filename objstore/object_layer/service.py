@@ -24,7 +24,7 @@ from objstore.core.events.rules import NOTIFICATIONS
 from objstore.core.events.watchers import WATCHED
 from objstore.core.names import ClientPath
 from objstore.core.object_lock import LockRefused
-from objstore.core.undo import AT
+from objstore.core.undo import AT, CHANGES
 from objstore.core.uploads import BUCKET_FLAG, UPLOAD_ID
 from objstore.core.version_names import NULL, parse_id
 from objstore.http.status import HTTPStatus
@@ -44,7 +44,7 @@ from objstore.object_layer.request import ObjectRequest, is_enabled
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.subrequests import internal_environ, path_of
 from objstore.object_layer.uploads import StoredUpload, UploadContainer
-from objstore.object_layer.versions import deletions, past, reads, writes
+from objstore.object_layer.versions import deletions, past, reads, restore, writes
 from objstore.object_layer.versions.key import with_version
 from objstore.runtime.clock import Clock
 from objstore.wire.object_change import REPLACED_UPLOAD
@@ -170,7 +170,8 @@ class ObjectService:
             execute = partial(optional_events.watched, request, execute, self._read, self._store.clock)
         if NOTIFICATIONS in info.sysmeta:
             execute = partial(events.notified, request, execute, self._read, self._store.clock)
-        if not info.sysmeta.get(BUCKET_FLAG) or (is_enabled(info) and not request.version_id):
+        is_of_version = request.version_id and environ["REQUEST_METHOD"] == "DELETE"
+        if not info.sysmeta.get(BUCKET_FLAG) or (is_enabled(info) and not is_of_version):
             return execute()  # The bucket has had no uploads, or the old object remains as a version.
         # With versions or during a move, the write itself does not meet the object that it removes.
         is_direct = not (request.has_versions or info.has_legacy_versions or info.is_moving)
@@ -235,7 +236,9 @@ def responding(operation: Operation, store: ObjectStore, request: ObjectRequest)
 
 
 def _listing_of(request: ObjectRequest, ordinary: Operation) -> Operation:
-    return ordinary if parameter(request.environ, AT) is None else past.list_objects
+    if parameter(request.environ, AT) is None:
+        return ordinary
+    return past.list_objects if parameter(request.environ, CHANGES) is None else restore.list_changes
 
 
 def _without_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:

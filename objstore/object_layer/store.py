@@ -14,10 +14,12 @@ from typing import NamedTuple
 
 from objstore.authz.object_lock import ROLLS_BACK
 from objstore.authz.original_time import take_original_time
+from objstore.authz.removal import KEEPS_CONTENT
 from objstore.core import uploads
+from objstore.core.encryption import ENCRYPTION
 from objstore.core.names import ClientPath
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import CHOSEN_ID, ID_TAKEN
+from objstore.core.version_names import CHOSEN_ID, ID_TAKEN, follow_up_timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import ConflictRule, Environ, WSGIApp
@@ -26,9 +28,10 @@ from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse, call
-from objstore.object_layer.contents import WriteContent
+from objstore.object_layer.contents import WriteContent, copy_metadata
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
-from objstore.object_layer.order import AsNewVersion, Committing, Order, next_version_id, timestamp_for
+from objstore.object_layer.links import SYSMETA
+from objstore.object_layer.order import AsNewVersion, Committing, Exactly, Order, next_version_id, timestamp_for
 from objstore.object_layer.request import version_of
 from objstore.object_layer.subrequests import internal_environ, list_rows, path_of, read_current
 from objstore.runtime.clock import Clock
@@ -247,6 +250,17 @@ class ObjectStore:
         if rolls_back:
             delete[ROLLS_BACK] = True
         return self._send(delete, order)
+
+    def touch(self, environ: Environ, name: ClientPath, found: NameState) -> WriteResult:
+        """Repeats an object's metadata in a conditional POST, which conflicts if the object has changed since `found`.
+
+        Clients see no change, but a conditional write that has read the object before has to read it again.
+        """
+        post = internal_environ(environ, "POST", path_of(name))
+        posted = (pair for pair in found.headers.items() if not pair[0].startswith(SYSMETA) or pair[0] == ENCRYPTION)
+        copy_metadata(post, dict(posted))
+        post |= {keys.CONDITION: lambda: None, KEEPS_CONTENT: True}
+        return self._send(post, Exactly(follow_up_timestamp(found.changed)))
 
     def delete_as_client(self, environ: Environ, order: Order) -> WriteResult:
         """Executes a client's own DELETE, with its permissions and its condition."""

@@ -180,6 +180,9 @@ class InfoCache:
     def check_lock_support(self, policy_index: int | None) -> None:
         servers.check_support(self._services, policy_index)
 
+    def keeps_shared_bodies(self, policy_index: int, *, asks_servers: bool) -> bool:
+        return servers.keeps_shared_bodies(self._services, policy_index, asks_servers=asks_servers)
+
     @contextmanager
     def changing(self, account: str, container: str | None = None) -> Iterator[None]:
         """Wraps a write to an account or container, and invalidates its cached info in all workers of this node."""

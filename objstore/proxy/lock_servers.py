@@ -1,4 +1,4 @@
-"""What object lock needs to know about the object servers: their time, and whether they enforce locks."""
+"""What object lock and restores need to know about the object servers: their time, and what their release supports."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from objstore.peers.exchange import BackendRequest, wait_for_completed
 from objstore.proxy.services import RingLocation, Services
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
-from objstore.wire.object_lock import ENFORCES_LOCKS
+from objstore.wire.object_lock import ENFORCES_LOCKS, KEEPS_SHARED_BODIES
 
 _TIMEOUT_S = 5.0
 _OPTIONS = BackendRequest("OPTIONS", "/0", [("Host", "localhost")])
@@ -33,12 +33,25 @@ def check_support(services: Services, policy_index: int | None) -> None:
     if not (services.settings.is_strong and place.settings.is_strong):
         why = "Object lock needs strong consistency. Set consistency = strong for the cluster and the storage policy."
         raise LockRefused("NotImplemented", why)
-    nodes = [ReplicaLocation(device) for device in place.ring.devices if device is not None]
-    servers = list({node.address: node for node in nodes}.values())
+    servers = _servers(place)
     outdated = [headers for headers in _options(services, servers, False).values() if ENFORCES_LOCKS not in headers]
     if outdated:
         why = f"{len(outdated)} of {len(servers)} object servers run a release without object lock. Upgrade them first."
         raise LockRefused("NotImplemented", why)
+
+
+def keeps_shared_bodies(services: Services, policy_index: int, *, asks_servers: bool) -> bool:
+    """Implements InfoService. An object server stands for its node, whose proxy and daemons delete versions."""
+    place = services.object_place(policy_index, "account", "container", "object")
+    if not (services.settings.is_strong and place.settings.is_strong):
+        return False
+    responses = _options(services, _servers(place), False).values() if asks_servers else ()
+    return all(KEEPS_SHARED_BODIES in headers for headers in responses)
+
+
+def _servers(place: RingLocation) -> list[ReplicaLocation]:
+    nodes = [ReplicaLocation(device) for device in place.ring.devices if device is not None]
+    return list({node.address: node for node in nodes}.values())
 
 
 def _options(

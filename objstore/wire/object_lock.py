@@ -18,6 +18,8 @@ from collections.abc import Callable, Mapping
 from objstore.core.object_lock import LOCK
 from objstore.wire.object_change import is_replicated
 
+KEEPS_SHARED_BODIES = "x-objstore-shared-bodies"
+"""In the response to OPTIONS: this release does not delete a body that a restored version shares."""
 ENFORCES_LOCKS = "x-objstore-object-lock"
 CHECKED = ("X-Backend-Objstore-Removal", "checked")
 UNCHECKED = "The object has a lock, and the sender of this request has not checked it."

@@ -48,7 +48,7 @@ def bucket(commands):
 def test_settings_apply_to_s3_clients(commands, s3, bucket):
     shown = json.loads(commands.ok("bucket", "create", bucket, "--quota", "1 KiB", "--versioning", "--json"))
     settings = {"quota": 1024, "versioning": "on", "public": "no", "encryption": "off", "website": None, "lock": "off"}
-    assert shown == {"name": bucket, "objects": 0, "bytes": 0, "policy": "gold", **settings}
+    assert shown == {"name": bucket, "objects": 0, "bytes": 0, "policy": "gold", "trash": None, **settings}
     assert bucket in [row["name"] for row in json.loads(commands.ok("bucket", "list", "--json"))]
     assert b"BucketAlreadyExists" in s3("PUT", f"/{bucket}", user="stranger")[1]
     assert b"<Status>Enabled<" in s3("GET", f"/{bucket}?versioning")[1]

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
-from objstore.admin.buckets import encryption, object_lock, public_access, website
+from objstore.admin.buckets import encryption, object_lock, public_access, trash, website
 from objstore.admin.buckets.s3_client import S3Client, response_document
 from objstore.core.quota import limit_of
 from objstore.core.sizes import describe_size, parse_size
@@ -90,6 +90,16 @@ SETTINGS: tuple[BucketSetting[Any], ...] = (
         _read_quota,
         _write_quota,
         lambda size_bytes: "none" if size_bytes is None else describe_size(size_bytes),
+    ),
+    BucketSetting(
+        "trash",
+        "DAYS|off",
+        "keep deleted and overwritten objects for a period such as 7d",
+        trash.parse_days,
+        lambda s3, bucket: trash.read_days(s3.account, bucket),
+        lambda s3, bucket, days: trash.write_days(s3.account, bucket, days),
+        trash.describe_days,
+        implied="7d",
     ),
     BucketSetting(
         "versioning",

@@ -12,12 +12,14 @@ from datetime import UTC, date, datetime
 
 from objstore.admin.buckets.lifecycle import preview, read_rules, write_rules
 from objstore.admin.buckets.s3_client import S3Client
+from objstore.admin.buckets.trash import describe_days, read_days
 from objstore.cli.login import add_arguments as add_login
 from objstore.cli.objects.bucket_rules import RuleActions, check_options
 from objstore.cli.objects.remote import bucket_name, printable, with_s3
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.core.lifecycle.plan import LifecycleAction
 from objstore.core.lifecycle.rules import DAY_S, LifecycleRule, LifecycleRules
+from objstore.core.lifecycle.trash import Trash
 from objstore.core.sizes import describe_size
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.lifecycle_document import render_rules, rules_of_document
@@ -101,6 +103,8 @@ def _show(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> in
         terminal.say(json.dumps(asdict(rule)) if arguments.json else printable(_describe(rule)))
     if not rules and not arguments.json:
         terminal.say(printable(f"the bucket {arguments.bucket} has no lifecycle rules"))
+    if not arguments.json and (days := read_days(s3.account, arguments.bucket)):
+        terminal.say(f"the trash keeps noncurrent versions for {describe_days(days)}, unless a rule keeps them longer")
     return OK
 
 
@@ -119,6 +123,8 @@ def _list_removals(
     s3: S3Client, rules: Sequence[LifecycleRule], arguments: argparse.Namespace, terminal: Terminal
 ) -> int:
     count = size_bytes = 0
+    if days := read_days(s3.account, arguments.bucket):
+        rules = Trash(days, 0.0).extended(rules)
     for each in preview(s3, arguments.bucket, LifecycleRules(rules), time.time() + (arguments.in_days or 0) * DAY_S):
         count, size_bytes, verb = count + 1, size_bytes + each.size_bytes, _VERBS[each.action]
         if arguments.json:

@@ -76,6 +76,14 @@ def bucket_name(text: str) -> str:
     return where.container
 
 
+def bucket_place(text: str) -> RemoteLocation:
+    """Parses a bucket, optionally with an object or a folder, as an argparse type."""
+    where = place(text.removeprefix("s3://"))
+    if not where.container:
+        raise argparse.ArgumentTypeError(f"{text!r}: expected the name of a bucket")
+    return where
+
+
 def place(text: str) -> RemoteLocation:
     """Parses a container or object location, as an argparse type."""
     try:

@@ -47,7 +47,7 @@ class CopyPlanner:
         self._options = options
         self._uploader = Uploader(account, workers, options.upload)
         self._downloader = Downloader(self._sources, workers, always=options.always)
-        self._server = ServerCopier(account, workers, always=options.always, at=options.at)
+        self._server = ServerCopier(account, workers, always=options.always)
 
     def jobs(self, sources: Sequence[str], destination: str) -> Jobs:
         """Returns the jobs of a copy.
@@ -220,10 +220,12 @@ class CopyPlanner:
         self, source: RemoteLocation, to: RemoteLocation, row: ListingEntry, other: ListingEntry | None
     ) -> TransferJob:
         existing: RemoteObjectInfo | None = info_of_row(other) if other is not None else None
-        return TransferJob(str(source), str(to), row.size_bytes, partial(self._server.copy, source, to, existing))
+        return TransferJob(
+            str(source), str(to), row.size_bytes, partial(self._server.copy, source, to, existing, self._sources)
+        )
 
     def _copy_one(self, source: RemoteLocation, to: RemoteLocation) -> JobResult:
-        return self._server.copy(source, to, head_object(self._account, to))
+        return self._server.copy(source, to, head_object(self._account, to), self._sources)
 
 
 def _last_part(place: RemoteLocation) -> str:

@@ -19,20 +19,25 @@ from objstore.client.transfer.workers import JobResult, JobStatus, Workers
 
 
 class ServerCopier:
-    def __init__(self, account: Account, workers: Workers, *, always: bool = False, at: str = "") -> None:
-        """at: The time as of which the sources are read, as in Account."""
+    def __init__(self, account: Account, workers: Workers, *, always: bool = False) -> None:
         self._account = account
-        self._sources = Account(account.session, at) if at else account
         self._workers = workers
         self._always = always
         self._containers = DestinationContainers(account)
 
-    def copy(self, source: RemoteLocation, to: RemoteLocation, there: RemoteObjectInfo | None) -> JobResult:
-        """Copies an object. `there` describes the existing destination, if known. Raises ClientError."""
-        info = head_object(self._sources, source)
+    def copy(
+        self, source: RemoteLocation, to: RemoteLocation, there: RemoteObjectInfo | None, reader: Account | None = None
+    ) -> JobResult:
+        """Copies an object. Raises ClientError.
+
+        there: The existing destination, if known.
+        reader: The account as of the time or version that is copied, unless that is the current one.
+        """
+        reader = reader or self._account
+        info = head_object(reader, source)
         if info is None:
             raise ClientError(f"{source}: no such object")
-        if source == to and not self._sources.at:
+        if source == to and not reader.at:
             raise ClientError(f"{source}: cannot copy an object onto itself")
         if there is not None and there.is_manifest and not there.is_sure:
             there = head_object(self._account, to)
@@ -41,19 +46,19 @@ class ServerCopier:
             return JobResult(JobStatus.SKIPPED, str(source), str(to), info.size_bytes)
         self._workers.progress.resize(info.size_bytes)
         self._containers.ensure(to.container, prefix=to.name)
-        etag = self._copy_large(source, to, info) if info.is_manifest else self._copy(source, to)
+        etag = self._copy_large(reader, source, to, info) if info.is_manifest else self._copy(reader, source, to)
         is_verified = not info.is_joined
         if is_verified and etag and etag != info.etag:
             raise ClientError(f"{source}: the object changed during the copy; copy it again")
         return JobResult(JobStatus.COPIED, str(source), str(to), info.size_bytes, is_verified=is_verified)
 
-    def _copy(self, source: RemoteLocation, to: RemoteLocation) -> str:
+    def _copy(self, reader: Account, source: RemoteLocation, to: RemoteLocation) -> str:
         """Copies an object with one request, and returns the ETag of the copy."""
         with self._workers.slots:
-            return self._sources.copy(source.path, to.path)
+            return reader.copy(source.path, to.path)
 
-    def _copy_large(self, source: RemoteLocation, to: RemoteLocation, info: RemoteObjectInfo) -> str:
-        pieces = fetch_segments(self._sources, source)
+    def _copy_large(self, reader: Account, source: RemoteLocation, to: RemoteLocation, info: RemoteObjectInfo) -> str:
+        pieces = fetch_segments(reader, source)
         segments = to.segments_container
         self._containers.ensure(segments, like=to.container, prefix=to.name)
         prefix = f"{segments_prefix(to.name)}copy-{info.etag}/"

@@ -302,9 +302,10 @@ export class Account {
      * @param {string} container
      * @param {string} name
      * @param {AbortSignal} [signal]
+     * @param {string} [version]
      */
-    async content(container, name, signal) {
-        return (await this.ask("GET", `${container}/${name}`, { signal })).blob();
+    async content(container, name, signal, version) {
+        return (await this.ask("GET", `${container}/${name}`, { signal, query: version ? { "version-id": version } : {} })).blob();
     }
 
     /**
@@ -391,13 +392,14 @@ export class Account {
     }
 
     /**
-     * Makes an earlier version the current one.
+     * Adds an earlier version again as the newest one. While versioning is suspended, the old one becomes current.
      *
      * @param {string} container
      * @param {VersionRow} version
      */
     async restore(container, version) {
-        await this.ask("PUT", `${container}/${version.name}`, { query: { "version-id": version.version_id } });
+        const asNew = /** @type {Record<string, string>} */ ((await this.summary(container)).is_versioned ? { restore: "" } : {});
+        await this.ask("PUT", `${container}/${version.name}`, { query: { "version-id": version.version_id, ...asNew } });
     }
 
     /** @param {string} container */

@@ -21,16 +21,18 @@ const KEPT_MS = 60000;
  * @param {string} bucket
  * @param {ObjectRow} row
  * @param {boolean} canSign whether the session can sign a temporary URL, with which the browser streams the object to a file
+ * @param {string} [version] the id of a version other than the current one, which no temporary URL can name
  */
-export async function downloadObject(account, bucket, row, canSign) {
+export async function downloadObject(account, bucket, row, canSign, version) {
     if (canSign) {
         location.assign(await account.link(bucket, row.name)); // The response is an attachment, so the page stays.
         return;
     }
-    await withProgress(aws(account, bucket, "s3", "cp", `s3://${bucket}/${row.name}`, "."), async (say, signal) => {
+    const words = version ? ["s3api", "get-object", "--bucket", bucket, `--key=${row.name}`, "--version-id", version, "FILE"] : ["s3", "cp", `s3://${bucket}/${row.name}`, "."];
+    await withProgress(aws(account, bucket, ...words), async (say, signal) => {
         checkLimits([row]);
         say(`Downloading ${sizeText(row.bytes)} …`);
-        save(await account.content(bucket, row.name, signal), row.name.split("/").at(-1) || "object");
+        save(await account.content(bucket, row.name, signal, version), row.name.split("/").at(-1) || "object");
     });
 }
 

@@ -7,6 +7,7 @@ import { deletedList, deletedObjects } from "./deleted_objects.js";
 import { commandNote, confirmRemoval, openForm } from "./dialogs.js";
 import { element, icon, iconButton, nameOf, searchField } from "./dom.js";
 import { downloadArchive, downloadObject } from "./downloads.js";
+import { earlierState } from "./earlier_state.js";
 import { openObject } from "./object_dialog.js";
 import { removeBelow, removeObjects } from "./removal.js";
 import { orIfForbidden } from "./requests.js";
@@ -46,7 +47,7 @@ export function addressOf(account, container, folder = "") {
  * @returns {import("./workspace.js").View}
  */
 export function objectsView(account, uploads, container, folder) {
-    const search = searchField("Filter by prefix", () => (selection.clear(), void (showsDeleted.checked ? deleted : list).load()));
+    const search = searchField("Filter by prefix", () => (selection.clear(), void shownList().load()));
     const selection = new Selection(() => list.rows, showSelection);
     const badges = element("span", { class: "badges" });
     /** @type {Abilities} */
@@ -55,6 +56,8 @@ export function objectsView(account, uploads, container, folder) {
     const showsDeleted = element("input", { type: "checkbox", change: showList });
     const ofVersions = element("label", { class: "check", hidden: true }, showsDeleted, "Show deleted objects");
     const deleted = deletedList(account, container, folder, () => search.input.value, may);
+    const earlier = earlierState(account, container, folder, { filter: () => search.input.value, addressOf: (name) => addressOf(account, container, name), changed: showList });
+    const ofEarlier = element("div", { class: "buttons", hidden: true }, earlier.back, earlier.restore);
     const described = describe();
     let [timer, moveTimer] = [0, 0];
     /** @type {HTMLElement | null} The note of an empty list, which is kept because it may cost requests. */
@@ -90,10 +93,23 @@ export function objectsView(account, uploads, container, folder) {
         return element("div", { class: "nothing" }, icon("upload"), text);
     }
 
+    function shownList() {
+        return earlier.isChosen() ? earlier.list : showsDeleted.checked ? deleted : list;
+    }
+
     function showList() {
-        const [shown, hidden] = showsDeleted.checked ? [deleted, list] : [list, deleted];
-        hidden.node.replaceWith(shown.node);
-        void shown.load();
+        selection.clear();
+        node.lastElementChild?.replaceWith(shownList().node);
+        showTools();
+        void shownList().load();
+    }
+
+    function showTools() {
+        const isEarlier = earlier.isChosen();
+        ofEarlier.hidden = !isEarlier;
+        ofVersions.hidden = earlier.field.hidden || isEarlier;
+        earlier.restore.hidden = !may.write;
+        ofWriters.forEach((button) => (button.hidden = !may.write || isEarlier));
     }
 
     /** Shows the badges, and hides the actions that the user has no right to. */
@@ -104,7 +120,7 @@ export function objectsView(account, uploads, container, folder) {
             const has = (/** @type {string} */ right) => summary.is_owner || summary.rights.includes(right) || !summary.rights.includes("read");
             Object.assign(may, { own: summary.is_owner, sign: summary.can_sign, write: has("write"), remove: has("delete"), lock: summary.has_object_lock === true });
             badges.replaceChildren(...badgesOf(summary, true));
-            ofVersions.hidden = !(summary.has_versions ?? summary.is_versioned);
+            earlier.field.hidden = !(summary.has_versions ?? summary.is_versioned);
             move.hidden = !summary.move;
             move.textContent = summary.move ? moveText(summary.move) : "";
         }
@@ -113,7 +129,7 @@ export function objectsView(account, uploads, container, folder) {
             moveTimer = window.setTimeout(() => node.isConnected && describe(), MOVE_MS);
         }
         ofBucket.hidden = !may.own;
-        ofWriters.forEach((button) => (button.hidden = !may.write));
+        showTools();
         if (summary && !may.own && !folder) {
             // IAM users and roles are never owners, but their policies may let them change the settings.
             access.hidden = true;
@@ -215,7 +231,7 @@ export function objectsView(account, uploads, container, folder) {
     }
 
     function refresh() {
-        const shown = showsDeleted.checked ? deleted : list;
+        const shown = shownList();
         if (shown.length <= REFRESHED_MAX) {
             void shown.load({ isSame: true });
         }
@@ -264,7 +280,7 @@ export function objectsView(account, uploads, container, folder) {
     );
     const newFolder = element("button", { type: "button", click: () => openNewFolder(account, container, folder) }, icon("add"), "New folder");
     const ofWriters = [newFolder, chooser("Upload folder", true), chooser("Upload files", false)];
-    const tools = element("div", { class: "bar tools" }, search.node, ofVersions, ...ofWriters);
+    const tools = element("div", { class: "bar tools" }, search.node, ofVersions, earlier.field, ofEarlier, ...ofWriters);
     const selectedCount = element("p", { role: "status" });
     const removeAll = element("button", { type: "button", "aria-label": "Delete the selection", click: removeSelected }, icon("remove"), "Delete");
     const selected = element(
@@ -284,7 +300,7 @@ export function objectsView(account, uploads, container, folder) {
         selected,
         list.node,
     );
-    void list.load();
+    showList();
     return {
         title: folder || container,
         node,

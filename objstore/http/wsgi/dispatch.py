@@ -19,7 +19,7 @@ from objstore.http.wsgi.write_channel import Commit, Lanes
 from objstore.runtime.disk.errors import disk_errors
 from objstore.wire import staging, write_batches
 from objstore.wire.consistency.times import CONSISTENCY, STRONG, TIMES
-from objstore.wire.object_lock import ENFORCES_LOCKS
+from objstore.wire.object_lock import ENFORCES_LOCKS, KEEPS_SHARED_BODIES
 
 Handler = Callable[[Request], Response]
 _IGNORE_WRITES = frozenset({"healthcheck", "recon"})
@@ -105,5 +105,7 @@ class BackendApp:
             return plain(HTTPStatus.INTERNAL_SERVER_ERROR, "Internal server error; see the server's log for details")
 
     def _options(self, request: Request) -> Response:
-        own = {CONSISTENCY: STRONG, ENFORCES_LOCKS: "yes"} if TIMES in self._handlers else {}
+        own = (
+            {CONSISTENCY: STRONG, ENFORCES_LOCKS: "yes", KEEPS_SHARED_BODIES: "yes"} if TIMES in self._handlers else {}
+        )
         return plain(HTTPStatus.OK, headers={"allow": self._allow, "server": self._server, **own})

@@ -199,6 +199,9 @@ class InfoService(Protocol):
     def check_lock_support(self, policy_index: int | None) -> None:
         """Raises LockRefused unless the cluster can keep object locks in a storage policy, or in the default one."""
 
+    def keeps_shared_bodies(self, policy_index: int, *, asks_servers: bool) -> bool:
+        """Returns whether a policy is strong and, with `asks_servers`, whether all nodes know shared bodies."""
+
 
 class DeletionService(Protocol):
     """The interface through which middleware adds to the expirer's queue."""

@@ -63,6 +63,7 @@ from objstore.object_layer.links import (
     store_link,
 )
 from objstore.object_layer.listing_rows import pop_parameters, rewrite_listing
+from objstore.object_layer.shared_bodies import read_joined
 
 SOURCE = "SYM"
 _SYS_TITLE = LINK_TARGET.title()
@@ -117,7 +118,7 @@ class Symlink:
     # Following links
 
     def _read(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
-        response = call(self._app, environ)
+        response = read_joined(self._app, environ)
         if not _is_link(response.header_list):
             start_response(response.status_line, response.header_list)
             return response.body
@@ -166,7 +167,7 @@ class Symlink:
             else:
                 location = quoted(next_path)
             hop = _next_hop(hop, link, path, next_path)
-            response = call(self._app, hop)
+            response = read_joined(self._app, hop)
             problem = _static_problem(response, link)
             if problem:
                 response.discard()

@@ -52,7 +52,7 @@ _NEVER_STORED = {
 _OTHER_OPERATIONS = {
     "PUT": ("multipart-manifest", "extract-archive", "version-id"),
     "POST": ("bulk-delete", "version-id"),
-    "DELETE": ("bulk-delete", "version-id"),
+    "DELETE": ("bulk-delete", "version-id", "if-latest"),
 }
 """Parameters that turn a write into a different operation. Such a request is refused, because dropping the parameter
 would perform a write that the client did not intend."""

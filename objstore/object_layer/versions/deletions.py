@@ -21,6 +21,8 @@ from objstore.object_layer.store import Applied, InDoubt, ObjectStore, WriteResu
 from objstore.object_layer.versions import promotion
 from objstore.object_layer.versions.commit import commit, new_id
 from objstore.object_layer.versions.key import KeyVersions, with_version
+from objstore.object_layer.versions.restore import with_latest_condition
+from objstore.object_layer.versions.sharing import guard_of_removal
 from objstore.wire.object_read import CHANGED
 
 CURRENT_ID = "X-Object-Current-Version-Id"
@@ -34,6 +36,7 @@ def delete(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     if is_null and not request.is_s3:
         return store.forward(request.environ)
     request.authorize()
+    with_latest_condition(key, request)
     at, result = _hide(key, request, is_null=is_null)
     if is_null and isinstance(result, Applied):
         key.remove_null(at)
@@ -77,7 +80,10 @@ def _delete_swift_version(key: KeyVersions, request: ObjectRequest) -> SubRespon
         is_unlinked = denied is None and current.version == at and key.unlink(current.stamp)
         if current.version is not None and not is_unlinked:
             shown[CURRENT_ID] = current.version.normal
-        response = request.respond(denied) if denied else key.store.forward(at_version(environ, key.path, at))
+        version = at_version(environ, key.path, at)
+        if guard := guard_of_removal(key.store, environ, key.path, at, version.get(keys.CONDITION)):
+            version[keys.CONDITION] = guard
+        response = request.respond(denied) if denied else key.store.forward(version)
     return SubResponse(response.status_line, [*response.header_list, *shown.items()], response.body)
 
 

@@ -16,6 +16,7 @@ from typing import NamedTuple
 from objstore.core.listing import WRITE_TIMES, Selection
 from objstore.core.names import ClientPath
 from objstore.core.timestamp import Timestamp
+from objstore.core.undo import RESTORED_PARAMETER
 from objstore.core.version_names import (
     AFTER_IDS,
     NULL,
@@ -31,7 +32,7 @@ from objstore.http.wsgi.listing_rows import Row
 from objstore.object_layer.listing_rows import pop_parameters
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.subrequests import list_page
-from objstore.object_layer.versions.listing import version_of_row
+from objstore.object_layer.versions.listing import VERSION_PARAMETERS, version_of_row
 
 _FEW_ROWS, _MANY_ROWS = 50, 1000
 """The size of a read grows from the first to the second while its rows are used."""
@@ -48,11 +49,13 @@ class ListedVersion(NamedTuple):
     id: Its id in the Swift API, which is `null` only for a current object that is not in the versions container.
     written: When it was written, in the form of an id. A null version's id is the time of its last POST instead.
     is_null: Whether S3 calls it `null`.
+    restores: The id of the version that it restores, or ''.
     """
 
     id: str
     written: str
     is_null: bool
+    restores: str
     row: Row
 
     @property
@@ -70,6 +73,14 @@ class KeyHistory:
     name: str
     versions: list[ListedVersion] = field(default_factory=list)
     current_id: str = ""
+
+    @property
+    def current(self) -> ListedVersion | None:
+        return next((version for version in self.versions if version.id == self.current_id), None)
+
+    def shows(self, version: ListedVersion) -> bool:
+        """Returns whether readers see a version, or a restore of it."""
+        return (current := self.current) is not None and version.id in (current.id, current.restores)
 
     def version_at(self, at: Timestamp) -> ListedVersion | None:
         """Returns the version that the key had at a time, or None if it did not exist."""
@@ -165,12 +176,15 @@ class BucketHistory:
             history = found[row["name"]] = KeyHistory(row["name"], [], linked or NULL)
             if linked is None:
                 written = datetime.fromisoformat(row["last_modified"]).replace(tzinfo=UTC).timestamp()
-                history.versions.append(ListedVersion(NULL, Timestamp.from_seconds(written).normal, True, row))
+                history.versions.append(ListedVersion(NULL, Timestamp.from_seconds(written).normal, True, "", row))
         for row in versions:
             if (parsed := parse_version_name(row["name"])) is not None:
                 name, version_id = parsed
-                null = pop_parameters(row, (NULL_PARAMETER,)).get(NULL_PARAMETER, "")
-                version = ListedVersion(version_id, null if is_plain_time(null) else version_id, bool(null), row)
+                marks = pop_parameters(row, VERSION_PARAMETERS)
+                null, restores = marks.get(NULL_PARAMETER, ""), marks.get(RESTORED_PARAMETER, "")
+                version = ListedVersion(
+                    version_id, null if is_plain_time(null) else version_id, bool(null), restores, row
+                )
                 (found.get(name) or found.setdefault(name, KeyHistory(name))).versions.append(version)
         return found
 

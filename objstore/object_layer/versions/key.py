@@ -46,6 +46,7 @@ from objstore.object_layer.store import (
     Written,
     is_gone,
 )
+from objstore.object_layer.versions.sharing import guard_of_removal
 
 _FIRST_ROWS = 10
 """The page size for listing an object's versions when only the newest is needed."""
@@ -182,6 +183,7 @@ class KeyVersions:
 
     def remove(self, at: Timestamp, *, condition: BeforeCommit | None = None, rolls_back: bool = False) -> WriteResult:
         """Deletes a version with the system's permissions. The options are those of ObjectStore.delete()."""
+        condition = guard_of_removal(self.store, self.environ, self.path, at, condition)
         return self.store.delete(self.environ, version_of(self.path, at), condition=condition, rolls_back=rolls_back)
 
     def remove_null(self, successor: Timestamp) -> None:

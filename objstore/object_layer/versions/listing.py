@@ -19,6 +19,7 @@ from urllib.parse import unquote
 
 from objstore.core.row_etag import joined, split
 from objstore.core.timestamp import Timestamp
+from objstore.core.undo import BODY_OF_PARAMETER, RESTORED_PARAMETER
 from objstore.core.version_names import (
     NULL,
     NULL_PARAMETER,
@@ -32,6 +33,8 @@ from objstore.core.version_names import (
 )
 
 Row = dict[str, Any]
+VERSION_PARAMETERS = (NULL_PARAMETER, RESTORED_PARAMETER, BODY_OF_PARAMETER)
+"""The parameters in the etag column of a version that clients do not see."""
 
 
 def version_of_row(row: Row, container: str) -> str | None:

@@ -41,12 +41,14 @@ def get(read: Callable[[ObjectRequest], SubResponse], store: ObjectStore, reques
     """Executes a GET or HEAD with the parameter AT. read() executes one that names a version."""
     if request.version_id:
         raise BadRequest("A request cannot name both a version and a time.")
-    at = _time_of(store, request)
+    at = time_of(store, request)
     for _ in range(_READ_ATTEMPTS):
         history = BucketHistory(store, request.environ, request.path, at)
         version = history.of_key(request.path.obj or "").version_at(at) if request.has_versions else None
         if version is None:
             denied = denial(Request(_of_version(request, NULL, NULL).environ), request.info.read_acl, request.info)
+            if denied is not None and denied.status == HTTPStatus.NOT_FOUND:
+                denied = page(HTTPStatus.FORBIDDEN)  # The right to list current objects does not reveal earlier ones.
             if denied is None and request.info.exists and not request.has_versions:
                 raise BadRequest(_NO_VERSIONS)
             raise OperationRefused(denied or page(HTTPStatus.NOT_FOUND))
@@ -80,14 +82,16 @@ def _of_version(request: ObjectRequest, version_id: str, shown_id: str) -> Objec
 
 def list_objects(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     """Executes the GET of a bucket with the parameter AT."""
-    at = _time_of(store, request)
-    return listing(store, request, at, lambda history: listed_row(history, history.version_at(at)))
+    at = time_of(store, request)
+
+    def show(history: KeyHistory) -> Row | None:
+        return None if (version := history.version_at(at)) is None else listed_row(history, version)
+
+    return listing(store, request, at, show)
 
 
-def listed_row(history: KeyHistory, version: ListedVersion | None) -> Row | None:
+def listed_row(history: KeyHistory, version: ListedVersion) -> Row:
     """Returns the row that shows a version as the object."""
-    if version is None:
-        return None
     modified = Timestamp.parse(version.written).isoformat
     return {**version.row, "name": history.name, "last_modified": modified, "version_id": version.id}
 
@@ -115,5 +119,5 @@ def listing(
     return call(partial(send_listing, response, rows), request.environ)
 
 
-def _time_of(store: ObjectStore, request: ObjectRequest) -> Timestamp:
+def time_of(store: ObjectStore, request: ObjectRequest) -> Timestamp:
     return parse_at(query.parameter(request.environ, AT) or "", store.clock.now())

@@ -45,6 +45,7 @@ from objstore.object_layer.store import Applied, InDoubt, ObjectStore, Overtaken
 from objstore.object_layer.subrequests import redirected
 from objstore.object_layer.versions.commit import commit, new_id
 from objstore.object_layer.versions.key import KeyVersions, with_version
+from objstore.object_layer.versions.restore import add_again
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_change import READ_AT
 from objstore.wire.object_read import CHANGED, WRITTEN
@@ -110,6 +111,8 @@ def _restore(key: KeyVersions, request: ObjectRequest) -> SubResponse:
     request.authorize()
     # Every reader of the object will see the version's content, so the client must be allowed to read it.
     _check_side_effect({**at_version(environ, key.path, at), "REQUEST_METHOD": "GET"}, request.info.read_acl)
+    if request.adds_again:
+        return add_again(key, request, at)
     version = key.stored(at)
     if version is None or version.is_marker:
         why = b"The specified version does not exist"

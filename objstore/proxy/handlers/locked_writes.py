@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from objstore.authz.bucket_access import OBJECT_ACL, OBJECT_ACLS
 from objstore.authz.object_lock import BYPASSES, LOCK_CHANGE, lock_refusal
+from objstore.authz.removal import KEEPS_CONTENT
 from objstore.authz.request_parser import visible_container
 from objstore.core.errors import ClocksUnavailable
 from objstore.core.http.headers import environ_key
@@ -112,7 +113,11 @@ class _PostCondition:
             return wanted.applied_to(lock, self._now_s, bypasses=BYPASSES in environ).dump()
         # S3 changes only tags and ACLs. A POST of the Swift API replaces the metadata, and can replace the content
         # with X-Object-Manifest.
-        if S3_REQUEST not in environ and (why := lock.objection(self._now_s)) is not None:
+        if (
+            S3_REQUEST not in environ
+            and KEEPS_CONTENT not in environ
+            and (why := lock.objection(self._now_s)) is not None
+        ):
             raise LockRefused("AccessDenied", why)
         return stored.get(LOCK, "")
 

@@ -11,6 +11,7 @@ from objstore.authz.operation import GrantedBy, Permission
 from objstore.authz.policy.identity_policy import S3_ARN
 from objstore.authz.s3_acl import CANNED_OF_BUCKETS
 from objstore.core.info import ContainerInfo
+from objstore.core.lifecycle.trash import TrashNotEmpty
 from objstore.core.names import quoted, wsgi_of
 from objstore.core.policy import POLICY_NAME
 from objstore.core.timestamp import Timestamp
@@ -257,7 +258,8 @@ def delete(call: S3Call) -> Response:
     response = call.subrequest("DELETE")
     if response.status == HTTPStatus.CONFLICT:
         response.discard()
-        raise S3Error("BucketNotEmpty", fields={"BucketName": call.bucket})
+        why = str(response.error) if isinstance(response.error, TrashNotEmpty) else ""
+        raise S3Error("BucketNotEmpty", why, {"BucketName": call.bucket})
     if not response.is_success:
         raise call.failure(response)
     response.discard()

@@ -13,6 +13,7 @@ import * as publicAccess from "./public_access.js";
 import * as quota from "./quota.js";
 import * as sharing from "./sharing.js";
 import * as tags from "./tags.js";
+import * as trash from "./trash.js";
 import * as versioning from "./versioning.js";
 import * as website from "./website.js";
 
@@ -32,6 +33,7 @@ const FEATURES = {
     Sharing: sharing,
     Policy: policy,
     Versioning: versioning,
+    Trash: trash,
     "Object lock": objectLock,
     Lifecycle: lifecycle,
     Encryption: encryption,

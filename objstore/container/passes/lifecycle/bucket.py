@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -11,6 +11,7 @@ from objstore.consistency.quorum import majority
 from objstore.core.errors import DomainError
 from objstore.core.http.headers import is_true
 from objstore.core.lifecycle.rules import LifecycleRules, stored_lifecycle
+from objstore.core.lifecycle.trash import Trash, stored_trash
 from objstore.core.names import quoted
 from objstore.http.wsgi.environ import INFO, Environ, InfoService
 from objstore.peers.node_client import NodeClient, Reply
@@ -24,7 +25,7 @@ class RulesNotApplied(DomainError):
 
 @dataclass(frozen=True, slots=True)
 class LifecycleBucket:
-    """A bucket with enabled rules. A removal proceeds only while a fresh read of the bucket gives an equal value.
+    """A bucket with enabled rules or a trash. A removal proceeds only while a fresh read gives an equal value.
 
     partition: Its partition in the container ring.
     has_versions: Whether versioning is enabled or suspended.
@@ -37,6 +38,7 @@ class LifecycleBucket:
     rules: LifecycleRules
     has_versions: bool
     is_versioning_enabled: bool
+    trash: Trash | None = None
 
     @property
     def path(self) -> str:
@@ -62,18 +64,18 @@ class BucketReader:
         if is_unavailable(info):
             raise RulesNotApplied(f"too few container servers responded (status {info.status})")
         try:
-            rules = stored_lifecycle(info.sysmeta)
+            rules, trash = stored = _settings(info.sysmeta)
         except ValueError as error:
             raise RulesNotApplied(f"the stored rules cannot be read ({error}); set them again") from None
-        if rules is None or not rules.enabled or not info.exists:
+        if not (rules.enabled or trash) or not info.exists:
             return None
         if info.has_legacy_versions:
             raise RulesNotApplied("the container has X-Versions-Location or X-History-Location; remove that header")
-        self._confirm(quoted(f"/{partition}/{account}/{name}"), partition, rules)
+        self._confirm(quoted(f"/{partition}/{account}/{name}"), partition, stored)
         has_versions, is_enabled = bool(info.sysmeta.get("versions-container")), info.sysmeta.get("versions-enabled")
-        return LifecycleBucket(account, name, partition, rules, has_versions, is_true(is_enabled))
+        return LifecycleBucket(account, name, partition, rules, has_versions, is_true(is_enabled), trash)
 
-    def _confirm(self, path: str, partition: int, rules: LifecycleRules) -> None:
+    def _confirm(self, path: str, partition: int, stored: tuple[LifecycleRules, Trash | None]) -> None:
         """Raises RulesNotApplied unless a majority of the primaries has these rules.
 
         With `consistency = available`, the proxy returns the settings of a single replica if no other responds.
@@ -83,6 +85,10 @@ class BucketReader:
         for reply in self.peers.request_all(primaries, "HEAD", path):
             if isinstance(reply, Reply):
                 with suppress(ValueError):
-                    count += stored_lifecycle(container_info.decode(reply.status, reply.headers).sysmeta) == rules
+                    count += _settings(container_info.decode(reply.status, reply.headers).sysmeta) == stored
         if count < majority(len(primaries)):
             raise RulesNotApplied(f"only {count} of {len(primaries)} container replicas confirm the rules")
+
+
+def _settings(sysmeta: Mapping[str, str]) -> tuple[LifecycleRules, Trash | None]:
+    return stored_lifecycle(sysmeta) or LifecycleRules(()), stored_trash(sysmeta)

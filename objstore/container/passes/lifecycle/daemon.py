@@ -21,6 +21,7 @@ from objstore.container.passes.lifecycle.bucket import BucketReader, LifecycleBu
 from objstore.container.passes.lifecycle.clock import CorrectedClock
 from objstore.container.passes.lifecycle.discovery import (
     RULES_HEADER,
+    TRASH_HEADER,
     ApplyLifecycle,
     BucketDiscovery,
     LifecycleJob,
@@ -152,7 +153,9 @@ class ContainerLifecycle:
             return False
         path = quoted(f"/{job.partition}/{job.account}/{job.bucket}")
         replies = (self.peers.request(node, "HEAD", path) for node in order[:position])
-        return not any(isinstance(each, Reply) and each.headers.get(RULES_HEADER) for each in replies)
+        return not any(
+            isinstance(each, Reply) and any(map(each.headers.get, (RULES_HEADER, TRASH_HEADER))) for each in replies
+        )
 
     def _new_scan(self, job: ApplyLifecycle, bucket: LifecycleBucket) -> BucketScan | None:
         """Returns a scan from the beginning, or None if today's scan has left nothing to do."""

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 
 from objstore.core.errors import DeviceUnavailable
 from objstore.core.lifecycle.rules import STORED
+from objstore.core.lifecycle.trash import TRASH_SYSMETA
 from objstore.daemon.pass_ import PassJob, PassScope
 from objstore.db import metadata, on_disk
 from objstore.db.container.broker import read_info
@@ -22,6 +23,7 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import Devices
 
 RULES_HEADER = f"x-container-sysmeta-{STORED}"
+TRASH_HEADER = f"x-container-sysmeta-{TRASH_SYSMETA}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,4 +95,4 @@ def names_if_has_rules(location: Location) -> tuple[str, str] | None:
         return None
     info = container_stat_of(location) or read_file(path, read_info)
     names = {name.lower() for name, _ in metadata.live(metadata.parse(info.metadata))}
-    return (info.account, info.container) if RULES_HEADER in names else None
+    return (info.account, info.container) if names & {RULES_HEADER, TRASH_HEADER} else None

@@ -82,9 +82,13 @@ class BucketScan:
             or (rule.date_s is not None and rule.date_s <= planner.now_s)
             or (bucket.has_versions and (rule.removes_markers or rule.removes_versions))
         ]
+        plan_of = planner.plan
+        if bucket.trash is not None:
+            for_objects.append(bucket.trash.rule)
+            plan_of = partial(bucket.trash.plan, planner, is_versioning_enabled=bucket.is_versioning_enabled)
         for prefix in covering_prefixes(for_objects):
             for key, current, versions in listed_keys(remover.listings, bucket, prefix):
-                plan = planner.plan(rules.for_key(key), key, current, versions)
+                plan = plan_of(rules.for_key(key), key, current, versions)
                 yield [partial(remover.remove, bucket, due) for due in plan if not self._was_checked(due)]
         for prefix in covering_prefixes(rule for rule in rules.enabled if rule.abort_days is not None):
             for key, upload in listed_uploads(remover.listings, bucket, prefix):

@@ -11,8 +11,9 @@ from collections.abc import Iterable
 from objstore.authz.bucket_access import POLICY
 from objstore.authz.check import caller_has_policies, denial, is_owner
 from objstore.authz.object_lock import lock_refusal
-from objstore.core.http.headers import environ_key, is_true
+from objstore.core.http.headers import environ_key, is_true, title
 from objstore.core.info import ContainerInfo
+from objstore.core.lifecycle.trash import TRASH_DAYS, TRASH_SYSMETA, TrashNotEmpty
 from objstore.core.limits import Limits
 from objstore.core.names import ClientPath, quoted, wsgi_of
 from objstore.core.object_lock import ACCOUNT_LOCKS, BUCKET_LOCK, VERSIONS_LOCKED, LockRefused
@@ -22,9 +23,10 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import Response, bad_request, page, plain
+from objstore.http.wsgi.response import Response, bad_request, page, plain, response_for_error
 from objstore.http.wsgi.subrequest import call
 from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
+from objstore.middleware.objects.versioning.trash import STORED_HEADER, TRASH_KEY, convert_trash, trash_of
 from objstore.object_layer.errors import OperationRefused
 from objstore.object_layer.legacy import (
     HISTORY,
@@ -37,7 +39,7 @@ from objstore.object_layer.quota_usage import hidden_bytes
 from objstore.object_layer.request import ObjectRequest, info_of, is_enabled
 from objstore.object_layer.service import ObjectService
 from objstore.object_layer.subrequests import internal_environ
-from objstore.runtime.clock import SystemClock
+from objstore.runtime.clock import Clock, SystemClock
 from objstore.wire.request import POLICY_INDEX
 
 _ENABLED_KEY = "HTTP_X_VERSIONS_ENABLED"
@@ -51,16 +53,22 @@ _REMOVAL_KEYS = ("HTTP_X_REMOVE_VERSIONS_LOCATION", "HTTP_X_REMOVE_HISTORY_LOCAT
 
 def has_versioning_headers(environ: Environ) -> bool:
     """Returns whether a container PUT or POST has any versioning header."""
-    return any(key in environ for key in (_ENABLED_KEY, _LOCK_KEY, *_LOCATION_KEYS, *_REMOVAL_KEYS))
+    return any(key in environ for key in (_ENABLED_KEY, _LOCK_KEY, TRASH_KEY, *_LOCATION_KEYS, *_REMOVAL_KEYS))
 
 
 class ContainerVersions:
     def __init__(
-        self, app: WSGIApp, settings: VersionedWritesSettings, limits: Limits, objects: ObjectService | None = None
+        self,
+        app: WSGIApp,
+        settings: VersionedWritesSettings,
+        limits: Limits,
+        objects: ObjectService | None = None,
+        clock: Clock | None = None,
     ) -> None:
         self._app = app
         self._settings = settings
-        self._objects = objects or ObjectService(app, SystemClock(), limits.container_listing_limit)
+        self._clock = clock or SystemClock()
+        self._objects = objects or ObjectService(app, self._clock, limits.container_listing_limit)
 
     # Enabling and disabling
 
@@ -73,6 +81,10 @@ class ContainerVersions:
                 return self._lock(environ, start_response, path, info)
             self._convert_location(environ, path, info)
             requested = environ.pop(_ENABLED_KEY, None)
+            if TRASH_KEY in environ or TRASH_SYSMETA in info.sysmeta:
+                if (denied := denial(Request(environ))) is not None:
+                    raise OperationRefused(denied)
+                requested = convert_trash(environ, info, requested, self._clock.now().seconds)
             if requested is None:
                 return self._app(environ, start_response)
             return self._switch(environ, start_response, path, info, is_on=is_true(requested))
@@ -233,6 +245,8 @@ class ContainerVersions:
             hidden = call(self._app, internal_environ(environ, "DELETE", _hidden_path(path)))
             hidden.discard()
             if hidden.status == HTTPStatus.CONFLICT:
+                if own.headers.get(STORED_HEADER):
+                    return response_for_error(HTTPStatus.CONFLICT, TrashNotEmpty())(environ, start_response)
                 return page(HTTPStatus.CONFLICT, "The container still has object versions. List them with ?versions.")(
                     environ, start_response
                 )
@@ -263,6 +277,9 @@ class ContainerVersions:
                 enabled = known.get(_SYS_ENABLED.lower())
                 if enabled:
                     shown.append(("X-Versions-Enabled", enabled))
+                trash = trash_of({TRASH_SYSMETA: known[STORED_HEADER]}) if STORED_HEADER in known else None
+                if trash is not None and trash.is_on:
+                    shown.append((title(TRASH_DAYS), str(trash.days)))
                 location, mode = known.get(_SYS_LOCATION.lower()), known.get(_SYS_MODE.lower())
                 if location:
                     shown.append(("X-History-Location" if mode == HISTORY else "X-Versions-Location", location))

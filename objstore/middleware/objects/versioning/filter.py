@@ -54,7 +54,7 @@ class VersionedWrites:
         """own_policies is as in ObjectService."""
         self._app = app
         self._objects = ObjectService(app, clock or SystemClock(), limits.container_listing_limit, own_policies)
-        self._containers = ContainerVersions(app, settings, limits, self._objects)
+        self._containers = ContainerVersions(app, settings, limits, self._objects, clock)
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         path, method = client_path_of(environ), environ["REQUEST_METHOD"]

@@ -1,0 +1,119 @@
+"""Plans a restore of a bucket, and executes its steps. The functions raise ClientError.
+
+A plan is the difference between the wanted and the current state, so the plan of an interrupted restore is what is
+left of it. Each step names the state that it expects, and is left out if a client has changed the key since.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from operator import attrgetter
+from typing import Any, NamedTuple
+
+from objstore.client.account import Account, ListingEntry
+from objstore.client.errors import RequestRefused
+from objstore.client.location import RemoteLocation
+from objstore.client.transfer.merge_join import merge_join
+from objstore.client.transfer.object_info import head_object
+from objstore.client.transfer.server_copy import ServerCopier
+from objstore.client.transfer.workers import JobResult, JobStatus
+from objstore.core.undo import CHANGES, IF_LATEST, NOW, RESTORE, SHOWN_AT, TRASH
+from objstore.http.status import HTTPStatus
+
+DELETE, REVERT, UNDELETE, COPY, OVERWRITE = "delete", "revert", "undelete", "copy", "overwrite"
+CHANGED = "a client has changed it since the plan was made"
+
+
+class RestoreStep(NamedTuple):
+    """The change of one key.
+
+    version_id: The version to restore.
+    expected: The key's latest version, or in another bucket the ETag of the object that is there.
+    time: When the version was written, or for the trash when it was deleted or overwritten.
+    """
+
+    action: str
+    name: str
+    version_id: str
+    size_bytes: int
+    expected: str
+    time: str = ""
+    etag: str = ""
+
+
+def cluster_time(account: Account, where: RemoteLocation) -> str:
+    """Returns the time of the proxy, in Unix seconds."""
+    _, headers = next(Account(account.session, NOW).pages(f"/{where.container}", {"prefix": where.name, "limit": "0"}))
+    return headers[SHOWN_AT]
+
+
+def steps_to_time(account: Account, where: RemoteLocation, at: str) -> Iterator[RestoreStep]:
+    return map(_step, _rows(account, where, at, {CHANGES: ""}))
+
+
+def steps_from_trash(account: Account, where: RemoteLocation) -> Iterator[RestoreStep]:
+    return map(_step, _rows(account, where, NOW, {CHANGES: TRASH}))
+
+
+def objects_at(account: Account, where: RemoteLocation, at: str) -> Iterator[RestoreStep]:
+    return map(_step, _rows(account, where, at, {}))
+
+
+def steps_into(
+    account: Account, objects: Iterable[RestoreStep], where: RemoteLocation, to: RemoteLocation
+) -> Iterator[RestoreStep]:
+    """Yields the copies of those objects that the other bucket lacks, or has with other content."""
+    there = account.objects(to.container, to.below + where.name, is_unseen_empty=True)
+    for step, row in merge_join(objects, there, lambda step: to.below + step.name, attrgetter("name")):
+        if row is None:
+            yield step._replace(action=COPY, expected="")
+        elif not _is_copy(account, step, where, to, row):
+            found = head_object(account, to.child(step.name))
+            yield step._replace(action=OVERWRITE, expected=found.etag if found else "")
+
+
+def _is_copy(account: Account, step: RestoreStep, where: RemoteLocation, to: RemoteLocation, row: ListingEntry) -> bool:
+    """Returns whether the other bucket has the version. A listing does not show the ETag of a large object."""
+    if row.size_bytes != step.size_bytes or row.etag == step.etag:
+        return row.size_bytes == step.size_bytes
+    source = head_object(
+        Account(account.session, version_id=step.version_id), RemoteLocation(where.container, step.name)
+    )
+    found = head_object(account, to.child(step.name))
+    return source is not None and found is not None and source.etag == found.etag
+
+
+def execute(account: Account, bucket: str, step: RestoreStep) -> JobResult:
+    """Executes a step within its bucket."""
+    path, condition = f"/{bucket}/{step.name}", {IF_LATEST: step.expected}
+    try:
+        if step.action == DELETE:
+            account.delete(path, condition)
+        else:
+            account.put(path, query={"version-id": step.version_id, RESTORE: "", **condition})
+    except RequestRefused as error:
+        if error.status != HTTPStatus.PRECONDITION_FAILED:
+            raise
+        return JobResult(JobStatus.LEFT_OUT, step.name, why=CHANGED)
+    return JobResult(JobStatus.COPIED, step.name, size_bytes=step.size_bytes)
+
+
+def execute_copy(
+    account: Account, copier: ServerCopier, bucket: str, to: RemoteLocation, step: RestoreStep
+) -> JobResult:
+    """Executes a step of steps_into()."""
+    there = head_object(account, to.child(step.name))
+    if (there.etag if there is not None else "") != step.expected:
+        return JobResult(JobStatus.LEFT_OUT, step.name, why=CHANGED)
+    version = Account(account.session, version_id=step.version_id)
+    return copier.copy(RemoteLocation(bucket, step.name), to.child(step.name), there, version)
+
+
+def _rows(account: Account, where: RemoteLocation, at: str, query: Mapping[str, str]) -> Iterator[Mapping[str, Any]]:
+    for rows, _ in Account(account.session, at).pages(f"/{where.container}", {**query, "prefix": where.name}):
+        yield from (row for row in rows if where.covers(row["name"]))
+
+
+def _step(row: Mapping[str, Any]) -> RestoreStep:
+    action, time = row.get("action", COPY), row.get("lost") or row["last_modified"]
+    return RestoreStep(action, row["name"], row["version_id"], row["bytes"], row.get("latest", ""), time, row["hash"])

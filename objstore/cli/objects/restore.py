@@ -1,0 +1,59 @@
+"""objstore restore: makes an earlier state of a bucket current, or writes it into another bucket."""
+
+from __future__ import annotations
+
+import argparse
+import time
+from functools import partial
+
+from objstore.admin.buckets import restore
+from objstore.cli.login import add_arguments as add_login
+from objstore.cli.moments import described, past_time
+from objstore.cli.objects.remote import bucket_place, printable, with_account
+from objstore.cli.objects.restore_plan import CONCURRENCY, add_plan_arguments, bucket_headers, run_plan
+from objstore.cli.terminal import USAGE, CommandError, Terminal
+from objstore.client.account import Account
+from objstore.client.transfer.server_copy import ServerCopier
+from objstore.client.transfer.workers import Workers
+from objstore.core.lifecycle.rules import DAY_S
+from objstore.core.lifecycle.trash import TRASH_DAYS
+
+EXAMPLE = """\
+example:
+  objstore restore photos --to '2h ago'
+  objstore restore photos/2026/ --to '2026-12-24 18:00' --into rescued
+
+To resume, run the command again with the same time.
+Exit codes: 0 success; 1 some objects failed, or were left out because a client has changed them.
+"""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("place", type=bucket_place, metavar="BUCKET[/PREFIX]")
+    parser.add_argument("--to", type=past_time, required=True, metavar="TIME", help="the time of the wanted state")
+    parser.add_argument("--into", type=bucket_place, metavar="BUCKET[/PREFIX]", help="copy that state there instead")
+    parser.add_argument("--keep-new", action="store_true", help="keep objects that did not exist then")
+    add_plan_arguments(parser)
+    add_login(parser)
+
+
+def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
+    if arguments.into is not None and arguments.into.container == arguments.place.container:
+        raise CommandError("--into needs another bucket", code=USAGE)
+    return with_account(arguments, terminal, lambda account: _restore(account, arguments, terminal))
+
+
+def _restore(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
+    where, into, at = arguments.place, arguments.into, arguments.to
+    trash_days = int(bucket_headers(account, where.container).get(TRASH_DAYS, "0"))
+    terminal.stderr.write(printable(f"{where.path[1:]} as of {described(at, time.time())}, or --to {at.normal}") + "\n")
+    if trash_days and at.seconds < time.time() - trash_days * DAY_S:
+        terminal.report_problem(f"the trash keeps versions for {trash_days} days, so that state may be incomplete")
+    workers = Workers(CONCURRENCY, account.session.stop)
+    if into is not None:
+        steps = restore.steps_into(account, restore.objects_at(account, where, at.normal), where, into)
+        copy = partial(restore.execute_copy, account, ServerCopier(account, workers), where.container, into)
+        return run_plan(account, arguments, terminal, steps, workers, copy)
+    steps = restore.steps_to_time(account, where, at.normal)
+    wanted = (step for step in steps if not (arguments.keep_new and step.action == restore.DELETE))
+    return run_plan(account, arguments, terminal, wanted, workers)

@@ -1,0 +1,118 @@
+"""The trash keeps deleted and overwritten objects for its period, whatever lifecycle rules the bucket has."""
+
+import pytest
+
+from tests.support.lifecycle import LifecycleWorld, noncurrent, prefix, rule, tag
+from tests.support.object_lock import versioning
+
+
+@pytest.fixture(scope="module")
+def world(nodes):
+    return LifecycleWorld(nodes)
+
+
+def set_trash(world, bucket, days):
+    return world.s3.swift.post(f"/v1/AUTH_a/{bucket}", {"x-versions-trash-days": str(days)}).status
+
+
+def shown(world, bucket):
+    headers = world.s3.swift.head(f"/v1/AUTH_a/{bucket}").headers
+    return headers.get("x-versions-trash-days"), headers["x-versions-enabled"]
+
+
+def count_after(world, bucket, days):
+    """Returns the number of versions and markers after the daemons' scans of that day."""
+    for _ in ("versions", "markers"):
+        assert not world.run(bucket, days)["failures"]
+    return len(world.versions(bucket))
+
+
+def test_deleted_and_overwritten_objects_stay_for_the_period_and_then_free_their_space(world):
+    bucket = world.bucket()
+    for key in ("deleted", "overwritten"):
+        world.put(bucket, key, b"12345")
+    assert (set_trash(world, bucket, 7), shown(world, bucket)) == (204, ("7", "True"))
+    world.s3("DELETE", bucket, "deleted")
+    world.put(bucket, "overwritten")
+
+    assert [count_after(world, bucket, days) for days in (6.99, 8)] == [4, 1]
+    assert world.s3.swift.head(f"/v1/AUTH_a/{bucket}").headers["x-container-bytes-used"] == "1"
+    assert world.s3("GET", bucket, query={"lifecycle": ""}).code == "NoSuchLifecycleConfiguration"
+
+
+def test_a_restored_object_outlives_the_version_whose_body_it_shared(world):
+    bucket = world.bucket()
+    set_trash(world, bucket, 7)
+    old = world.put(bucket, "k", b"12345")
+    world.s3("DELETE", bucket, "k")
+    assert world.s3.swift.put(f"/v1/AUTH_a/{bucket}/k", query=f"version-id={old}&restore").status == 201
+    assert (count_after(world, bucket, 8), world.s3("GET", bucket, "k").body) == (1, b"12345")
+
+
+@pytest.mark.parametrize(
+    ("rules", "counts"),
+    [
+        ([rule(noncurrent(1))], [2, 1, 1]),
+        ([rule(noncurrent(30))], [2, 2, 1]),
+        ([rule(noncurrent(30), prefix("other/"))], [2, 1, 1]),
+        ([rule(noncurrent(1), tag("a", "b"))], [2, 1, 1]),
+        ([rule(noncurrent(1, kept=1))], [2, 2, 2]),
+        ([], [2, 1, 1]),
+    ],
+    ids=["shorter", "longer", "elsewhere", "other tags", "count", "deleted"],
+)
+def test_the_longer_of_the_trash_and_a_rule_applies(world, rules, counts):
+    bucket = world.bucket()
+    set_trash(world, bucket, 7)
+    world.set_rules(bucket, *rules) if rules else world.s3("DELETE", bucket, query={"lifecycle": ""})
+    world.put(bucket, "k"), world.put(bucket, "k")
+    assert [count_after(world, bucket, days) for days in (3, 8, 31)] == counts
+
+
+def test_versions_from_before_and_after_the_trash_stay(world):
+    bucket = world.bucket(versioning="Enabled")
+    before = world.put(bucket, "k")
+    set_trash(world, bucket, 7)
+    _, after = world.put(bucket, "k"), world.put(bucket, "k")
+    set_trash(world, bucket, 0)
+    current = world.put(bucket, "k")
+
+    count_after(world, bucket, 8)
+    assert (world.versions(bucket), shown(world, bucket)) == ([current, after, before], (None, "True"))
+
+
+def test_turning_it_off_suspends_the_versioning_that_it_has_enabled_and_leaves_nothing(world):
+    bucket = world.bucket()
+    set_trash(world, bucket, 7)
+    world.put(bucket, "k")
+    refused = world.s3("PUT", bucket, query={"versioning": ""}, body=versioning("Suspended"))
+    assert (refused.code, b"--trash off" in refused.body) == ("InvalidBucketState", True)
+
+    assert (set_trash(world, bucket, 0), shown(world, bucket)) == (204, (None, "False"))
+    world.s3("DELETE", bucket, "k")
+    assert [count_after(world, bucket, days) for days in (3, 8)] == [2, 0]
+
+
+def test_an_object_that_has_gone_without_a_marker_gets_one_and_expires(world):
+    bucket = world.bucket()
+    set_trash(world, bucket, 7)
+    old = world.put(bucket, "k")
+    world.s3.swift.delete(f"/v1/AUTH_a/{bucket}/k", query="version-id=null")  # This is what X-Delete-At does.
+
+    count_after(world, bucket, 2)
+    assert (world.versions(bucket), count_after(world, bucket, 10)) == (["marker", old], 0)
+
+
+def test_a_bucket_is_not_deleted_with_its_trash_and_the_error_says_why(world):
+    bucket = world.bucket()
+    set_trash(world, bucket, 7)
+    world.put(bucket, "k")
+    world.s3("DELETE", bucket, "k")
+    s3, swift = world.s3("DELETE", bucket), world.s3.swift.delete(f"/v1/AUTH_a/{bucket}")
+    assert (s3.code, swift.status) == ("BucketNotEmpty", 409)
+    assert b"objstore trash empty" in s3.body and b"objstore trash empty" in swift.body
+
+
+@pytest.mark.parametrize("days", ["-1", "7d", "36501", "9" * 5000])
+def test_an_invalid_period_is_refused(world, days):
+    assert set_trash(world, world.bucket(), days) == 400
