@@ -177,11 +177,8 @@ class InfoCache:
         place = self._services.object_place(index, account, container, obj)
         return servers.replica_time(self._services, place, uses_replication(environ))
 
-    def check_lock_support(self, policy_index: int | None) -> None:
-        servers.check_support(self._services, policy_index)
-
-    def keeps_shared_bodies(self, policy_index: int, *, asks_servers: bool) -> bool:
-        return servers.keeps_shared_bodies(self._services, policy_index, asks_servers=asks_servers)
+    def check_lock_support(self, policy_index: int | None, *, for_snapshots: bool = False) -> None:
+        servers.check_support(self._services, policy_index, for_snapshots=for_snapshots)
 
     @contextmanager
     def changing(self, account: str, container: str | None = None) -> Iterator[None]:

@@ -19,12 +19,13 @@ from dataclasses import dataclass
 
 from objstore.authz.removal import KEEPS_CONTENT
 from objstore.core.names import ClientPath
+from objstore.core.object_lock import LockRefused
 from objstore.core.row_etag import split
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import BODY_OF_PARAMETER
 from objstore.core.version_names import NULL_WRITTEN, follow_up_timestamp, version_name, versions_container
 from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import Environ, InfoService
+from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.response import Response
 from objstore.object_layer.contents import ExactCopy
@@ -45,15 +46,16 @@ _ENCRYPTED = "x-object-sysmeta-crypto-body-meta"
 def may_share(store: ObjectStore, environ: Environ, key: ClientPath) -> bool:
     """Flags the bucket and returns True, unless the cluster cannot keep shared bodies."""
     info = info_of(environ, key)
-    infos: InfoService = environ[keys.INFO]
-    if not infos.keeps_shared_bodies(info.policy_index, asks_servers=SHARES_BODIES not in info.sysmeta):
+    if SHARES_BODIES in info.sysmeta:
+        return True
+    try:  # Like snapshots, shared bodies need strong consistency, and no node of an earlier release.
+        environ[keys.INFO].check_lock_support(info.policy_index, for_snapshots=True)
+    except LockRefused:
         return False
-    if SHARES_BODIES not in info.sysmeta:
-        flag = {f"x-container-sysmeta-{SHARES_BODIES}": "true"}
-        response = store.forward(internal_environ(environ, "POST", path_of(key._replace(obj=None)), **flag))
-        response.discard()
-        return response.is_success
-    return True
+    flag = {f"x-container-sysmeta-{SHARES_BODIES}": "true"}
+    response = store.forward(internal_environ(environ, "POST", path_of(key._replace(obj=None)), **flag))
+    response.discard()
+    return response.is_success
 
 
 def confirm_holder(store: ObjectStore, environ: Environ, holder: ClientPath) -> bool:

@@ -12,6 +12,7 @@ import * as policy from "./policy.js";
 import * as publicAccess from "./public_access.js";
 import * as quota from "./quota.js";
 import * as sharing from "./sharing.js";
+import * as snapshots from "./snapshots.js";
 import * as tags from "./tags.js";
 import * as trash from "./trash.js";
 import * as versioning from "./versioning.js";
@@ -34,6 +35,7 @@ const FEATURES = {
     Policy: policy,
     Versioning: versioning,
     Trash: trash,
+    Snapshots: snapshots,
     "Object lock": objectLock,
     Lifecycle: lifecycle,
     Encryption: encryption,
