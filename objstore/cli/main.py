@@ -59,6 +59,8 @@ COMMANDS = {
     "rm": "delete objects, or containers with all their contents",
     "stat": "show the metadata of an account, a container or an object",
     "versions": "list the versions of an object, or restore one",
+    "restore": "return a versioned bucket to an earlier state",
+    "trash": "list, restore or purge deleted and overwritten objects",
     "snapshot": "create, list, delete and schedule the snapshots of a bucket",
     "expire": "set or clear the expiry time of an object",
     "tag": "show, add, change and remove the tags of an object or a container",
@@ -68,8 +70,8 @@ COMMANDS = {
     "share": "grant, list and revoke access to a container for other users or the public",
 }
 _OBJECT_COMMANDS = frozenset(
-    {"bucket", "ls", "cp", "rm", "stat", "versions", "expire", "tag", "lock", "temp-url", "access", "share", "snapshot"}
-)
+    {"bucket", "ls", "cp", "rm", "stat", "versions", "expire", "tag", "lock", "temp-url", "access", "share"}
+) | {"snapshot", "restore", "trash"}
 _UNRECORDED = _OBJECT_COMMANDS | {"status", "ready", "iam", "import"}
 """The commands without an audit record: health checks, and clients whose requests the proxy records."""
 _WITH_VARIABLES = frozenset({"up", "init"})
