@@ -303,6 +303,20 @@ def test_s3_clients_with_wrong_clocks_see_no_impossible_version(faults, options)
 
 
 @pytest.mark.long
+@pytest.mark.parametrize(
+    ("faults", "options"), [("none", "--engine packed"), ("3", "--engine packed"), ("interrupted", "--scheme 2+2")]
+)
+def test_snapshots_have_the_right_versions_and_never_change(faults, options):
+    seeds_pass(1, 20, "--mix", "snapshots", "--faults", faults, *options.split())
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("mutation", ["snapshots trust clocks", "pins ignore leases"])
+def test_mutations_of_snapshots_are_noticed(mutation):
+    assert_heard("snapshots", mutation, "none", "--engine", "packed")
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("mutation", VERSIONS_CAUGHT_BY)
 def test_mutations_of_versioning_are_noticed(mutation):
     assert_heard("versions", mutation, VERSIONS_CAUGHT_BY[mutation], "--engine", "packed")

@@ -1,6 +1,7 @@
 """Snapshots through both APIs: their contents, what they keep, who may use them, and their schedule."""
 
 import random
+from contextlib import closing
 from urllib.parse import quote, urlencode
 
 import pytest
@@ -11,9 +12,11 @@ from objstore.http.wsgi.environ import BEFORE_COMMIT
 from objstore.object_layer.snapshots import reads
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from tests.integration.object.passes.test_expire import Expiry
+from tests.support import moves
 from tests.support.both_apis import Site
 from tests.support.iam import OWNER, Iam, allow, deny, new_name, policy
 from tests.support.lifecycle import LONE_MARKERS, LifecycleWorld, expire, noncurrent, rule
+from tests.support.moves import MoveWorld
 from tests.support.object_filters import FilteredClient
 from tests.support.object_lock import NodesWithClocks
 from tests.support.s3_site import Reply
@@ -315,6 +318,30 @@ def test_only_the_versions_of_a_snapshot_are_kept_from_deletion(bucket):
     assert bucket("DELETE", f"/k?versionId={held}").status == 204
 
 
+def test_a_restored_version_outlives_the_version_whose_body_it_shares(bucket):
+    first = bucket.put("k", b"first")
+    bucket.put("k", b"second version")
+    assert bucket.swift("PUT", "k", f"version-id={first}&restore").status == 201
+    bucket.snapshot()
+    bucket("DELETE", "/k")
+    assert bucket.contents() == {"k": b"first"}
+    assert bucket("DELETE", f"/k?versionId={first}").status == 204
+    assert bucket.contents() == {"k": b"first"}
+
+
+@pytest.mark.long
+def test_snapshots_move_with_their_bucket(nodes, bucket):
+    bucket.put("k", b"first")
+    bucket.snapshot()
+    bucket.put("k", b"second")
+    with closing(MoveWorld(nodes)) as world, pytest.MonkeyPatch.context() as patch:
+        patch.setattr(moves, "ACCOUNT", "AUTH_main")
+        world.move(bucket.name, "silver")
+        assert {tuple(each) for each in world.stored(bucket.name).values()} == {("silver",)}
+    bucket.put("k", b"third")
+    assert bucket.contents() == {"k": b"first"}
+
+
 def test_a_bucket_with_a_snapshot_keeps_versioning_and_cannot_be_deleted(site, bucket):
     bucket.snapshot()
     for reply, code in (
@@ -332,6 +359,7 @@ def test_a_bucket_with_a_snapshot_keeps_versioning_and_cannot_be_deleted(site, b
     assert bucket.contents() == {}
 
 
+@pytest.mark.long
 def test_lifecycle_rules_reclaim_a_version_and_its_pins_only_after_the_snapshot(nodes):
     world = LifecycleWorld(nodes)
     bucket = world.bucket(rule(expire(1) + noncurrent(1)), rule(LONE_MARKERS), versioning="Enabled")
@@ -410,7 +438,8 @@ def test_invalid_requests_are_refused(kept, request_, code):
 
 
 @pytest.mark.parametrize(
-    ("limit", "counts"), [({"keep": 2}, [1, 1, 2, 2, 2]), ({"keep-for": 200_000}, [1, 1, 2, 3, 1])]
+    ("limit", "counts"),
+    [({"keep": 2}, [1, 1, 2, 2, 2]), pytest.param({"keep-for": 200_000}, [1, 1, 2, 3, 1], marks=pytest.mark.long)],
 )
 def test_all_nodes_together_create_one_snapshot_in_each_interval_and_after_downtime(nodes, limit, counts):
     world = LifecycleWorld(nodes)
