@@ -50,7 +50,7 @@ class SnapshotRefused(DomainError):
         self.code = code
 
 
-class Snapshot(NamedTuple):
+class BucketSnapshot(NamedTuple):
     """epoch: The revision of the catalog that added it. It orders the snapshots, whatever the clocks say.
     is_ready: Whether every proxy knows it. Until then it keeps versions, but cannot be read.
     """
@@ -89,14 +89,14 @@ class SnapshotCatalog(NamedTuple):
 
     revision: int = 0
     stamp_ticks: int = 0
-    snapshots: tuple[Snapshot, ...] = ()
+    snapshots: tuple[BucketSnapshot, ...] = ()
     schedule: SnapshotSchedule | None = None
     scheduled_s: int = 0
 
-    def named(self, name: str) -> Snapshot | None:
+    def named(self, name: str) -> BucketSnapshot | None:
         return next((each for each in self.snapshots if each.name == name), None)
 
-    def readable(self, name: str) -> Snapshot:
+    def readable(self, name: str) -> BucketSnapshot:
         """Raises SnapshotRefused."""
         found = self.named(name)
         if found is None or not found.is_ready:
@@ -111,7 +111,7 @@ class SnapshotCatalog(NamedTuple):
         if len(others) >= SNAPSHOTS_MAX:
             why = f"A bucket can have at most {SNAPSHOTS_MAX} snapshots. Delete one first."
             raise SnapshotRefused("TooManySnapshots", why)
-        return self._replace(snapshots=(*others, Snapshot(name, self.revision + 1, now_s, is_scheduled)))
+        return self._replace(snapshots=(*others, BucketSnapshot(name, self.revision + 1, now_s, is_scheduled)))
 
     def without(self, names: Collection[str]) -> SnapshotCatalog:
         return self._replace(snapshots=tuple(each for each in self.snapshots if each.name not in names))
@@ -190,7 +190,7 @@ def catalog_of(sysmeta: Mapping[str, str]) -> SnapshotCatalog:
 @lru_cache(maxsize=256)
 def _parsed(pieces: tuple[tuple[str, str], ...]) -> SnapshotCatalog:
     revision, ticks, listed, schedule, scheduled_s = json.loads(long_values.joined(CATALOG, dict(pieces)) or "")[:5]
-    snapshots = tuple(Snapshot(*each[:5]) for each in listed)
+    snapshots = tuple(BucketSnapshot(*each[:5]) for each in listed)
     return SnapshotCatalog(revision, ticks, snapshots, schedule and SnapshotSchedule(*schedule[:3]), scheduled_s)
 
 

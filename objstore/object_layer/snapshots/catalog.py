@@ -16,8 +16,8 @@ from functools import partial
 from objstore.core.names import RESERVED, ClientPath
 from objstore.core.snapshots import (
     CATALOG_NAME,
+    BucketSnapshot,
     KeyPins,
-    Snapshot,
     SnapshotCatalog,
     SnapshotRefused,
     SnapshotSchedule,
@@ -66,7 +66,7 @@ class BucketSnapshots:
         found = self._store.head(environ, self._name)
         return catalog_of(headers_with_prefix(found.headers, _OF_OBJECT) if found.is_there else {})
 
-    def create(self, name: str) -> Snapshot:
+    def create(self, name: str) -> BucketSnapshot:
         self._prepare()
         now_s = int(self._store.clock.now().seconds)
         added = self._change(lambda catalog: catalog.adding(name, now_s))

@@ -1,24 +1,21 @@
-"""The steps that precede every change of an object in a bucket with snapshots.
+"""The step that precedes every PUT and DELETE in a bucket with snapshots.
 
-The proxy calls them for each single write, so they also bind the daemons whose pipelines have no object layer.
+The proxy calls it for each single write, so it also binds the daemons whose pipelines have no object layer.
 """
 
 from __future__ import annotations
 
 from functools import lru_cache
 
-from objstore.authz.removal import RemovalRefused, removal_response
 from objstore.authz.request_parser import visible_container
-from objstore.authz.snapshots import PinsUnavailable, snapshot_objection, stored_headers
+from objstore.authz.snapshot_checks import plain_refusal
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.core.snapshots import catalog_of, is_plain_state
-from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import VERSION_LINK, is_deleted, parse_version_name
+from objstore.core.version_names import parse_version_name
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.response import Response
-from objstore.object_layer.errors import OperationRefused, unavailable
-from objstore.object_layer.request import version_of
+from objstore.object_layer.errors import OperationRefused
 from objstore.object_layer.snapshots.pins import pin
 from objstore.object_layer.store import ObjectStore
 from objstore.runtime import green
@@ -50,45 +47,5 @@ class SnapshotGuard:
         except OperationRefused as refused:
             return refused.response
         if key is name and any(is_plain_state(state) for _, state in pins.pins):
-            return plain_refusal(environ, name, info, unless_copied=True)
+            return plain_refusal(environ, (name.account or "", bucket, name.obj or ""), info, unless_copied=True)
         return None
-
-    def before_post(self, environ: Environ, name: ClientPath, info: ContainerInfo) -> Response | None:
-        """Refuses a POST that would change the content of an object in a snapshot, or turn it into a delete marker."""
-        names = _names(name)
-        try:
-            stored = stored_headers(environ, *names)
-            is_same = environ.get("HTTP_X_OBJECT_MANIFEST") == stored.get("x-object-manifest")
-            if not stored or VERSION_LINK in stored or (is_same and not is_deleted(environ.get("CONTENT_TYPE", ""))):
-                return None
-            return _refusal(snapshot_objection(environ, names, info, stored))
-        except PinsUnavailable as error:
-            return unavailable(str(error))
-
-
-def plain_refusal(
-    environ: Environ, key: ClientPath, info: ContainerInfo, *, unless_copied: bool = False
-) -> Response | None:
-    """Refuses the removal of an object from before versioning if a snapshot contains it.
-
-    unless_copied: Allow it if the object has been kept as a version, which the removal check then protects.
-    """
-    if not info.has_snapshots:
-        return None
-    try:
-        stored = stored_headers(environ, *_names(key))
-        if not stored or VERSION_LINK in stored:
-            return None
-        if unless_copied and stored_headers(environ, *_names(version_of(key, Timestamp.parse(stored["x-timestamp"])))):
-            return None
-        return _refusal(snapshot_objection(environ, _names(key), info, stored))
-    except PinsUnavailable as error:
-        return unavailable(str(error))
-
-
-def _refusal(objection: str | None) -> Response | None:
-    return None if objection is None else removal_response(RemovalRefused(objection))
-
-
-def _names(name: ClientPath) -> tuple[str, str, str]:
-    return name.account or "", name.container or "", name.obj or ""

@@ -24,7 +24,6 @@ from objstore.core.snapshots import (
     plain_state,
     snapshots_container,
 )
-from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.listing_rows import Row
@@ -77,8 +76,8 @@ def state_of_row(row: Row | None, bucket: ClientPath) -> str:
         row = {**row, "symlink_path": f"/v1/account/{parameters['symlink_target']}"}
     if (version_id := version_of_row(row, bucket.container or "")) is not None:
         return version_id
-    written = datetime.fromisoformat(row["last_modified"]).replace(tzinfo=UTC)
-    return plain_state(Timestamp.from_seconds(written.timestamp()).normal)
+    whole, _, fraction = row["last_modified"].partition(".")
+    return plain_state(f"{datetime.fromisoformat(whole).replace(tzinfo=UTC).timestamp():010.0f}.{fraction[:5]}")
 
 
 def record_of(key: ClientPath) -> ClientPath:

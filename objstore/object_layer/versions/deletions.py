@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from objstore.authz.check import denial
 from objstore.authz.removal import REMOVAL_HEADER, expected_refusal
+from objstore.authz.snapshot_checks import plain_refusal
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL, VERSION_ID, parse_id, versions_container
 from objstore.http.status import HTTPStatus
@@ -17,7 +18,6 @@ from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable, unavailable
 from objstore.object_layer.order import Committing
 from objstore.object_layer.request import ObjectRequest, at_version, is_enabled, without_id
-from objstore.object_layer.snapshots.guard import plain_refusal
 from objstore.object_layer.store import Applied, InDoubt, ObjectStore, WriteResult, is_gone
 from objstore.object_layer.versions import promotion
 from objstore.object_layer.versions.commit import commit, new_id
@@ -93,7 +93,8 @@ def _delete_s3_version(key: KeyVersions, request: ObjectRequest) -> SubResponse:
     # The removal check runs here too, because the previous version is made current before the DELETE is sent.
     if is_plain:
         request.authorize()
-        if (kept := plain_refusal(key.environ, key.path, request.info)) is not None:
+        names = key.path.account or "", key.path.container or "", key.path.obj or ""
+        if (kept := plain_refusal(key.environ, names, request.info)) is not None:
             raise OperationRefused(kept)
     elif (denied := _deletion_refusal(key, at)) is not None:
         raise OperationRefused(denied)

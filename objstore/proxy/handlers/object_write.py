@@ -7,6 +7,7 @@ from functools import partial
 
 from objstore.authz.check import denial
 from objstore.authz.removal import is_unavailable
+from objstore.authz.snapshot_checks import post_refusal
 from objstore.core.constraints import check_metadata, check_name
 from objstore.core.errors import BadRequest, BodyTooLarge
 from objstore.core.http.headers import is_true, title
@@ -107,8 +108,9 @@ class ObjectWrites:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE) if is_unknown else None
         if names_policy(environ):
             return None  # The daemon only moves the object to that policy.
-        check = self._snapshots.before_post if change.request.method == "POST" else self._snapshots.before_change
-        return check(environ, ClientPath("v1", *change.names), info)
+        if change.request.method == "POST":
+            return post_refusal(environ, change.names, info)
+        return self._snapshots.before_change(environ, ClientPath("v1", *change.names), info)
 
     def _where_stored(self, change: ObjectChange, execute: Callable[[ObjectChange], Response]) -> Response:
         """Executes a POST or DELETE. During a move, that happens in the policy that has the object."""
