@@ -18,18 +18,22 @@ from functools import partial
 
 from objstore.authz.check import denial
 from objstore.authz.object_lock import lock_refusal
+from objstore.authz.snapshots import snapshot_refusal
 from objstore.core.body_checksum import Checksum
 from objstore.core.errors import BadRequest
 from objstore.core.events.rules import NOTIFICATIONS
 from objstore.core.events.watchers import WATCHED
 from objstore.core.names import ClientPath
 from objstore.core.object_lock import LockRefused
+from objstore.core.snapshots import READS_SNAPSHOT, SnapshotRefused
+from objstore.core.undo import AT, CHANGES
 from objstore.core.uploads import BUCKET_FLAG, UPLOAD_ID
 from objstore.core.version_names import NULL, parse_id
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, WSGIApp
 from objstore.http.wsgi.internal_client import InternalClient
+from objstore.http.wsgi.query import parameter
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
@@ -39,10 +43,11 @@ from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.order import Order
 from objstore.object_layer.parts import PartCleanup, UploadedObject, uploaded_object
 from objstore.object_layer.request import ObjectRequest, is_enabled
+from objstore.object_layer.snapshots.reads import list_snapshot
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.subrequests import internal_environ, path_of
 from objstore.object_layer.uploads import StoredUpload, UploadContainer
-from objstore.object_layer.versions import deletions, reads, writes
+from objstore.object_layer.versions import deletions, past, reads, restore, writes
 from objstore.object_layer.versions.key import with_version
 from objstore.runtime.clock import Clock
 from objstore.wire.object_change import REPLACED_UPLOAD
@@ -65,8 +70,15 @@ class ObjectService:
         self._parts = PartCleanup(self._store)
         self._own_policies = own_policies
 
+    @property
+    def store(self) -> ObjectStore:
+        """The store, for the operations that OBJECT_CALL brings along."""
+        return self._store
+
     def get(self, request: ObjectRequest) -> SubResponse:
         """Executes a GET or a HEAD."""
+        if request.environ.get("QUERY_STRING") and parameter(request.environ, AT) is not None:
+            return responding(partial(past.get, self.get), self._store, request)
         sysmeta = request.info.sysmeta
         if NOTIFICATIONS in sysmeta or WATCHED in sysmeta:
             return optional_events.accessed(request, partial(self._read, request), self._store.clock)
@@ -92,10 +104,10 @@ class ObjectService:
 
     def list_objects(self, request: ObjectRequest) -> SubResponse:
         """Executes the GET of a bucket."""
-        return responding(listings.of_objects, self._store, request)
+        return responding(_listing_of(request, listings.of_objects), self._store, request)
 
     def list_versions(self, request: ObjectRequest) -> SubResponse:
-        return responding(listings.of_versions, self._store, request)
+        return responding(_listing_of(request, listings.of_versions), self._store, request)
 
     # Multipart uploads. These operations raise OperationRefused, and are requested with OBJECT_CALL.
 
@@ -166,7 +178,8 @@ class ObjectService:
             execute = partial(optional_events.watched, request, execute, self._read, self._store.clock)
         if NOTIFICATIONS in info.sysmeta:
             execute = partial(events.notified, request, execute, self._read, self._store.clock)
-        if not info.sysmeta.get(BUCKET_FLAG) or (is_enabled(info) and not request.version_id):
+        is_of_version = request.version_id and environ["REQUEST_METHOD"] == "DELETE"
+        if not info.sysmeta.get(BUCKET_FLAG) or (is_enabled(info) and not is_of_version):
             return execute()  # The bucket has had no uploads, or the old object remains as a version.
         # With versions or during a move, the write itself does not meet the object that it removes.
         is_direct = not (request.has_versions or info.has_legacy_versions or info.is_moving)
@@ -224,10 +237,20 @@ def responding(operation: Operation, store: ObjectStore, request: ObjectRequest)
         return operation(store, request)
     except LockRefused as error:
         return request.respond(lock_refusal(error))
+    except SnapshotRefused as error:
+        return request.respond(snapshot_refusal(error))
     except BadRequest as error:
         return request.respond(page(HTTPStatus.BAD_REQUEST, error.reason))
     except OperationRefused as refused:
         return request.respond(refused.response)
+
+
+def _listing_of(request: ObjectRequest, ordinary: Operation) -> Operation:
+    if READS_SNAPSHOT in request.environ:
+        return list_snapshot
+    if parameter(request.environ, AT) is None:
+        return ordinary
+    return past.list_objects if parameter(request.environ, CHANGES) is None else restore.list_changes
 
 
 def _without_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:

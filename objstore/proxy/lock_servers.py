@@ -11,7 +11,7 @@ from objstore.peers.exchange import BackendRequest, wait_for_completed
 from objstore.proxy.services import RingLocation, Services
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
-from objstore.wire.object_lock import ENFORCES_LOCKS
+from objstore.wire.object_lock import ENFORCES_LOCKS, KEEPS_SNAPSHOTS
 
 _TIMEOUT_S = 5.0
 _OPTIONS = BackendRequest("OPTIONS", "/0", [("Host", "localhost")])
@@ -23,20 +23,21 @@ def replica_time(services: Services, place: RingLocation, use_replication: bool)
     return agreed_time(primaries, _options(services, primaries, use_replication))
 
 
-def check_support(services: Services, policy_index: int | None) -> None:
-    """Raises LockRefused unless the cluster can keep locks in this storage policy. None is the default policy.
+def check_support(services: Services, policy_index: int | None, *, for_snapshots: bool = False) -> None:
+    """Raises LockRefused unless the cluster can keep locks, or snapshots, in a storage policy. None is the default.
 
     Servers that do not respond are ignored, so that a node that is down does not prevent new buckets.
     """
+    feature, header = ("Snapshot support", KEEPS_SNAPSHOTS) if for_snapshots else ("Object lock", ENFORCES_LOCKS)
     index = services.cluster.policies.default.index if policy_index is None else policy_index
     place = services.object_place(index, "account", "container", "object")
     if not (services.settings.is_strong and place.settings.is_strong):
-        why = "Object lock needs strong consistency. Set consistency = strong for the cluster and the storage policy."
+        why = f"{feature} needs strong consistency. Set consistency = strong for the cluster and the storage policy."
         raise LockRefused("NotImplemented", why)
-    outdated_count, server_count = outdated_servers(services, place, ENFORCES_LOCKS)
+    outdated_count, server_count = outdated_servers(services, place, header)
     if outdated_count:
-        why = f"{outdated_count} of {server_count} object servers run a release without object lock."
-        raise LockRefused("NotImplemented", f"{why} Upgrade them first.")
+        why = f"{outdated_count} of {server_count} object servers lack {feature.lower()}. Upgrade them first."
+        raise LockRefused("NotImplemented", why)
 
 
 def outdated_servers(services: Services, place: RingLocation, feature: str) -> tuple[int, int]:

@@ -25,11 +25,13 @@ from objstore.core.http.headers import environ_key
 from objstore.core.http.ranges import unsatisfied
 from objstore.core.info import ContainerInfo
 from objstore.core.memo import by_name
-from objstore.core.names import wsgi_of
+from objstore.core.names import quoted, wsgi_of
 from objstore.core.object_lock import LockRefused
 from objstore.core.quota import CONTAINER_QUOTA, QuotaExceeded, quota_message
+from objstore.core.snapshots import READS_SNAPSHOT, SnapshotRefused
 from objstore.core.stubs import ClassUnsupported
 from objstore.core.timestamp import http_date
+from objstore.core.undo import AT, S3_AT
 from objstore.core.uploads import NoSuchUpload
 from objstore.core.version_names import is_plain_time
 from objstore.http.status import HTTPStatus
@@ -70,6 +72,7 @@ _FORWARDED = frozenset(
     }
 )
 """The client headers that mean the same in the Swift API. All others are translated or dropped."""
+_AT_KEY = environ_key(S3_AT)
 _GONE = (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
 _UNREADABLE_CONTENT = (
     "The object's content is in parts, segments or a symlink's target that are missing, have changed or are not "
@@ -127,6 +130,17 @@ class S3Call:
     def header(self, name: str) -> str | None:
         """Returns the value of a request header as a WSGI string."""
         return self.environ.get(environ_key(name))
+
+    @property
+    def past_query(self) -> str:
+        """The parameter of the Swift API for the earlier time at which the client reads, or ''."""
+        at = self.environ.get(_AT_KEY) or self.query.get(S3_AT)
+        return f"&{AT}={quoted(at)}" if at else ""
+
+    @property
+    def has_short_pages(self) -> bool:
+        """Whether a page of its listing can end early, even inside a common prefix that it has not shown."""
+        return bool(self.past_query) or READS_SNAPSHOT in self.environ
 
     # The target of the request
 
@@ -351,7 +365,7 @@ class S3Call:
             return S3Error("NoSuchUpload", fields={"UploadId": str(answer.error)})
         if isinstance(answer.error, ClassUnsupported):
             return S3Error("NotImplemented", str(answer.error))
-        if isinstance(answer.error, LockRefused):
+        if isinstance(answer.error, LockRefused | SnapshotRefused):
             return S3Error(answer.error.code, str(answer.error))
         if answer.status == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE and "content-range" in headers:
             return invalid_range(int(headers["content-range"].rpartition("/")[2]))

@@ -27,6 +27,7 @@ from objstore.s3.operations import (
     notifications,
     object_lock,
     objects,
+    snapshots,
     tagging,
     unconfigured,
     versions,
@@ -62,6 +63,7 @@ TABLES: tuple[Mapping[Route, Operation], ...] = (
     uploads.OPERATIONS,
     parts.OPERATIONS,
     completion.OPERATIONS,
+    snapshots.OPERATIONS,
     tagging.OPERATIONS,
     unconfigured.OPERATIONS,
     website.OPERATIONS,
@@ -99,6 +101,9 @@ FEATURES = {
     "x-amz-object-lock-event-hold": Feature("event holds", (), ("OFF",)),
     "x-amz-object-lock-event-hold-duration-days": Feature("event holds"),
     "x-amz-object-lock-event-hold-duration-years": Feature("event holds"),
+    "x-amz-objstore-at": Feature(
+        "an earlier time in this operation", (("GET", "object", ""), ("HEAD", "object", ""), ("GET", "bucket", ""))
+    ),
     "x-amz-rename-source": Feature("RenameObject"),
     "x-amz-write-offset-bytes": Feature("appending to an object"),
 }

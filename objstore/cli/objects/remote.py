@@ -5,10 +5,12 @@ from __future__ import annotations
 import argparse
 import io
 import re
+import time
 from collections.abc import Callable
 
 from objstore.admin.buckets.s3_client import S3Client, S3Credentials
 from objstore.cli.login import account_of, environment
+from objstore.cli.moments import described
 from objstore.cli.terminal import FAILED, USAGE, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.errors import ClientError, Stopped
@@ -56,12 +58,30 @@ def with_s3(arguments: argparse.Namespace, terminal: Terminal, run: Callable[[S3
     return with_account(arguments, terminal, run_with_client)
 
 
+def as_of(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> Account:
+    """Returns the account as of the option --at, and shows how that time was understood."""
+    if arguments.at is None:
+        return account
+    if "place" in arguments and not arguments.place.container:
+        raise CommandError("--at needs a bucket", code=USAGE)
+    terminal.stderr.write(f"as of {described(arguments.at, time.time())}\n")
+    return Account(account.session, arguments.at.normal)
+
+
 def bucket_name(text: str) -> str:
     """Parses the name of a bucket, as an argparse type. It may be written as s3://NAME/ or objstore:NAME."""
     where = place(text.strip().removeprefix("s3://"))
     if not where.container or where.name:
         raise argparse.ArgumentTypeError(f"{text!r}: expected the name of a bucket, without an object or a folder")
     return where.container
+
+
+def bucket_place(text: str) -> RemoteLocation:
+    """Parses a bucket, optionally with an object or a folder, as an argparse type."""
+    where = place(text.removeprefix("s3://"))
+    if not where.container:
+        raise argparse.ArgumentTypeError(f"{text!r}: expected the name of a bucket")
+    return where
 
 
 def place(text: str) -> RemoteLocation:

@@ -5,8 +5,8 @@ has left work. The primaries of the bucket's database take turns by day. A prima
 responds with the bucket's rules, so a node that is down delays nothing, and one whose daemon does not run delays the
 removals by a day. If two nodes scan the same bucket, they only waste work.
 
-discovery.py finds the buckets, scan.py lists one, and removal.py and transition.py apply what is due. The containers of
-storage classes take the same turns, for sweep.py.
+discovery.py finds the buckets, scan.py lists one, and removal.py and transition.py apply what is due. snapshots.py
+follows the schedules of snapshots. The containers of storage classes take turns like buckets, for sweep.py.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from objstore.container.passes.lifecycle.bucket import BucketReader, LifecycleBu
 from objstore.container.passes.lifecycle.clock import CorrectedClock
 from objstore.container.passes.lifecycle.discovery import (
     RULES_HEADER,
+    TRASH_HEADER,
     ApplyLifecycle,
     BucketDiscovery,
     LifecycleJob,
@@ -30,10 +31,12 @@ from objstore.container.passes.lifecycle.discovery import (
 from objstore.container.passes.lifecycle.removal import CHANGED_SINCE, PROTECTED, LifecycleRemover
 from objstore.container.passes.lifecycle.scan import BucketScan
 from objstore.container.passes.lifecycle.settings import ContainerLifecycleSettings
+from objstore.container.passes.lifecycle.snapshots import SnapshotUpkeep
 from objstore.container.passes.lifecycle.sweep import BodySweep
 from objstore.core.lifecycle.plan import LifecycleAction, LifecyclePlanner
 from objstore.core.lifecycle.rules import DAY_S
 from objstore.core.names import quoted
+from objstore.core.snapshots import SNAPSHOTS_PREFIX
 from objstore.core.stubs import BODIES_ACCOUNT
 from objstore.core.version_names import BACKDATE_MAX_S
 from objstore.daemon.context import DaemonContext
@@ -89,6 +92,7 @@ class ContainerLifecycle:
     _running: dict[ApplyLifecycle, BucketScan] = field(default_factory=dict, init=False)
     _last: dict[ApplyLifecycle, _LastScan] = field(default_factory=dict, init=False)
     _sweeps: dict[ApplyLifecycle, BodySweep] = field(default_factory=dict, init=False)
+    _upkeep: dict[ApplyLifecycle, SnapshotUpkeep] = field(default_factory=dict, init=False)
     _scope: PassScope = field(default=EVERYTHING, init=False)
     _discovered_s: float = field(default=0.0, init=False)
 
@@ -100,7 +104,7 @@ class ContainerLifecycle:
         for job in self.discovery.jobs(scope):
             found.add(job)
             yield job
-        for known in (self._running, self._last, self._sweeps):
+        for known in (self._running, self._last, self._sweeps, self._upkeep):
             for job in known.copy().keys() - found:
                 known.pop(job, None)
 
@@ -117,6 +121,8 @@ class ContainerLifecycle:
         if isinstance(job, UnreadableContainerJob):
             _log.error("job=%s problem=%r: the container could not be read", job.key, job.reason)
             return {FAILURES: 1}
+        if job.bucket.startswith(SNAPSHOTS_PREFIX):
+            return self._maintain_snapshots(job)
         counts: Counter[str] = Counter()
         try:
             if job.account == BODIES_ACCOUNT:
@@ -133,6 +139,13 @@ class ContainerLifecycle:
     def finished(self, report: PassReport) -> Mapping[str, object]:
         """Returns no recon values. `objstore status` shows the counts."""
         return {}
+
+    def _maintain_snapshots(self, job: ApplyLifecycle) -> Counts:
+        bucket, now_s = job.bucket.removeprefix(SNAPSHOTS_PREFIX), self.now_s()
+        upkeep = self._upkeep.setdefault(job, SnapshotUpkeep(self.remover.client, job.account, bucket))
+        day, primaries = int(now_s // self.settings.day_seconds), self.discovery.ring().primaries(job.partition)
+        is_turn, until_s = primaries[day % len(primaries)].id == job.device_id, self.clock.monotonic() + JOB_S
+        return upkeep.run(now_s, day if is_turn else None, lambda: self.clock.monotonic() < until_s)
 
     def _advance(self, job: ApplyLifecycle, scan: BucketScan | None, counts: Counter[str]) -> None:
         """Runs one slice of the bucket's scan, if it needs one. Raises RulesNotApplied or ListingFailed."""
@@ -171,10 +184,10 @@ class ContainerLifecycle:
             return False
         path = quoted(f"/{job.partition}/{job.account}/{job.bucket}")
         replies = (self.peers.request(node, "HEAD", path) for node in order[:position])
-        is_bucket = job.account != BODIES_ACCOUNT
+        if job.account == BODIES_ACCOUNT:
+            return not any(isinstance(each, Reply) and each.is_success for each in replies)
         return not any(
-            isinstance(each, Reply) and (each.headers.get(RULES_HEADER) if is_bucket else each.is_success)
-            for each in replies
+            isinstance(each, Reply) and any(map(each.headers.get, (RULES_HEADER, TRASH_HEADER))) for each in replies
         )
 
     def _new_scan(self, job: ApplyLifecycle, bucket: LifecycleBucket) -> BucketScan | None:

@@ -10,6 +10,8 @@ from dataclasses import dataclass, field
 
 from objstore.core.errors import DeviceUnavailable
 from objstore.core.lifecycle.rules import STORED
+from objstore.core.lifecycle.trash import TRASH_SYSMETA
+from objstore.core.snapshots import SNAPSHOTS_PREFIX
 from objstore.core.stubs import BODIES_ACCOUNT
 from objstore.daemon.pass_ import PassJob, PassScope
 from objstore.db import metadata, on_disk
@@ -23,6 +25,7 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import Devices
 
 RULES_HEADER = f"x-container-sysmeta-{STORED}"
+TRASH_HEADER = f"x-container-sysmeta-{TRASH_SYSMETA}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,7 +91,10 @@ class BucketDiscovery:
 
 
 def names_if_has_rules(location: Location) -> tuple[str, str] | None:
-    """Returns the account and the container if the database has rules or bodies. Raises UnreadableDatabase."""
+    """Returns the account and the container if the database has lifecycle rules, snapshots or the bodies of stubs.
+
+    Raises UnreadableDatabase.
+    """
     path = location.current()
     if path is None:
         return None
@@ -96,4 +102,5 @@ def names_if_has_rules(location: Location) -> tuple[str, str] | None:
     if info.account == BODIES_ACCOUNT and not info.is_deleted:
         return info.account, info.container
     names = {name.lower() for name, _ in metadata.live(metadata.parse(info.metadata))}
-    return (info.account, info.container) if RULES_HEADER in names else None
+    of_snapshots = info.container.startswith(SNAPSHOTS_PREFIX) and info.put_timestamp > info.delete_timestamp
+    return (info.account, info.container) if names & {RULES_HEADER, TRASH_HEADER} or of_snapshots else None
