@@ -16,6 +16,7 @@ LAYERS = (
     ("ring", "http", "storage", "db", "cache", "erasure"),
     ("authz", "consistency"),
     ("peers", "daemon", "dbserver", "client"),
+    ("copying",),
     ("replication", "object_layer"),
     ("account", "container", "object", "cluster", "proxy"),
     ("middleware", "s3"),

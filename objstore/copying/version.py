@@ -1,0 +1,113 @@
+"""The values that describe one version of an object, independently of the store that holds it. The module is pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from enum import Enum
+from typing import Generic, NamedTuple, TypeVar
+
+from objstore.core.body_checksum import Checksum
+from objstore.core.encryption import ObjectEncryption
+from objstore.core.object_lock import Retention
+from objstore.core.timestamp import TICKS_PER_SECOND, ZERO, Timestamp
+from objstore.core.version_names import NULL, is_plain_time
+
+_T = TypeVar("_T")
+MARKER = "delete marker"
+"""Takes the place of the ETag of a delete marker in a listing."""
+CONTENT_HEADERS = frozenset({
+    "cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires",
+})  # fmt: skip
+
+
+class VersionKind(Enum):
+    OBJECT = "object"
+    MARKER = "marker"
+    """A delete marker. With the id `null`, it is also the deletion of an unversioned object."""
+    REMOVAL = "removal"
+    """The permanent deletion of the version or delete marker with this id."""
+
+
+@dataclass(frozen=True, slots=True)
+class Stamped(Generic[_T]):
+    """An attribute that can change without a new version. `changed` is ZERO if it was never set."""
+
+    value: _T
+    changed: Timestamp = ZERO
+
+
+@dataclass(frozen=True, slots=True)
+class ObjectVersion:
+    """The state of one version. Names and values are text, not WSGI strings.
+
+    id: The version id, or `null` for an unversioned object.
+    time: The time of the write, which orders the versions of a key. For a removal, the time of the deletion.
+    etag: The unquoted ETag that S3 shows.
+    headers: The headers of CONTENT_HEADERS, and x-amz-website-redirect-location, by lower-case name.
+    metadata: The user's metadata, by lower-case name without a prefix.
+    storage_class: The class, or '' for the default.
+    part_sizes: The size of each part of a multipart object. It is empty for any other object.
+    tags: The tags as a URL query, as in x-amz-tagging.
+    acl: The object's own ACL in its stored form, or ''.
+    hold: The legal hold: ON, OFF, or '' if it was never set.
+    is_replica: Replication has written this version to the source.
+    native: Further stored headers, which only another objstore cluster understands.
+    """
+
+    key: str
+    id: str
+    time: Timestamp
+    kind: VersionKind = VersionKind.OBJECT
+    size_bytes: int = 0
+    etag: str = ""
+    checksum: Checksum | None = None
+    headers: Mapping[str, str] = field(default_factory=dict)
+    metadata: Mapping[str, str] = field(default_factory=dict)
+    storage_class: str = ""
+    part_sizes: tuple[int, ...] = ()
+    tags: Stamped[str] = Stamped("")
+    acl: Stamped[str] = Stamped("")
+    retention: Stamped[Retention | None] = Stamped(None)
+    hold: Stamped[str] = Stamped("")
+    encryption: ObjectEncryption | None = None
+    is_replica: bool = False
+    native: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def listed(self) -> ListedObject:
+        etag = self.etag if self.kind is VersionKind.OBJECT else MARKER
+        return ListedObject(self.key, self.id, etag, self.size_bytes, self.time.ticks)
+
+
+class ListedObject(NamedTuple):
+    """An object, version or delete marker in a listing. Without versioning the id is `null`.
+
+    ticks: The modification time, in ticks of core/timestamp.py.
+    """
+
+    key: str
+    id: str
+    etag: str
+    size_bytes: int
+    ticks: int
+    is_latest: bool = True
+
+    @property
+    def is_marker(self) -> bool:
+        return self.etag == MARKER
+
+    @property
+    def identity(self) -> str:
+        """A text that changes when the version is replaced, which is possible only for the null version."""
+        return self.id if self.id != NULL else f"{NULL} {self.etag} {self.size_bytes} {self.ticks}"
+
+
+def listed_ticks(version_id: str, modified: str) -> int:
+    """Returns the time of a listed version. objstore's and Swift's ids are exact times. Raises ValueError."""
+    time = datetime.fromisoformat(modified)
+    seconds = time.replace(tzinfo=time.tzinfo or UTC).timestamp()
+    if is_plain_time(version_id) and float(version_id) < seconds + 1:
+        return Timestamp.parse(version_id).ticks
+    return max(round(seconds * TICKS_PER_SECOND), 0)
