@@ -5,6 +5,7 @@ When you move or rename something public, add a row here and update the rows tha
 
 MODULES: dict[str, str] = {
     "objstore.admin.access_key_file": "objstore.admin.users.access_key_file",
+    "objstore.admin.buckets.s3_client": "objstore.client.s3",
     "objstore.admin.cluster_report": "objstore.admin.reports.cluster_report",
     "objstore.admin.machines": "objstore.admin.fan_out",
     "objstore.admin.moves": "objstore.admin.reports.moves",
@@ -1562,7 +1563,12 @@ NAMES: dict[str, dict[str, str]] = {
     "objstore.s3.auth.payload": {"Chunks": "AwsChunkedReader", "Source": "PayloadSource"},
     "objstore.s3.auth.sessions": {"opened": "open_session_token"},
     "objstore.s3.auth.signature_v2": {"Claim": "ClaimV2"},
-    "objstore.s3.auth.signature_v4": {"Claim": "ClaimV4"},
+    "objstore.s3.auth.signature_v4": {
+        "Claim": "objstore.core.s3_signing:ClaimV4",
+        "signature": "objstore.core.s3_signing:signature",
+        "signing_key": "objstore.core.s3_signing:signing_key",
+        "string_to_sign": "objstore.core.s3_signing:string_to_sign",
+    },
     "objstore.s3.call": {"Call": "S3Call", "Guard": "WriteGuard", "whole_body": "read_whole_body"},
     "objstore.s3.conditions": {"Condition": "Precondition", "Facts": "EnvironEntries"},
     "objstore.s3.failures": {"failed": "failure_response"},

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from objstore.admin.buckets.s3_client import S3Client
+from objstore.client.s3 import S3Client
 from objstore.core.encryption import DEFAULT_KMS_KEY, SSE_KMS, SSE_S3, BucketEncryption, ObjectEncryption, is_key_id
 from objstore.s3.operations.bucket_encryption import NOT_FOUND, parse_configuration, render_configuration
 

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from urllib.parse import unquote
 from xml.etree.ElementTree import Element
 
-from objstore.admin.buckets.s3_client import S3Client, S3Refused, response_document
+from objstore.client.s3 import S3Client, S3Refused, response_document
 from objstore.core.lifecycle.plan import LifecycleAction, LifecyclePlanner, ListedCurrent, ListedVersion
 from objstore.core.lifecycle.rules import LifecycleRule, LifecycleRules, covering_prefixes
 from objstore.core.timestamp import TICKS_PER_SECOND

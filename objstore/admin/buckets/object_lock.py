@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from objstore.admin.buckets.s3_client import S3Client, S3Refused
 from objstore.client.errors import ClientError
+from objstore.client.s3 import S3Client, S3Refused
 from objstore.core.object_lock import DAYS, PERIOD_MAX, YEARS, DefaultRetention, Retention, VersionLock
 from objstore.s3.protocol import lock_documents as documents
 from objstore.s3.protocol.documents import document

@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from typing import Any
 from xml.etree.ElementTree import Element
 
-from objstore.admin.buckets.s3_client import S3Client, response_document
 from objstore.authz.policy.document import stored_policy
 from objstore.client.account import Account
+from objstore.client.s3 import S3Client, response_document
 from objstore.s3.access.public_level import NO_POLICY, READ_ACL, editable_policy, is_public_statement, set_level
 
 LEVELS = {

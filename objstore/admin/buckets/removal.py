@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from urllib.parse import unquote_plus
 
-from objstore.admin.buckets.s3_client import S3Client, response_document
+from objstore.client.s3 import S3Client, response_document
 from objstore.client.transfer.workers import JobResult, JobStatus, TransferJob, Workers
 from objstore.s3.protocol.documents import text_in
 

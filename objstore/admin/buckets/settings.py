@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
 from objstore.admin.buckets import encryption, object_lock, public_access, website
-from objstore.admin.buckets.s3_client import S3Client, response_document
+from objstore.client.s3 import S3Client, response_document
 from objstore.core.quota import limit_of
 from objstore.core.sizes import describe_size, parse_size
 from objstore.s3.protocol.documents import document, text_in

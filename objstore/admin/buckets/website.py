@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 from urllib.parse import urlsplit
 
-from objstore.admin.buckets.s3_client import S3Client, S3Refused
+from objstore.client.s3 import S3Client, S3Refused
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.website.configuration import WebsiteConfiguration, WebsiteRedirect
 from objstore.s3.website.operations import URL_HEADER

@@ -8,8 +8,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any
 
-from objstore.admin.buckets.s3_client import S3Client, S3Credentials, S3Refused
 from objstore.client.errors import ClientError, RequestRefused
+from objstore.client.s3 import S3Client, S3Credentials, S3Refused
 from objstore.http.status import HTTPStatus
 from objstore.runtime.minio_bodies import BodyAlgorithm, UndecryptableBody, decrypt_body, encrypt_body
 

@@ -12,7 +12,6 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from objstore.admin.buckets.s3_client import S3Client, S3Credentials
 from objstore.admin.importing.identities.passes import LEFT_OUT, import_identities
 from objstore.admin.importing.identities.rehearsal import RehearsedAdmin
 from objstore.admin.importing.journal import ImportJournal
@@ -34,6 +33,7 @@ from objstore.client.account import Account
 from objstore.client.connections import TlsTrust
 from objstore.client.errors import ClientError, Stopped
 from objstore.client.login import PasswordV1
+from objstore.client.s3 import S3Client, S3Credentials
 from objstore.client.session import Session
 from objstore.client.transfer.workers import Workers
 

@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from objstore.admin.buckets.s3_client import S3Credentials
 from objstore.cli.environment import secret, value_of
 from objstore.cli.login import openstack_login
 from objstore.cli.terminal import USAGE, CommandError
 from objstore.client.login import ExistingToken, Login, PasswordV1
+from objstore.client.s3 import S3Credentials
 from objstore.core.text_files import decoded
 
 PREFIX = "OBJSTORE_SOURCE_"

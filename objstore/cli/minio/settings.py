@@ -8,13 +8,13 @@ import re
 from collections.abc import Iterator, Sequence
 from functools import partial
 
-from objstore.admin.buckets.s3_client import S3Client
 from objstore.admin.configuration.catalog import field_of
 from objstore.cli.cluster.options.declared import Declaration
 from objstore.cli.cluster.options.initial_buckets import InitialBucket, StartStep, bucket_list, owners_credentials
 from objstore.cli.minio.variables import MinioVariables
 from objstore.cli.terminal import USAGE, CommandError
 from objstore.client.account import Account
+from objstore.client.s3 import S3Client
 from objstore.cluster.directory import ClusterDirectory
 from objstore.container.passes.notify.addresses import TargetAddress
 from objstore.core.events.targets import DROP, EventTarget, is_target_name

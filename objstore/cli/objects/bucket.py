@@ -14,13 +14,13 @@ from typing import Any
 
 from objstore.admin.buckets.public_access import remaining_access
 from objstore.admin.buckets.removal import empty_bucket
-from objstore.admin.buckets.s3_client import S3Client, S3Refused
 from objstore.admin.buckets.settings import SETTINGS, BucketSetting
 from objstore.cli.login import add_arguments as add_login
 from objstore.cli.objects.remote import bucket_name, printable, with_s3
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.errors import ClientError, RequestRefused, Stopped
 from objstore.client.location import segments_container
+from objstore.client.s3 import S3Client, S3Refused
 from objstore.client.transfer.workers import JobStatus
 from objstore.core.sizes import describe_size
 from objstore.s3.protocol.documents import document

@@ -7,11 +7,11 @@ import json
 import os
 from collections.abc import Callable, Sequence
 
-from objstore.admin.buckets.s3_client import S3Client, response_document
 from objstore.cli.login import add_arguments as add_login
 from objstore.cli.objects.bucket_rules import RuleActions, check_options
 from objstore.cli.objects.remote import bucket_name, printable, with_s3
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
+from objstore.client.s3 import S3Client, response_document
 from objstore.core.events.rules import EVENT_TYPES, NotificationRule
 from objstore.core.events.targets import target_name_in
 from objstore.s3.protocol.notification_document import notification_rules_of, render_notification_rules

@@ -11,11 +11,11 @@ from dataclasses import asdict
 from datetime import UTC, date, datetime
 
 from objstore.admin.buckets.lifecycle import preview, read_rules, write_rules
-from objstore.admin.buckets.s3_client import S3Client
 from objstore.cli.login import add_arguments as add_login
 from objstore.cli.objects.bucket_rules import RuleActions, check_options
 from objstore.cli.objects.remote import bucket_name, printable, with_s3
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
+from objstore.client.s3 import S3Client
 from objstore.core.lifecycle.plan import LifecycleAction
 from objstore.core.lifecycle.rules import DAY_S, LifecycleRule, LifecycleRules
 from objstore.core.sizes import describe_size

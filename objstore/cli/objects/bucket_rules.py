@@ -7,9 +7,9 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Generic, Protocol, TypeVar
 
-from objstore.admin.buckets.s3_client import S3Client
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, USAGE, CommandError, Terminal
+from objstore.client.s3 import S3Client
 
 
 class NamedRule(Protocol):

@@ -7,11 +7,11 @@ import json
 import time
 
 from objstore.admin.buckets import object_lock
-from objstore.admin.buckets.s3_client import S3Client
 from objstore.cli.expiry import expiry
 from objstore.cli.login import add_arguments as add_login
 from objstore.cli.objects.remote import place, printable, with_s3
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
+from objstore.client.s3 import S3Client
 from objstore.core.object_lock import COMPLIANCE, GOVERNANCE, OFF, ON, Retention
 
 EXAMPLE = """\

@@ -7,13 +7,13 @@ import io
 import re
 from collections.abc import Callable
 
-from objstore.admin.buckets.s3_client import S3Client, S3Credentials
 from objstore.cli.login import account_of, environment
 from objstore.cli.terminal import FAILED, USAGE, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.errors import ClientError, Stopped
 from objstore.client.location import RemoteLocation, parse
 from objstore.client.login import PasswordV1
+from objstore.client.s3 import S3Client, S3Credentials
 
 _CONTROL = re.compile("[\x00-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
 

@@ -17,6 +17,7 @@ from functools import lru_cache, partial
 from typing import NamedTuple
 
 from objstore.authz.access_keys import AccessKey, AccessKeys, UserDirectoryUnavailable
+from objstore.core import s3_signing
 from objstore.core.errors import InvalidName
 from objstore.core.names import quoted, text_of, wsgi_of
 from objstore.http.wsgi.environ import RAW_TARGET, Environ
@@ -61,7 +62,7 @@ class VerifiedSignature(NamedTuple):
     content: str
     signer: ChunkSigner | None = None
     region: str = ""
-    version: str = signature_v4.ALGORITHM
+    version: str = s3_signing.ALGORITHM
     is_url: bool = False
 
 
@@ -85,12 +86,12 @@ class Authentication:
             why = "Sign a request in the Authorization header or in the URL, not in both."
             raise invalid_argument("Authorization", None, why)
         merge_headers(environ)
-        if authorization.startswith(signature_v4.ALGORITHM):
+        if authorization.startswith(s3_signing.ALGORITHM):
             return self._version_4(environ, signature_v4.claim_of_header(authorization, environ), now_s)
         if authorization.startswith("AWS4-"):
             raise S3Error(
                 "NotImplemented",
-                f"Unsupported signature algorithm. Use {signature_v4.ALGORITHM}.",
+                f"Unsupported signature algorithm. Use {s3_signing.ALGORITHM}.",
                 {"Header": "Authorization"},
             )
         if "X-Amz-Algorithm" in query or "X-Amz-Signature" in query:
@@ -138,15 +139,15 @@ class Authentication:
         return key
 
     def signed_form(
-        self, claim: signature_v2.ClaimV2 | signature_v4.ClaimV4, policy: str, token: str | None, now_s: float
+        self, claim: signature_v2.ClaimV2 | s3_signing.ClaimV4, policy: str, token: str | None, now_s: float
     ) -> VerifiedSignature:
         """Verifies the signature of a POST upload's policy. Raises S3Error."""
-        if isinstance(claim, signature_v4.ClaimV4):
+        if isinstance(claim, s3_signing.ClaimV4):
             if self._checks_region and claim.region != self._region:
                 why = f"The region {claim.region!r} is wrong; expecting {self._region!r}."
                 raise invalid_argument("X-Amz-Credential", f"{claim.key_id}/{claim.scope}", why)
             key = self._key(claim.key_id, token, now_s)
-            _compare(signature_v4.signature(key.secret, claim, policy), claim, policy)
+            _compare(s3_signing.signature(key.secret, claim, policy), claim, policy)
             return VerifiedSignature(key, UNSIGNED, region=claim.region)
         if not self._accepts_v2_urls:
             raise S3Error(
@@ -167,7 +168,7 @@ class Authentication:
         return None if key is None else key.account
 
     def _version_4(
-        self, environ: Environ, claim: signature_v4.ClaimV4, now_s: float, *, content: str = "", has_region: bool = True
+        self, environ: Environ, claim: s3_signing.ClaimV4, now_s: float, *, content: str = "", has_region: bool = True
     ) -> VerifiedSignature:
         """Verifies a signature of version 4. content is the SHA-256 of the body if the body has already been read."""
         self._check_time(claim, now_s)
@@ -178,23 +179,23 @@ class Authentication:
         notes_of(environ).access_key = key.id
         content = content or _content(environ, is_required=claim.lifetime_s is None)
         canonical = signature_v4.canonical_request(claim, environ, content)
-        text = signature_v4.string_to_sign(claim, canonical)
+        text = s3_signing.string_to_sign(claim, canonical)
         try:
-            _compare(signature_v4.signature(key.secret, claim, text), claim, text, canonical)
+            _compare(s3_signing.signature(key.secret, claim, text), claim, text, canonical)
         except S3Error:
             if EVENT_LIST not in query_of(environ).values:
                 raise
             # MinIO's client for Go signs the event types in the order in which it sends them.
             canonical = signature_v4.canonical_request(claim, environ, content, sorts_values=False)
-            text = signature_v4.string_to_sign(claim, canonical)
-            _compare(signature_v4.signature(key.secret, claim, text), claim, text, canonical)
+            text = s3_signing.string_to_sign(claim, canonical)
+            _compare(s3_signing.signature(key.secret, claim, text), claim, text, canonical)
         signer = None
         if content in SIGNED_CHUNKS:
-            chunk_key = signature_v4.signing_key(key.secret, claim.date, claim.region)
+            chunk_key = s3_signing.signing_key(key.secret, claim.date, claim.region)
             signer = ChunkSigner(chunk_key, claim.stamp, claim.scope, claim.signature)
         return VerifiedSignature(key, content, signer, claim.region, is_url=claim.lifetime_s is not None)
 
-    def _check_time(self, claim: signature_v4.ClaimV4, now_s: float) -> None:
+    def _check_time(self, claim: s3_signing.ClaimV4, now_s: float) -> None:
         at_s = _seconds(claim.stamp)
         if claim.lifetime_s is None:
             self._check_skew(at_s, now_s)
@@ -294,7 +295,7 @@ def check_unsigned(environ: Environ) -> None:
     """Raises S3Error if a request without a signature has an Authorization header that is not meant for a gateway."""
     authorization = environ.get("HTTP_AUTHORIZATION")
     if authorization and not _is_for_gateway(authorization):
-        why = f"The Authorization header must begin with {signature_v4.ALGORITHM} and a space."
+        why = f"The Authorization header must begin with {s3_signing.ALGORITHM} and a space."
         raise invalid_argument("Authorization", None, why)
 
 
@@ -363,7 +364,7 @@ def _matches(expected: str, given: str) -> bool:
     return hmac.compare_digest(expected.encode(), given.encode("latin-1", "replace"))
 
 
-def _compare(expected: str, claim: signature_v2.ClaimV2 | signature_v4.ClaimV4, text: str, canonical: str = "") -> None:
+def _compare(expected: str, claim: signature_v2.ClaimV2 | s3_signing.ClaimV4, text: str, canonical: str = "") -> None:
     """Raises S3Error if the signatures differ.
 
     The error includes the text that the server signed, which helps the authors of clients. It includes no secret.

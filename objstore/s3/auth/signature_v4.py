@@ -1,4 +1,6 @@
-"""AWS Signature Version 4: parsing a request's signature and computing the expected one. The module is pure.
+"""AWS Signature Version 4: parsing a request's signature and rebuilding the text that it signs.
+
+The module is pure. core/s3_signing.py computes signatures.
 
 The canonical request is rebuilt from what arrived. The path and the query are decoded and then encoded by AWS's rule,
 whatever encoding the client used.
@@ -8,22 +10,20 @@ Source: docs.aws.amazon.com/AmazonS3/latest/API/sig-v4-authenticating-requests.h
 
 from __future__ import annotations
 
-import hashlib
-import hmac
 import re
 from collections.abc import Mapping, MutableMapping
 from email.utils import parsedate_to_datetime
 from functools import lru_cache
-from typing import Any, NamedTuple
+from typing import Any
 from urllib.parse import quote
 
 from objstore.core.http.headers import UNDERSCORE, environ_key
 from objstore.core.memo import by_name
 from objstore.core.names import wsgi_of
+from objstore.core.s3_signing import ALGORITHM, ClaimV4
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.query import Query, merged_keys, query_of, signed_name
 
-ALGORITHM = "AWS4-HMAC-SHA256"
 _PREFIX = "HTTP_X_AMZ_"
 _EXPIRES_MAX_S = 7 * 86400
 _is_number = re.compile(r"0*([0-9]{1,9})").fullmatch
@@ -34,28 +34,6 @@ _STAMP = re.compile(r"[0-9]{8}T[0-9]{6}Z")
 _FREE_HEADERS = frozenset({"HTTP_X_AMZ_CONTENT_SHA256"})
 """Headers that are signed without being listed, because their value is a line of the canonical request."""
 _ONE_BLANK = re.compile(r"[ \t]+")
-
-
-class ClaimV4(NamedTuple):
-    """The unverified signature fields of a request.
-
-    stamp: The time of signing, as YYYYMMDDTHHMMSSZ.
-    lifetime_s: The lifetime of a presigned URL. None for a signature in a header.
-    service: The service in the credential scope.
-    """
-
-    key_id: str
-    date: str
-    region: str
-    signed_headers: tuple[str, ...]
-    signature: str
-    stamp: str
-    lifetime_s: int | None = None
-    service: str = "s3"
-
-    @property
-    def scope(self) -> str:
-        return f"{self.date}/{self.region}/{self.service}/aws4_request"
 
 
 def claim_of_header(authorization: str, environ: Mapping[str, Any], service: str = "s3") -> ClaimV4:
@@ -175,32 +153,6 @@ def canonical_request(
             payload_hash,
         )
     )
-
-
-def string_to_sign(claim: ClaimV4, canonical: str) -> str:
-    digest = hashlib.sha256(canonical.encode("latin-1")).hexdigest()
-    return f"{ALGORITHM}\n{claim.stamp}\n{claim.scope}\n{digest}"
-
-
-def signature(secret: str, claim: ClaimV4, text: str) -> str:
-    mac = _keyed_mac(secret, claim.date, claim.region, claim.service).copy()
-    mac.update(text.encode())
-    return mac.hexdigest()
-
-
-@lru_cache(maxsize=256)
-def _keyed_mac(secret: str, date: str, region: str, service: str) -> hmac.HMAC:
-    """Returns an HMAC that must only be copied, which costs less than setting up its key again."""
-    return hmac.new(signing_key(secret, date, region, service), digestmod="sha256")
-
-
-@lru_cache(maxsize=4096)
-def signing_key(secret: str, date: str, region: str, service: str = "s3") -> bytes:
-    """Derives the signing key, which is constant for a day, a region and a service."""
-    key = f"AWS4{secret}".encode()
-    for part in (date, region, service, "aws4_request"):
-        key = hmac.digest(key, part.encode(), "sha256")
-    return key
 
 
 def canonical_query(query: str) -> str:

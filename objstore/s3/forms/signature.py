@@ -7,10 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from objstore.core import s3_signing
 from objstore.core.names import wsgi_of
+from objstore.core.s3_signing import ClaimV4
 from objstore.s3.auth import signature_v4
 from objstore.s3.auth.signature_v2 import ClaimV2
-from objstore.s3.auth.signature_v4 import ClaimV4
 from objstore.s3.forms.reader import invalid_field
 from objstore.s3.protocol.errors import S3Error, invalid_argument
 
@@ -33,8 +34,8 @@ def claim_of_form(fields: Mapping[str, str]) -> ClaimV2 | ClaimV4 | None:
     if is_version_2:
         return ClaimV2(*values)
     algorithm, credential, stamp, signature = values
-    if algorithm != signature_v4.ALGORITHM:
-        raise invalid_field("x-amz-algorithm", f"must be {signature_v4.ALGORITHM}")
+    if algorithm != s3_signing.ALGORITHM:
+        raise invalid_field("x-amz-algorithm", f"must be {s3_signing.ALGORITHM}")
     try:
         return signature_v4.claim_of_fields(credential, signature, stamp)
     except S3Error as error:

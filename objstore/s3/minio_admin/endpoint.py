@@ -11,13 +11,13 @@ from functools import partial
 from objstore.authz.access_keys import UserDirectoryUnavailable
 from objstore.authz.iam.service import IDENTITIES, AccessKeyTaken, DirectoryChangeRefused, IdentityService
 from objstore.core.activity.record import ADMIN
+from objstore.core.s3_signing import ALGORITHM
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import TRANSACTION_ID, Environ, WSGIApp
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
 from objstore.runtime.clock import Clock
 from objstore.s3.auth.authentication import Authentication
-from objstore.s3.auth.signature_v4 import ALGORITHM
 from objstore.s3.call import read_whole_body
 from objstore.s3.failures import s3_error_of
 from objstore.s3.iam.caller import IamCaller

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from objstore.admin.buckets.s3_client import S3Credentials
 from objstore.cli.importing.source import source_of
 from objstore.cli.terminal import CommandError
+from objstore.client.s3 import S3Credentials
 
 KEYS = {"OBJSTORE_SOURCE_ACCESS_KEY": "id", "OBJSTORE_SOURCE_SECRET_KEY": "hunter2"}
 

@@ -10,7 +10,6 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 
-from objstore.admin.buckets.s3_client import S3Refused
 from objstore.admin.importing.identities.entries import (
     GROUP,
     POLICY,
@@ -33,6 +32,7 @@ from objstore.admin.importing.passes import ImportObserver
 from objstore.admin.importing.report import ImportCounts, ImportProblem
 from objstore.authz.iam.aws_policies import MINIO_POLICIES
 from objstore.authz.policy.minio_policies import has_denial
+from objstore.client.s3 import S3Refused
 
 _DIFFERENT = "the destination has a different one of this name, which the import does not replace; remove it there"
 _OTHER_SECRET = "the destination has it with another secret key, which the import does not replace; remove it there"

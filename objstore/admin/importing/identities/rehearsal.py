@@ -12,7 +12,6 @@ from collections.abc import Callable, Mapping
 from typing import Any, TypeVar, cast
 from urllib.parse import urlencode
 
-from objstore.admin.buckets.s3_client import S3Client, S3Refused
 from objstore.admin.importing.identities.entries import ROOT, StoreIdentities
 from objstore.admin.importing.minio_admin import MinioAdmin
 from objstore.authz.access_keys import AccessKey
@@ -29,6 +28,7 @@ from objstore.authz.iam.directory import (
 )
 from objstore.authz.iam.service import AccessKeyTaken, DirectoryChangeRefused, IdentityService
 from objstore.authz.s3_acl import owner_of
+from objstore.client.s3 import S3Client, S3Refused
 from objstore.core.errors import DomainError
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response

@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from urllib.parse import parse_qsl, quote, urlencode
 
-from objstore.admin.buckets.s3_client import S3Client, S3Refused, response_document
 from objstore.admin.importing.model import NotImportable
 from objstore.admin.importing.s3.acls import grant_headers, grants_of
+from objstore.client.s3 import S3Client, S3Refused, response_document
 from objstore.http.status import HTTPStatus
 from objstore.s3.protocol.documents import Content, document, text_in
 

@@ -9,7 +9,6 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import cached_property, partial
 
-from objstore.admin.buckets.s3_client import S3Client, S3Refused, response_document
 from objstore.admin.importing.journal import ImportJournal
 from objstore.admin.importing.model import NotImportable
 from objstore.admin.importing.s3.acls import grant_headers, grants_of
@@ -27,6 +26,7 @@ from objstore.admin.importing.s3.restrictions import (
 )
 from objstore.admin.importing.settings import FOREIGN_OBJECTS, STALE_GRANTS, SettingsLedger, reporting
 from objstore.client.errors import ClientError, Stopped
+from objstore.client.s3 import S3Client, S3Refused, response_document
 from objstore.http.status import HTTPStatus
 from objstore.s3.protocol.documents import document, text_in
 

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from urllib.parse import unquote_plus
 from xml.etree.ElementTree import Element
 
-from objstore.admin.buckets.s3_client import S3Client, response_document
 from objstore.admin.importing.model import MARKER, ListedObject, listed_ticks
 from objstore.client.errors import ClientError
+from objstore.client.s3 import S3Client, response_document
 from objstore.core.version_names import NULL
 from objstore.s3.protocol.documents import text_in
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
-from objstore.admin.buckets.s3_client import S3Client, S3Refused
 from objstore.admin.importing.journal import ImportJournal
 from objstore.admin.importing.model import (
     MARKER,
@@ -37,6 +36,7 @@ from objstore.admin.importing.s3.rehearsal import RehearsedS3
 from objstore.admin.importing.s3.transfer import ENCRYPTION, BodyTransfer, abort_leftover_uploads
 from objstore.authz.original_time import ORIGINAL_TIME
 from objstore.client.errors import ClientError
+from objstore.client.s3 import S3Client, S3Refused
 from objstore.client.transfer.workers import Workers
 from objstore.core.version_names import NULL
 from objstore.http.status import HTTPStatus

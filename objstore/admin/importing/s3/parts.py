@@ -11,8 +11,8 @@ from collections.abc import Callable, Mapping
 from itertools import accumulate, islice, pairwise
 from typing import NamedTuple
 
-from objstore.admin.buckets.s3_client import response_document
 from objstore.client.errors import ClientError
+from objstore.client.s3 import response_document
 
 PARTS_MAX = 10_000
 _PART_BYTES_MIN = 5 << 20

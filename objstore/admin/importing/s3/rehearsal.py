@@ -12,13 +12,13 @@ from collections.abc import Iterable, Mapping
 from functools import cache
 from typing import Any
 
-from objstore.admin.buckets.s3_client import S3Client, S3Refused, refusal_of
 from objstore.admin.importing.model import REHEARSED
 from objstore.admin.importing.s3.restrictions import BLOCK, OWNERSHIP
 from objstore.authz.access_keys import AccessKey
 from objstore.authz.s3_acl import owner_of
 from objstore.client.account import Account
 from objstore.client.login import ApiResponse
+from objstore.client.s3 import S3Client, S3Refused, refusal_of
 from objstore.core.encryption import (
     BUCKET_KEY,
     CHECK_ENCRYPTION,

@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from fnmatch import fnmatchcase
 from typing import Any
 
-from objstore.admin.buckets.s3_client import response_document
 from objstore.client.errors import ClientError
+from objstore.client.s3 import response_document
 
 OWNERSHIP, BLOCK, POLICY = "ownershipControls", "publicAccessBlock", "policy"
 """The settings that can take away what an ACL or a policy grants."""

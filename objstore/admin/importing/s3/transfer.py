@@ -13,13 +13,13 @@ from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 
-from objstore.admin.buckets.s3_client import S3Client, S3Refused, response_document
 from objstore.admin.importing.bodies import RelayedBody, is_md5, md5_of
 from objstore.admin.importing.journal import ImportJournal
 from objstore.admin.importing.model import ListedObject, NotImportable
 from objstore.admin.importing.s3.parts import PARTS_MAX, PartLayout, own_layout, probed_layout, stated_layout
 from objstore.client.errors import ClientError
 from objstore.client.exchange import BytesBody, ReplayableBody, StreamingResponse
+from objstore.client.s3 import S3Client, S3Refused, response_document
 from objstore.client.transfer.workers import Workers
 from objstore.core.version_names import NULL
 from objstore.http.status import HTTPStatus

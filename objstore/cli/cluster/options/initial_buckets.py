@@ -20,7 +20,6 @@ from dataclasses import dataclass
 from functools import partial
 
 from objstore.admin.buckets import public_access
-from objstore.admin.buckets.s3_client import S3Client, S3Credentials, S3Refused
 from objstore.cli.cluster.credentials import main_user, pairs_of
 from objstore.cli.endpoint import endpoint
 from objstore.cli.s3_settings import s3_settings
@@ -30,6 +29,7 @@ from objstore.client.connections import TlsTrust
 from objstore.client.errors import ClientError, RequestRefused
 from objstore.client.exchange import BytesBody
 from objstore.client.login import PasswordV1
+from objstore.client.s3 import S3Client, S3Credentials, S3Refused
 from objstore.client.session import Session
 from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.directory import ClusterDirectory

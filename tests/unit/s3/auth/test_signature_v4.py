@@ -5,10 +5,12 @@ import hashlib
 
 import pytest
 
+from objstore.core import s3_signing
 from objstore.core.http.headers import environ_key
 from objstore.core.names import wsgi_of
+from objstore.core.s3_signing import ClaimV4
 from objstore.s3.auth import signature_v4
-from objstore.s3.auth.signature_v4 import ClaimV4, claim_of_header, claim_of_query
+from objstore.s3.auth.signature_v4 import claim_of_header, claim_of_query
 from objstore.s3.protocol.errors import S3Error
 from tests.s3.signing import Signer
 
@@ -39,7 +41,7 @@ def environ_of(method, target, headers):
 def signature_of(method, target, headers, content):
     claim = ClaimV4(KEY_ID, STAMP[:8], "us-east-1", tuple(sorted(headers)), "", STAMP)
     canonical = signature_v4.canonical_request(claim, environ_of(method, target, headers), content)
-    return signature_v4.signature(SECRET, claim, signature_v4.string_to_sign(claim, canonical))
+    return s3_signing.signature(SECRET, claim, s3_signing.string_to_sign(claim, canonical))
 
 
 @pytest.mark.parametrize(

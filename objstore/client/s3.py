@@ -1,4 +1,4 @@
-"""Signed S3 requests for commands, on the connections and with the retries of the user's Swift API session.
+"""Signed S3 requests, on the connections and with the retries of a session of the Swift API.
 
 s3 = S3Client(account, [S3Credentials("test:ann", key)])
 s3.request("PUT", "photos", {"versioning": ""}, document("VersioningConfiguration", [("Status", "Enabled")]))
@@ -23,11 +23,10 @@ from objstore.client.account import Account
 from objstore.client.errors import ClientError, RequestRefused
 from objstore.client.exchange import ReplayableBody, StreamingResponse
 from objstore.client.login import ApiResponse
+from objstore.core import s3_signing
 from objstore.core.names import wsgi_of
+from objstore.http.s3_documents import MalformedDocument, read_document, text_in
 from objstore.http.status import is_success
-from objstore.s3.auth import signature_v4
-from objstore.s3.protocol.documents import parsed, text_in
-from objstore.s3.protocol.errors import S3Error
 
 _T = TypeVar("_T")
 _SPACES = re.compile(r"[ \t]+")
@@ -179,15 +178,15 @@ class S3Client:
         """Returns the headers together with Host and a signature of version 4."""
         stamp = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
         signed = dict(sorted({**headers, "host": host, "x-amz-date": stamp}.items()))
-        claim = signature_v4.ClaimV4(credentials.key_id, stamp[:8], self._region, tuple(signed), "", stamp)
+        claim = s3_signing.ClaimV4(credentials.key_id, stamp[:8], self._region, tuple(signed), "", stamp)
         lines = "".join(f"{name}:{_SPACES.sub(' ', value).strip(' ')}\n" for name, value in signed.items())
         names = ";".join(signed)
         canonical = "\n".join((method, target, parameters, lines, names, signed["x-amz-content-sha256"]))
-        text = signature_v4.string_to_sign(claim, wsgi_of(canonical))
+        text = s3_signing.string_to_sign(claim, wsgi_of(canonical))
         signed["Host"] = signed.pop("host")
         signed["Authorization"] = (
-            f"{signature_v4.ALGORITHM} Credential={claim.key_id}/{claim.scope}, SignedHeaders={names}, "
-            f"Signature={signature_v4.signature(credentials.secret, claim, text)}"
+            f"{s3_signing.ALGORITHM} Credential={claim.key_id}/{claim.scope}, SignedHeaders={names}, "
+            f"Signature={s3_signing.signature(credentials.secret, claim, text)}"
         )
         return signed
 
@@ -195,8 +194,8 @@ class S3Client:
 def response_document(body: bytes, root: str) -> Element:
     """Parses the XML of a response into elements without namespaces. Raises ClientError."""
     try:
-        return parsed(body, root, is_response=True)
-    except S3Error:
+        return read_document(body, root)
+    except MalformedDocument:
         raise ClientError(f"the cluster's response is not a valid {root} document") from None
 
 
@@ -218,8 +217,8 @@ def _error_fields(body: bytes) -> list[str] | None:
         if body.startswith(b"{"):
             content = json.loads(body)
             return [str(content.get(name) or "") for name in names] if "Code" in content else None
-        error = parsed(body, "Error")
-    except (S3Error, ValueError, RecursionError):
+        error = read_document(body, "Error")
+    except (MalformedDocument, ValueError, RecursionError):
         return None
     return [text_in(error, name) or "" for name in names]
 
