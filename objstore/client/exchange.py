@@ -53,11 +53,38 @@ class BytesBody:
         return (self.data,) if self.data else ()
 
 
-class StreamingResponse:
+class StreamingResponse(Protocol):
     """A response whose body is either loaded into `body` or read in chunks.
 
     size: The length of the body, or None if the response does not state it.
     """
+
+    status: int
+    headers: dict[str, str]
+    size: int | None
+    body: bytes
+
+    def load(self) -> None:
+        """Reads the whole body. Raises OSError or HTTPException."""
+
+    def pieces(self, at_once_bytes: int) -> Iterator[bytes]:
+        """Yields the body in chunks. A truncated body may end without an error. Raises OSError or HTTPException."""
+
+    def close(self) -> None:
+        """Returns the connection to the pool if the body was read to its end, and closes it otherwise."""
+
+
+class Transport(Protocol):
+    """Connections that replace the blocking ones of a session, for example in a daemon."""
+
+    def exchange(self, question: ApiRequest, body: ReplayableBody | None) -> StreamingResponse:
+        """See the function exchange()."""
+
+    def close(self) -> None: ...
+
+
+class _BlockingResponse:
+    """See StreamingResponse."""
 
     def __init__(
         self, connection: http.client.HTTPConnection, connections: Connections, *, is_last: bool = False
@@ -74,14 +101,12 @@ class StreamingResponse:
         self._is_last = is_last or self._response.will_close
 
     def load(self) -> None:
-        """Reads the whole body. Raises OSError or HTTPException."""
         try:
             self.body = self._response.read()
         finally:
             self.close()
 
     def pieces(self, at_once_bytes: int) -> Iterator[bytes]:
-        """Yields the body in chunks. A truncated body ends without an error. Raises OSError or HTTPException."""
         left = self._response.length
         while piece := self._response.read(at_once_bytes):
             left = None if left is None else left - len(piece)
@@ -89,7 +114,6 @@ class StreamingResponse:
         self._is_last |= bool(left)
 
     def close(self) -> None:
-        """Returns the connection to the pool if the body was read to its end, and closes it otherwise."""
         is_whole = self._response.isclosed() and not self._is_last
         self._response.close()
         if is_whole:
@@ -114,7 +138,7 @@ def exchange(connections: Connections, question: ApiRequest, body: ReplayableBod
             if body is None or connection.sock is None:
                 raise
             is_cut = True
-        return StreamingResponse(connection, connections, is_last=is_cut)
+        return _BlockingResponse(connection, connections, is_last=is_cut)
     except BaseException as error:
         connections.drop(connection)
         if isinstance(error, ValueError) and not isinstance(error, OSError):

@@ -11,11 +11,12 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 from urllib.parse import urlencode, urlsplit
 
 from objstore.client.connections import Connections, TlsTrust
 from objstore.client.errors import ClientError, RequestRefused, Stopped
-from objstore.client.exchange import BytesBody, ReplayableBody, StreamingResponse, exchange, reason
+from objstore.client.exchange import BytesBody, ReplayableBody, StreamingResponse, Transport, exchange, reason
 from objstore.client.login import ApiRequest, ApiResponse, ExistingToken, Login, StorageEndpoint
 from objstore.core.names import quoted
 from objstore.http.status import RATE_LIMITED, HTTPStatus, is_success
@@ -33,6 +34,7 @@ class Session:
 
     retries: The maximum number of retries of each request.
     sleep: The function that waits between retries. By default, stop() interrupts the wait.
+    transport: The connections to use instead of blocking ones. `trust` and stop() do not apply to them.
     retried: The total number of retries so far.
     """
 
@@ -44,10 +46,13 @@ class Session:
         *,
         account: str = "",
         sleep: Callable[[float], object] | None = None,
+        transport: Transport | None = None,
     ) -> None:
         """`account` names an account to use instead of the user's own."""
         self._login = login
         self._connections = Connections(trust or TlsTrust())
+        self._transport = transport
+        self._exchange = transport.exchange if transport else partial(exchange, self._connections)
         self._retries = retries
         self._account = account
         self._stopping = threading.Event()
@@ -151,7 +156,7 @@ class Session:
 
     def close(self) -> None:
         """Closes the connections. Call this when no thread uses the session any more."""
-        self._connections.close()
+        (self._transport or self._connections).close()
 
     def _send_with_retries(
         self, request: _Request, also: frozenset[int], retries: int, *, is_whole: bool
@@ -190,7 +195,7 @@ class Session:
         parts = urlsplit(storage.url)
         headers = request.sign(parts.netloc) if request.sign else {**request.headers, "X-Auth-Token": storage.token}
         base = f"{parts.scheme}://{parts.netloc}" if request.is_from_root else storage.url
-        response = exchange(self._connections, ApiRequest(request.method, base + request.target, headers), request.body)
+        response = self._exchange(ApiRequest(request.method, base + request.target, headers), request.body)
         if is_whole or not is_success(response.status):
             response.load()
         return response
@@ -222,7 +227,7 @@ class Session:
                 pause_s = self._back_off(pause_s)
                 self.check()
             try:
-                response = exchange(self._connections, request, BytesBody(request.body) if request.body else None)
+                response = self._exchange(request, BytesBody(request.body) if request.body else None)
                 response.load()
             except (OSError, http.client.HTTPException) as error:
                 problem = ClientError(f"{request.url}: {str(error) or type(error).__name__}")
