@@ -48,6 +48,7 @@ from objstore.http.wsgi.events import EVENTS
 from objstore.http.wsgi.free_space import lacks_space
 from objstore.http.wsgi.moves import MOVES
 from objstore.http.wsgi.readiness import READINESS
+from objstore.http.wsgi.replication_targets import REPLICATION_TARGETS
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page, response_for_error
 from objstore.peers.local.objects import LocalObjects
@@ -57,6 +58,7 @@ from objstore.proxy.filter_services.bucket_names import ClaimedNames
 from objstore.proxy.filter_services.deferred_deletions import DeferredDeletions
 from objstore.proxy.filter_services.event_queues import EventQueues
 from objstore.proxy.filter_services.part_holds import PartHolds
+from objstore.proxy.filter_services.replication_targets import StoredReplicationTargets
 from objstore.proxy.filter_services.small_objects import Collector, can_bypass_filters
 from objstore.proxy.handlers import cors, discovery
 from objstore.proxy.handlers.access_report import AccessReports
@@ -186,6 +188,7 @@ class ProxyApp:
         collector = self._collector if self._collects else None
         readiness = ClusterReadiness(self._services)
         events = EventQueues(self._services, self)
+        replication_targets = StoredReplicationTargets(self._services, self)
         for_accounts = ContainerCorsRules.of(self._cors, {})
         is_strong = all(each.is_strong for each in (self._settings, *self._services.policy_settings.values()))
 
@@ -198,6 +201,7 @@ class ProxyApp:
             environ[IDENTITIES] = identities
             environ[READINESS] = readiness
             environ[EVENTS] = events
+            environ[REPLICATION_TARGETS] = replication_targets
             if collector is not None:
                 environ[SMALL_OBJECTS] = collector
             if "HTTP_ORIGIN" in environ:

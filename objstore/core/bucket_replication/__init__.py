@@ -1,0 +1,1 @@
+"""The rules and the targets of bucket replication, which copies objects to another store."""
