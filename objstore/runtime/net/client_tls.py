@@ -8,6 +8,9 @@ whereas the defaults of ssl.create_default_context() have changed between versio
 from __future__ import annotations
 
 import ssl
+from collections.abc import Iterator
+from contextlib import contextmanager
+from tempfile import NamedTemporaryFile
 
 
 def client_context(
@@ -38,3 +41,15 @@ def client_context(
     if cert_file:
         context.load_cert_chain(cert_file, key_file)
     return context
+
+
+@contextmanager
+def authorities_file(authorities: str) -> Iterator[str | None]:
+    """Provides certificates as a file, for a library that accepts only a path. It is None if there are none."""
+    if not authorities:
+        yield None
+        return
+    with NamedTemporaryFile("w", suffix=".pem") as file:
+        file.write(authorities)
+        file.flush()
+        yield file.name

@@ -18,8 +18,8 @@ from objstore.container.passes.notify.senders.interface import (
     EventMessage,
     SendFailure,
     all_or_none,
-    authorities_file,
 )
+from objstore.runtime.net.client_tls import authorities_file
 
 _PORT, _TLS_PORT = 5672, 5671
 _PERSISTENT = 2

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
-from tempfile import NamedTemporaryFile
+from collections.abc import Callable, Sequence
 from typing import NamedTuple, Protocol
 
 
@@ -42,15 +40,3 @@ def all_or_none(
         disconnect()
         return [SendFailure(f"{type(error).__name__}: {error}")] * len(messages)
     return [None] * len(messages)
-
-
-@contextmanager
-def authorities_file(authorities: str) -> Iterator[str | None]:
-    """Provides certificates as a file, for a library that accepts only a path. It is None if there are none."""
-    if not authorities:
-        yield None
-        return
-    with NamedTemporaryFile("w", suffix=".pem") as file:
-        file.write(authorities)
-        file.flush()
-        yield file.name

@@ -13,8 +13,8 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from objstore.container.passes.notify.addresses import TargetAddress
-from objstore.container.passes.notify.senders.interface import EventMessage, SendFailure, all_or_none, authorities_file
-from objstore.runtime.net.client_tls import client_context
+from objstore.container.passes.notify.senders.interface import EventMessage, SendFailure, all_or_none
+from objstore.runtime.net.client_tls import authorities_file, client_context
 
 _PORT = 6379
 

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from objstore.container.passes.notify.addresses import TargetAddress
-from objstore.container.passes.notify.senders.interface import EventMessage, SendFailure, authorities_file
+from objstore.container.passes.notify.senders.interface import EventMessage, SendFailure
 from objstore.http.client.external import ServiceClient, ServiceError, ServiceTrust
 from objstore.http.client.service_url import parse_url
 from objstore.http.status import is_success
 from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.runtime.net.client_tls import authorities_file
 
 CONCURRENCY = 8
 _REJECTIONS = frozenset({400, 409, 413, 415, 422, 500})
