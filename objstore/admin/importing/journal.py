@@ -18,7 +18,8 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
-from objstore.admin.importing.model import REHEARSED, ImportRecord, ListedObject, ObjectContent
+from objstore.admin.importing.model import REHEARSED, ImportRecord, ObjectContent
+from objstore.copying.version import ListedObject
 
 SOURCE, DESTINATION = 0, 1
 _FORMAT = 1

@@ -7,18 +7,12 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from objstore.admin.importing.journal import ImportJournal
-from objstore.admin.importing.model import (
-    BucketPair,
-    ImportRecord,
-    ImportWrite,
-    ListedObject,
-    MissingDependency,
-    ObjectContent,
-    is_transient,
-)
+from objstore.admin.importing.model import BucketPair, ImportRecord, ImportWrite, MissingDependency, ObjectContent
 from objstore.admin.importing.plan import KeyPlan, plan_key
 from objstore.admin.importing.report import ImportCounts, ImportProblem
 from objstore.client.errors import ClientError, Stopped
+from objstore.copying.errors import is_transient
+from objstore.copying.version import ListedObject
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL
 

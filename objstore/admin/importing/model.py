@@ -4,45 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
-from typing import NamedTuple, Protocol, runtime_checkable
+from typing import Protocol, runtime_checkable
 
-from objstore.client.errors import ClientError, RequestRefused
-from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
-from objstore.core.version_names import NULL, is_plain_time
-from objstore.http.status import RATE_LIMITED, HTTPStatus
+from objstore.copying.errors import NotCopyable
+from objstore.copying.version import ListedObject
+from objstore.core.timestamp import Timestamp
 
-MARKER = "delete marker"
-"""Takes the place of the ETag of a delete marker."""
 REHEARSED = "rehearsed"
 """The id of a version that a dry run would have written."""
-_TRANSIENT = frozenset({
-    HTTPStatus.NOT_FOUND, HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED,
-    HTTPStatus.TOO_MANY_REQUESTS, RATE_LIMITED,
-})  # fmt: skip
-
-
-class ListedObject(NamedTuple):
-    """An object, version or delete marker in a listing. Without versioning the id is `null`.
-
-    ticks: The modification time, in ticks of core/timestamp.py.
-    """
-
-    key: str
-    id: str
-    etag: str
-    size_bytes: int
-    ticks: int
-    is_latest: bool = True
-
-    @property
-    def is_marker(self) -> bool:
-        return self.etag == MARKER
-
-    @property
-    def identity(self) -> str:
-        """A text that changes when the version is replaced, which is possible only for the null version."""
-        return self.id if self.id != NULL else f"{NULL} {self.etag} {self.size_bytes} {self.ticks}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,11 +57,7 @@ class ImportWrite:
     announce: Callable[[ObjectContent], None]
 
 
-class NotImportable(ClientError):
-    """A failure that a retry will not resolve."""
-
-
-class MissingDependency(NotImportable):
+class MissingDependency(NotCopyable):
     """A manifest or a symlink refers to an object that the destination does not have yet."""
 
 
@@ -153,20 +118,3 @@ class HidingPair(Protocol):
 
     def hidden_keys(self) -> Iterator[str]:
         """Yields each key that may exist although the journal's listing of the source lacks it."""
-
-
-def is_transient(error: ClientError) -> bool:
-    """Returns whether listing the key again and repeating the work may resolve an error."""
-    if not isinstance(error, RequestRefused):
-        return not isinstance(error, NotImportable)
-    is_fault = error.status >= HTTPStatus.INTERNAL_SERVER_ERROR and error.status != HTTPStatus.NOT_IMPLEMENTED
-    return is_fault or error.status in _TRANSIENT
-
-
-def listed_ticks(version_id: str, modified: str) -> int:
-    """Returns the time of a listed version. objstore's and Swift's ids are exact times. Raises ValueError."""
-    time = datetime.fromisoformat(modified)
-    seconds = time.replace(tzinfo=time.tzinfo or UTC).timestamp()
-    if is_plain_time(version_id) and float(version_id) < seconds + 1:
-        return Timestamp.parse(version_id).ticks
-    return max(round(seconds * TICKS_PER_SECOND), 0)

@@ -11,11 +11,13 @@ from typing import Protocol
 
 from objstore.admin.importing.journal import DESTINATION, SOURCE, ImportJournal
 from objstore.admin.importing.keys import KeyImport
-from objstore.admin.importing.model import BucketPair, HidingPair, ListedObject, NotImportable, RestrictingPair
+from objstore.admin.importing.model import BucketPair, HidingPair, RestrictingPair
 from objstore.admin.importing.plan import KeyPlan, plan_key
 from objstore.admin.importing.report import ImportCounts, ImportProblem
 from objstore.client.errors import ClientError, Stopped
 from objstore.client.transfer.workers import JobResult, JobStatus, TransferJob, TransferProgress, Workers
+from objstore.copying.errors import NotCopyable
+from objstore.copying.version import ListedObject
 
 _FINAL_ROUNDS = 3
 """How often the final pass lists a bucket until it finds no change."""
@@ -115,7 +117,7 @@ class ImportPass:
         """Refuses a second source for a bucket, because the copies of the first would count as deleted."""
         known = self.journal.fact(pair.name, _SOURCE_NAME)
         if known not in ("", pair.source_name):
-            raise NotImportable(f"this bucket is the copy of {known}; choose another name for {pair.source_name}")
+            raise NotCopyable(f"this bucket is the copy of {known}; choose another name for {pair.source_name}")
 
     def _finish(self, pair: BucketPair, counts: ImportCounts, reasons: list[str]) -> bool:
         """Copies the remaining settings, and adds to `reasons`. Returns whether the bucket's import has ended."""

@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
-from objstore.admin.importing.model import ImportRecord, ListedObject
+from objstore.admin.importing.model import ImportRecord
+from objstore.copying.version import ListedObject
 from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.core.version_names import NULL
 

@@ -14,25 +14,17 @@ from functools import cached_property, partial
 from typing import Any
 from urllib.parse import unquote
 
-from objstore.admin.importing.bodies import RelayedBody, md5_of
 from objstore.admin.importing.journal import ImportJournal
-from objstore.admin.importing.model import (
-    MARKER,
-    REHEARSED,
-    ImportRecord,
-    ImportWrite,
-    ListedObject,
-    MissingDependency,
-    NotImportable,
-    ObjectContent,
-    listed_ticks,
-)
+from objstore.admin.importing.model import REHEARSED, ImportRecord, ImportWrite, MissingDependency, ObjectContent
 from objstore.admin.importing.settings import FOREIGN_OBJECTS, STALE_GRANTS, SettingsLedger, reporting
 from objstore.authz.original_time import ORIGINAL_TIME
 from objstore.client.account import Account
 from objstore.client.errors import ClientError, RequestRefused
 from objstore.client.exchange import BytesBody, ReplayableBody, StreamingResponse
 from objstore.client.transfer.workers import Workers
+from objstore.copying.bodies import RelayedBody, md5_of
+from objstore.copying.errors import NotCopyable
+from objstore.copying.version import MARKER, ListedObject, listed_ticks
 from objstore.core.constraints import check_metadata, check_name
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import is_true
@@ -115,7 +107,7 @@ class SwiftContainerPair:
         reasons, found = self._unknown_access(), self._settings(self._source)
         granted = self._ledger.names.intersection(_GRANT_ACCESS)
         if reasons and granted:
-            raise NotImportable("; ".join([STALE_GRANTS, *reasons]))
+            raise NotCopyable("; ".join([STALE_GRANTS, *reasons]))
         for name in sorted(granted):
             with reporting(name, self.name, reasons):
                 self._copy_setting(name, found.get(name, ""))
@@ -187,7 +179,7 @@ class SwiftContainerPair:
                 )
             except RequestRefused as error:
                 if error.status == HTTPStatus.UNPROCESSABLE_ENTITY:
-                    raise NotImportable("the body does not match the source's ETag, so it may be damaged") from None
+                    raise NotCopyable("the body does not match the source's ETag, so it may be damaged") from None
                 is_link = "x-symlink-target-etag" in found
                 if error.status == (HTTPStatus.BAD_REQUEST if query else HTTPStatus.CONFLICT if is_link else 0):
                     text = f"{error}; {_ALSO_IMPORT.format('segments' if query else 'target')}"
@@ -210,22 +202,22 @@ class SwiftContainerPair:
         return REHEARSED if self._is_versioned else NULL
 
     def _require(self, path: str, role: str, depth: int = 0) -> None:
-        """Raises NotImportable unless the destination has an object, or will have it after the import."""
+        """Raises NotCopyable unless the destination has an object, or will have it after the import."""
         found = self._source.head(path) if path.split("/")[1] in self._rehearsed else None
         if found is not None and depth < _NESTING_MAX and is_true(found.get("x-static-large-object")):
             for segment in _segments(self._source.get(path, _MANIFEST).body):
                 self._require(segment, role, depth + 1)
         if found is None and self._destination.head(path) is None:
-            raise NotImportable(f"the destination lacks {path}; {_ALSO_IMPORT.format(role)}")
+            raise NotCopyable(f"the destination lacks {path}; {_ALSO_IMPORT.format(role)}")
 
     def _checked(self, version: ListedObject, found: Mapping[str, str]) -> dict[str, str]:
-        """Returns a version's attributes. Raises NotImportable if the destination's limits do not allow the copy."""
+        """Returns a version's attributes. Raises NotCopyable if the destination's limits do not allow the copy."""
         attributes, limits = _attributes(found), self._limits
         try:
             check_name(version.key, "Object", limits.max_object_name_length)
             check_metadata([(wsgi_of(name), wsgi_of(value)) for name, value in attributes.items()], "object", limits)
         except BadRequest as error:
-            raise NotImportable(error.reason) from None
+            raise NotCopyable(error.reason) from None
         return attributes
 
     @cached_property
@@ -293,7 +285,7 @@ class SwiftContainerPair:
     def _settings(self, account: Account) -> Mapping[str, str]:
         found = account.head(f"/{self.name}")
         if found is None:
-            raise NotImportable(f"the account {account.name} has no container with this name")
+            raise NotCopyable(f"the account {account.name} has no container with this name")
         return found
 
     def _copy_setting(self, name: str, wanted: str) -> None:
@@ -307,7 +299,7 @@ class SwiftContainerPair:
         try:
             check_metadata([(wsgi_of(name), wsgi_of(value))], "container", self._limits)
         except BadRequest as error:
-            raise NotImportable(error.reason) from None
+            raise NotCopyable(error.reason) from None
         if self._is_dry:
             self._unsent[name] = value
         else:
@@ -323,7 +315,7 @@ def _segments(manifest: bytes) -> list[str]:
     try:
         return list({f"/{each['path'].lstrip('/')}": None for each in json.loads(manifest) if "path" in each})
     except (ValueError, TypeError, AttributeError, RecursionError):
-        raise NotImportable("the manifest cannot be parsed") from None
+        raise NotCopyable("the manifest cannot be parsed") from None
 
 
 def _hiding_marker(newest: ListedObject | None, has_current: bool) -> Iterator[ListedObject]:

@@ -19,7 +19,6 @@ from objstore.admin.importing.minio_admin import MinioAdmin, is_minio
 from objstore.admin.importing.model import BucketPair
 from objstore.admin.importing.passes import ImportPass
 from objstore.admin.importing.s3.bucket import protections_of
-from objstore.admin.importing.s3.listing import bucket_names
 from objstore.admin.importing.s3.minio import MinioSource
 from objstore.admin.importing.s3.pair import S3BucketPair
 from objstore.admin.importing.swift import SwiftContainerPair
@@ -36,6 +35,7 @@ from objstore.client.login import PasswordV1
 from objstore.client.s3 import S3Client, S3Credentials
 from objstore.client.session import Session
 from objstore.client.transfer.workers import Workers
+from objstore.copying.s3.listing import bucket_names
 
 EXAMPLE = """\
 sources:

@@ -27,12 +27,12 @@ from objstore.admin.importing.identities.ledger import IdentityLedger
 from objstore.admin.importing.identities.stores import as_on_minio, built_in_policy, service_account_in
 from objstore.admin.importing.identities.writes import remove_entry, set_user_status, write_entry
 from objstore.admin.importing.minio_admin import MinioAdmin
-from objstore.admin.importing.model import NotImportable
 from objstore.admin.importing.passes import ImportObserver
 from objstore.admin.importing.report import ImportCounts, ImportProblem
 from objstore.authz.iam.aws_policies import MINIO_POLICIES
 from objstore.authz.policy.minio_policies import has_denial
 from objstore.client.s3 import S3Refused
+from objstore.copying.errors import NotCopyable
 
 _DIFFERENT = "the destination has a different one of this name, which the import does not replace; remove it there"
 _OTHER_SECRET = "the destination has it with another secret key, which the import does not replace; remove it there"
@@ -113,7 +113,7 @@ class IdentityImport:
             if isinstance(current, ImportedPolicy) and not is_own and not has_denial(current.document):
                 current = as_on_minio(current)  # The source's own text grants nothing here that it does not there.
             if current is not None and current != wanted and not is_own:
-                raise NotImportable(_DIFFERENT)
+                raise NotCopyable(_DIFFERENT)
             if is_key and current is not None:
                 is_same = self._keeps_secret(name, wanted, current, is_same, is_own=is_own)
             if current == wanted and is_same:
@@ -128,7 +128,7 @@ class IdentityImport:
     def _keeps_secret(
         self, name: str, wanted: ImportedEntry, current: ImportedEntry, is_same: bool | None, *, is_own: bool
     ) -> bool:
-        """Returns whether an existing key needs no new secret. Raises NotImportable if it has one that was set here.
+        """Returns whether an existing key needs no new secret. Raises NotCopyable if it has one that was set here.
 
         is_same: Whether the import has last written the source's secret, if that is known.
         """
@@ -137,7 +137,7 @@ class IdentityImport:
             return is_same
         accepts = self._admin.accepts(name, wanted.secret)
         if accepts is False or (accepts is None and not is_own):
-            raise NotImportable(_UNVERIFIED if accepts is None else _OTHER_SECRET)
+            raise NotCopyable(_UNVERIFIED if accepts is None else _OTHER_SECRET)
         return bool(accepts)
 
     def _write(self, kind: str, name: str, wanted: ImportedEntry, current: ImportedEntry | None) -> None:
@@ -177,12 +177,12 @@ class IdentityImport:
         current = self._current(kind, name)
         if current is not None:
             if not self._ledger.owns(kind, name, current):
-                raise NotImportable(_CHANGED_HERE)
+                raise NotCopyable(_CHANGED_HERE)
             accounts = self._destination.service_accounts.items() if kind == USER else ()
             if any(each.parent == name and (SERVICE_ACCOUNT, key) not in self._removed for key, each in accounts):
                 set_user_status(self._admin, name, is_enabled=False)
                 self._ledger.begin(kind, name)
-                raise NotImportable("the source has deleted it, but it has service accounts here, so it is disabled")
+                raise NotCopyable("the source has deleted it, but it has service accounts here, so it is disabled")
             remove_entry(self._admin, kind, name)
             self._removed.add((kind, name))
             self._counts.removed += 1
@@ -199,7 +199,7 @@ class IdentityImport:
     def _reporting(self, kind: str, name: str) -> Iterator[None]:
         try:
             yield
-        except (S3Refused, NotImportable) as error:
+        except (S3Refused, NotCopyable) as error:
             self._fail(kind, name, str(error))
 
     def _fail(self, kind: str, name: str, reason: str) -> None:

@@ -10,8 +10,6 @@ from dataclasses import dataclass
 from functools import cached_property, partial
 
 from objstore.admin.importing.journal import ImportJournal
-from objstore.admin.importing.model import NotImportable
-from objstore.admin.importing.s3.acls import grant_headers, grants_of
 from objstore.admin.importing.s3.minio import MinioSource
 from objstore.admin.importing.s3.restrictions import (
     BLOCK,
@@ -27,6 +25,8 @@ from objstore.admin.importing.s3.restrictions import (
 from objstore.admin.importing.settings import FOREIGN_OBJECTS, STALE_GRANTS, SettingsLedger, reporting
 from objstore.client.errors import ClientError, Stopped
 from objstore.client.s3 import S3Client, S3Refused, response_document
+from objstore.copying.errors import NotCopyable
+from objstore.copying.s3.acls import grant_headers, grants_of
 from objstore.http.status import HTTPStatus
 from objstore.s3.protocol.documents import document, text_in
 
@@ -108,7 +108,7 @@ class S3BucketSettings:
         if _read(self._destination, self._name, "lifecycle"):
             self._write("lifecycle", "")  # An earlier final pass that did not end the import has set them.
             if _read(self._destination, self._name, "lifecycle"):
-                raise NotImportable(_HAS_RULES.format(self._name))
+                raise NotCopyable(_HAS_RULES.format(self._name))
         is_versioned = is_source_versioned or bool(state)
         if is_versioned and state != "Enabled":
             self._set_versioning("Enabled")
@@ -148,7 +148,7 @@ class S3BucketSettings:
                     self._write("acl", "")  # finish() writes the new grants.
                 is_stale = was_stale or bool(missing)
         if is_stale:
-            raise NotImportable("; ".join([STALE_GRANTS, *reasons]))
+            raise NotCopyable("; ".join([STALE_GRANTS, *reasons]))
         return reasons
 
     def _tighten_policy(self, wanted: str, *, has_foreign: bool) -> None:

@@ -16,11 +16,11 @@ from pathlib import Path
 
 from objstore.admin.importing.journal import SOURCE, ImportJournal
 from objstore.admin.importing.minio_admin import MinioAdmin, parsing
-from objstore.admin.importing.model import MARKER, ListedObject, listed_ticks
-from objstore.admin.importing.s3.listing import versions_of
 from objstore.admin.importing.settings import SettingsLedger
 from objstore.authz.policy.minio_policies import bucket_policy
 from objstore.client.s3 import S3Refused
+from objstore.copying.s3.listing import versions_of
+from objstore.copying.version import MARKER, ListedObject, listed_ticks
 from objstore.core.version_names import NULL
 from objstore.http.status import HTTPStatus
 

@@ -6,18 +6,18 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
 from objstore.admin.importing.journal import ImportJournal
-from objstore.admin.importing.model import (
-    MARKER,
-    REHEARSED,
-    ImportRecord,
-    ImportWrite,
-    ListedObject,
-    NotImportable,
-    ObjectContent,
-    is_transient,
-)
-from objstore.admin.importing.s3.acls import grant_headers
-from objstore.admin.importing.s3.attributes import (
+from objstore.admin.importing.model import REHEARSED, ImportRecord, ImportWrite, ObjectContent
+from objstore.admin.importing.s3.bucket import S3BucketFacts, S3BucketSettings, withheld
+from objstore.admin.importing.s3.minio import MinioSource
+from objstore.admin.importing.s3.rehearsal import RehearsedS3
+from objstore.admin.importing.s3.transfer import ENCRYPTION, BodyTransfer, abort_leftover_uploads
+from objstore.authz.original_time import ORIGINAL_TIME
+from objstore.client.errors import ClientError
+from objstore.client.s3 import S3Client, S3Refused
+from objstore.client.transfer.workers import Workers
+from objstore.copying.errors import NotCopyable, is_transient
+from objstore.copying.s3.acls import grant_headers
+from objstore.copying.s3.attributes import (
     ACL,
     BYPASS,
     HOLD,
@@ -29,15 +29,8 @@ from objstore.admin.importing.s3.attributes import (
     is_same,
     shown_in,
 )
-from objstore.admin.importing.s3.bucket import S3BucketFacts, S3BucketSettings, withheld
-from objstore.admin.importing.s3.listing import versions_of
-from objstore.admin.importing.s3.minio import MinioSource
-from objstore.admin.importing.s3.rehearsal import RehearsedS3
-from objstore.admin.importing.s3.transfer import ENCRYPTION, BodyTransfer, abort_leftover_uploads
-from objstore.authz.original_time import ORIGINAL_TIME
-from objstore.client.errors import ClientError
-from objstore.client.s3 import S3Client, S3Refused
-from objstore.client.transfer.workers import Workers
+from objstore.copying.s3.listing import versions_of
+from objstore.copying.version import MARKER, ListedObject
 from objstore.core.version_names import NULL
 from objstore.http.status import HTTPStatus
 
@@ -139,7 +132,7 @@ class S3BucketPair:
         with transfer.peek() if transfer.is_multipart or self._is_dry else transfer.open() as response:
             source = self._attributes(version, response.headers)
             if TAGS in source.unknown and self._settings.tags_restrict:
-                raise NotImportable(f"the policy depends on its {TAGS}, but {source.unknown[TAGS]}")
+                raise NotCopyable(f"the policy depends on its {TAGS}, but {source.unknown[TAGS]}")
             wanted = {name: value for name, value in source.known.items() if value}
             # The lock follows in refresh(), so that only a verified copy is ever locked.
             early = (TAGS,) if self._settings.missing_restrictions else (TAGS, ACL)
@@ -178,7 +171,7 @@ class S3BucketPair:
                 if not is_same(name, old, new) and self._change(record, name, old, new):
                     content = replace(content, attributes={**content.attributes, name: new})
                     save(content)
-            except (S3Refused, NotImportable) as error:
+            except (S3Refused, NotCopyable) as error:
                 if is_transient(error):
                     raise
                 failures[name] = str(error).removeprefix(f"{self.name}/{record.key}: ")
@@ -187,7 +180,7 @@ class S3BucketPair:
         if failures.keys() <= {ACL}:
             self._unprotected.discard(record.number)
         if failures:
-            raise NotImportable("; ".join(f"its {name} was not copied: {why}" for name, why in failures.items()))
+            raise NotCopyable("; ".join(f"its {name} was not copied: {why}" for name, why in failures.items()))
 
     def _missing_restrictions(self, failures: Mapping[str, str]) -> list[str]:
         lacks_tags = TAGS in failures and self._settings.tags_restrict
@@ -203,7 +196,7 @@ class S3BucketPair:
         if not is_own and name in LOCKS and covers(name, current, new):
             return False
         if not is_own and name not in LOCKS and new != current and (name, new) != (ACL, ""):
-            raise NotImportable(_CHANGED_HERE)
+            raise NotCopyable(_CHANGED_HERE)
         # Without the bypass, the destination accepts only an extension of a retention.
         copy.write(name, new, owner=self._facts.owner, bypasses=is_own and bool(old))
         # A later pass must not lift an extension further than to the retention that was set here.
@@ -226,9 +219,9 @@ class S3BucketPair:
         current = {name: copy.read(name)[0] for name in LOCKS} if written else {}
         for name, value in current.items():
             if not covers(name, written.get(name, ""), value):
-                raise NotImportable(f"the copy was not removed, because its {name} was set in the destination")
+                raise NotCopyable(f"the copy was not removed, because its {name} was set in the destination")
         if current.get(RETENTION, "").startswith("COMPLIANCE"):
-            raise NotImportable("the copy was not removed, because its retention in compliance mode has not ended")
+            raise NotCopyable("the copy was not removed, because its retention in compliance mode has not ended")
         if current.get(HOLD):
             copy.write(HOLD, "")
         if current.get(RETENTION):

@@ -13,14 +13,15 @@ from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 
-from objstore.admin.importing.bodies import RelayedBody, is_md5, md5_of
 from objstore.admin.importing.journal import ImportJournal
-from objstore.admin.importing.model import ListedObject, NotImportable
-from objstore.admin.importing.s3.parts import PARTS_MAX, PartLayout, own_layout, probed_layout, stated_layout
 from objstore.client.errors import ClientError
 from objstore.client.exchange import BytesBody, ReplayableBody, StreamingResponse
 from objstore.client.s3 import S3Client, S3Refused, response_document
 from objstore.client.transfer.workers import Workers
+from objstore.copying.bodies import RelayedBody, is_md5, md5_of
+from objstore.copying.errors import NotCopyable
+from objstore.copying.s3.parts import PARTS_MAX, PartLayout, own_layout, probed_layout, stated_layout
+from objstore.copying.version import ListedObject
 from objstore.core.version_names import NULL
 from objstore.http.status import HTTPStatus
 from objstore.s3.protocol.documents import Content, document, text_in
@@ -111,7 +112,7 @@ class BodyTransfer:
             stored = self._send({}, RelayedBody(response, self.workers.progress.counter()), sent)
         except S3Refused as error:
             if error.code == "BadDigest":
-                raise NotImportable(_CORRUPT) from None
+                raise NotCopyable(_CORRUPT) from None
             raise
         return stored.get("x-amz-version-id", NULL)
 
@@ -130,7 +131,7 @@ class BodyTransfer:
             if etag != self.version.etag:
                 # One part and a random ETag is how MinIO stores objects if its MD5 computation is turned off.
                 if is_exact and len(parts) > 1 and ENCRYPTION not in found:
-                    raise NotImportable(_CORRUPT)
+                    raise NotCopyable(_CORRUPT)
                 if self.workers.pieces(parts, self._digest_of_part) != md5s:
                     raise ClientError("two reads of the source returned different data")
             announce(etag)

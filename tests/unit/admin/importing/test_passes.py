@@ -6,10 +6,11 @@ from unittest.mock import Mock
 import pytest
 
 from objstore.admin.importing.journal import ImportJournal
-from objstore.admin.importing.model import ListedObject, ObjectContent
+from objstore.admin.importing.model import ObjectContent
 from objstore.admin.importing.passes import ImportPass
 from objstore.client.errors import ClientError
 from objstore.client.transfer.workers import Workers
+from objstore.copying.version import ListedObject
 
 
 class MemoryPair:

@@ -2,8 +2,9 @@
 
 import pytest
 
-from objstore.admin.importing.model import MARKER, ImportRecord, ListedObject, ObjectContent, listed_ticks
+from objstore.admin.importing.model import ImportRecord, ObjectContent
 from objstore.admin.importing.plan import plan_key
+from objstore.copying.version import MARKER, ListedObject, listed_ticks
 
 
 def listing(text):

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from objstore.admin.importing.s3.attributes import HOLD, RETENTION, covers
 from objstore.admin.importing.s3.restrictions import read_denials, tightened
 from objstore.client.errors import ClientError
+from objstore.copying.s3.attributes import HOLD, RETENTION, covers
 from tests.support.iam import allow, deny, policy
 
 READS = ["s3:GetObject", "s3:GetObjectVersion"]

@@ -11,11 +11,11 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from urllib.parse import parse_qsl, quote, urlencode
 
-from objstore.admin.importing.model import NotImportable
-from objstore.admin.importing.s3.acls import grant_headers, grants_of
 from objstore.client.s3 import S3Client, S3Refused, response_document
+from objstore.copying.errors import NotCopyable
+from objstore.copying.s3.acls import grant_headers, grants_of
+from objstore.http.s3_documents import Content, document, text_in
 from objstore.http.status import HTTPStatus
-from objstore.s3.protocol.documents import Content, document, text_in
 
 HOLD, RETENTION, TAGS, ACL = "legal-hold", "retention", "tagging", "acl"
 """The attributes are named after their subresources."""
@@ -77,7 +77,7 @@ class VersionAttributes:
 
 
 def shown_in(headers: Mapping[str, str]) -> dict[str, str]:
-    """Returns the parts of a lock that the headers of a GET or HEAD show. Raises NotImportable."""
+    """Returns the parts of a lock that the headers of a GET or HEAD show. Raises NotCopyable."""
     mode, until, hold = (headers.get(f"x-amz-object-lock-{name}") for name in ("mode", "retain-until-date", HOLD))
     shown = {RETENTION: _retention(mode, until)} if mode or until else {}
     return shown | ({HOLD: "ON" if hold == "ON" else ""} if hold else {})
@@ -111,5 +111,5 @@ def _end_of(retention: str) -> datetime:
     try:
         end = datetime.fromisoformat(retention.partition(" ")[2])
     except ValueError:
-        raise NotImportable(f"the retention {retention!r} has no valid date") from None
+        raise NotCopyable(f"the retention {retention!r} has no valid date") from None
     return end.replace(tzinfo=end.tzinfo or UTC)

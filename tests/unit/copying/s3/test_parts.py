@@ -2,7 +2,7 @@
 
 import pytest
 
-from objstore.admin.importing.s3.parts import own_layout, probed_layout, stated_layout
+from objstore.copying.s3.parts import own_layout, probed_layout, stated_layout
 
 M = 5 << 20
 

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from urllib.parse import unquote_plus
 from xml.etree.ElementTree import Element
 
-from objstore.admin.importing.model import MARKER, ListedObject, listed_ticks
 from objstore.client.errors import ClientError
 from objstore.client.s3 import S3Client, response_document
+from objstore.copying.version import MARKER, ListedObject, listed_ticks
 from objstore.core.version_names import NULL
-from objstore.s3.protocol.documents import text_in
+from objstore.http.s3_documents import text_in
 
 _PAGE_ROWS = 1000
 _KEY_PAGE_ROWS = 50
