@@ -5,6 +5,7 @@ from __future__ import annotations
 from objstore.client.errors import ClientError, RequestRefused
 from objstore.http.status import RATE_LIMITED, HTTPStatus
 
+DAMAGED = "the body does not match the source's ETag or checksum, so it may be damaged in the source"
 _TRANSIENT = frozenset({
     HTTPStatus.NOT_FOUND, HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED,
     HTTPStatus.TOO_MANY_REQUESTS, RATE_LIMITED,

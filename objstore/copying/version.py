@@ -104,6 +104,13 @@ class ListedObject(NamedTuple):
         return self.id if self.id != NULL else f"{NULL} {self.etag} {self.size_bytes} {self.ticks}"
 
 
+class StoredCopy(NamedTuple):
+    """A version that a store has acknowledged. `id` is '' if the response names none."""
+
+    id: str
+    etag: str
+
+
 def listed_ticks(version_id: str, modified: str) -> int:
     """Returns the time of a listed version. objstore's and Swift's ids are exact times. Raises ValueError."""
     time = datetime.fromisoformat(modified)

@@ -22,23 +22,21 @@ from objstore.client.account import Account
 from objstore.client.errors import ClientError, RequestRefused
 from objstore.client.exchange import BytesBody, ReplayableBody, StreamingResponse
 from objstore.client.transfer.workers import Workers
-from objstore.copying.bodies import RelayedBody, md5_of
+from objstore.copying.bodies import RelayedBody
 from objstore.copying.errors import NotCopyable
-from objstore.copying.version import MARKER, ListedObject, listed_ticks
+from objstore.copying.swift.versions import VERSION_ID, VERSIONING, put_marker, remove_version, versions_of
+from objstore.copying.version import CONTENT_HEADERS, MARKER, ListedObject
 from objstore.core.constraints import check_metadata, check_name
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import is_true
 from objstore.core.limits import Limits
 from objstore.core.names import wsgi_of
-from objstore.core.version_names import NULL, is_deleted
+from objstore.core.version_names import NULL
 from objstore.http.status import HTTPStatus
 
 _MANIFEST = {"multipart-manifest": "get", "format": "raw"}
 """Only for a GET. Swift responds with 500 to a HEAD with these parameters."""
-_CHANGEABLE = frozenset({
-    "cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires",
-    "x-delete-at", "x-object-manifest", "x-robots-tag",
-})  # fmt: skip
+_CHANGEABLE = CONTENT_HEADERS | {"x-delete-at", "x-object-manifest", "x-robots-tag"}
 _LINK = ("x-symlink-target", "x-symlink-target-account", "x-symlink-target-etag")
 _ACLS = ("x-container-read", "x-container-write")
 _IN_FINAL_PASS = (
@@ -49,10 +47,8 @@ _GRANT_ACCESS = (*_ACLS, "x-container-meta-temp-url-key", "x-container-meta-temp
 _NOT_OWNER = "the source shows them only to an owner of the account; import as one"
 _ALSO_IMPORT = "import the container with its {} too"
 _NESTING_MAX = 10
-_VERSIONING, _VERSION_ID = "x-versions-enabled", "x-object-version-id"
 _HIDDEN = "hidden"
 """The id of the delete marker that stands for an object which has versions but no current one, as after its expiry."""
-_PAGE_ROWS, _KEY_PAGE_ROWS = 1000, 50
 
 
 class SwiftContainerPair:
@@ -87,8 +83,8 @@ class SwiftContainerPair:
     def prepare(self) -> list[str]:
         found, own = self._settings(self._source), self._destination.head(f"/{self.name}")
         self._exists = own is not None or not self._is_dry
-        self._is_source_versioned = _VERSIONING in found
-        self._is_versioned = _VERSIONING in (own or {}) or self._is_source_versioned
+        self._is_source_versioned = VERSIONING in found
+        self._is_versioned = VERSIONING in (own or {}) or self._is_source_versioned
         reasons = []
         if found.get("x-container-sync-to"):
             reasons.append("setting x-container-sync-to: set up container sync again after the switch")
@@ -97,8 +93,8 @@ class SwiftContainerPair:
             policies = self._destination.info.get("swift", {}).get("policies", ())
             is_known = any(policy.lower() == each.get("name", "").lower() for each in policies)
             self._destination.put(f"/{self.name}", headers={"X-Storage-Policy": policy} if is_known else {})
-        if self._is_versioned and not is_true((own or {}).get(_VERSIONING)):
-            self._set(_VERSIONING, "true")
+        if self._is_versioned and not is_true((own or {}).get(VERSIONING)):
+            self._set(VERSIONING, "true")
         for name in self._ledger.names.intersection(_IN_FINAL_PASS):
             self._copy_setting(name, "")
         return reasons
@@ -122,8 +118,8 @@ class SwiftContainerPair:
                     raise ClientError(FOREIGN_OBJECTS)
                 if is_final or name not in _IN_FINAL_PASS:
                     self._copy_setting(name, found.get(name, ""))
-        if is_final and self._is_source_versioned and not is_true(found.get(_VERSIONING)):
-            self._set(_VERSIONING, "false")
+        if is_final and self._is_source_versioned and not is_true(found.get(VERSIONING)):
+            self._set(VERSIONING, "false")
         return reasons
 
     def _unknown_access(self) -> list[str]:
@@ -142,7 +138,7 @@ class SwiftContainerPair:
 
     def source_versions(self, key: str | None = None) -> Iterator[ListedObject]:
         newest, has_current = None, True
-        for version in _listing(self._source, self.name, key, is_versioned=self._is_source_versioned):
+        for version in versions_of(self._source, self.name, key, is_versioned=self._is_source_versioned):
             if newest is None or version.key != newest.key:
                 yield from _hiding_marker(newest, has_current)
                 newest, has_current = version, False
@@ -153,7 +149,7 @@ class SwiftContainerPair:
     def destination_versions(self, key: str | None = None) -> Iterator[ListedObject]:
         if not self._exists:
             return iter(())
-        return _listing(self._destination, self.name, key, is_versioned=self._is_versioned)
+        return versions_of(self._destination, self.name, key, is_versioned=self._is_versioned)
 
     def copy(self, version: ListedObject, write: ImportWrite) -> str:
         path = f"/{self.name}/{version.key}"
@@ -162,9 +158,7 @@ class SwiftContainerPair:
             return self._rehearse(version, write)
         if version.is_marker:
             write.announce(ObjectContent(MARKER))
-            also = (HTTPStatus.NOT_FOUND,)  # The marker is stored even if the object has no current version.
-            deleted = self._destination.session.request("DELETE", path, headers=headers, also=also, repeats=False)
-            return deleted.headers.get(_VERSION_ID, "")
+            return put_marker(self._destination, path, headers)
         if not self._is_versioned:
             old = write.replaces
             headers |= {"if-none-match": "*"} if old is None else {"if-match": old.content.etag}
@@ -185,7 +179,7 @@ class SwiftContainerPair:
                     text = f"{error}; {_ALSO_IMPORT.format('segments' if query else 'target')}"
                     raise MissingDependency(text) from None
                 raise
-        return stored.headers.get(_VERSION_ID, NULL)
+        return stored.headers.get(VERSION_ID, NULL)
 
     def _rehearse(self, version: ListedObject, write: ImportWrite) -> str:
         attributes: Mapping[str, str] = {}
@@ -234,17 +228,17 @@ class SwiftContainerPair:
         found = response.headers
         etag = found.get("etag", "").strip('"')
         if "x-symlink-target" in found:
-            md5_of(response)
+            RelayedBody.of(response).digest()
             headers |= {name: found[name] for name in _LINK if name in found}
             if headers.get(_LINK[1]) == self._source.name:
                 del headers[_LINK[1]]
             return BytesBody(), {}, version.etag
         if is_true(found.get("x-static-large-object")):
             # The destination compares every segment with the ETag and the size in the manifest.
-            manifest = b"".join(RelayedBody(response).pieces())
+            manifest = b"".join(RelayedBody.of(response).pieces())
             return BytesBody(manifest), {"multipart-manifest": "put"}, version.etag
         headers["etag"] = etag
-        return RelayedBody(response, self._workers.progress.counter()), {}, etag
+        return RelayedBody.of(response, self._workers.progress.counter()), {}, etag
 
     def refresh(self, version: ListedObject, record: ImportRecord, save: Callable[[ObjectContent], None]) -> None:
         path = f"/{self.name}/{version.key}"
@@ -266,18 +260,13 @@ class SwiftContainerPair:
         return response.status != HTTPStatus.NOT_FOUND
 
     def remove(self, record: ImportRecord) -> None:
-        path, session = f"/{self.name}/{record.key}", self._destination.session
         if self._is_dry:
             return
-        if not self._is_versioned:
-            session.request("DELETE", path, headers={"if-match": record.content.etag})
-            return
-        left = [each for each in self.destination_versions(record.key) if each.id != record.destination_id]
-        if left and not left[0].is_marker and not left[0].is_latest and left[0].id != NULL:
-            # The Swift API does not make the previous version current by itself.
-            session.request("PUT", path, query={"version-id": left[0].id})
-        if record.destination_id != NULL or not left:
-            session.request("DELETE", path, query={"version-id": record.destination_id}, also=(HTTPStatus.NOT_FOUND,))
+        if self._is_versioned:
+            remove_version(self._destination, self.name, record.key, record.destination_id)
+        else:
+            path = f"/{self.name}/{record.key}"
+            self._destination.session.request("DELETE", path, headers={"if-match": record.content.etag})
 
     def _source_query(self, version_id: str) -> dict[str, str]:
         return {"symlink": "get"} | ({"version-id": version_id} if self._is_source_versioned else {})
@@ -321,33 +310,3 @@ def _segments(manifest: bytes) -> list[str]:
 def _hiding_marker(newest: ListedObject | None, has_current: bool) -> Iterator[ListedObject]:
     if newest is not None and not has_current:
         yield ListedObject(newest.key, _HIDDEN, MARKER, 0, newest.ticks + 1)
-
-
-def _listing(account: Account, container: str, key: str | None, *, is_versioned: bool) -> Iterator[ListedObject]:
-    query = {"format": "json", "limit": str(_PAGE_ROWS)}
-    if key is not None:
-        query |= {"prefix": key, "limit": str(_KEY_PAGE_ROWS)}
-    if is_versioned:
-        query["versions"] = ""
-    position: dict[str, str] = {}
-    while True:
-        body = account.get(f"/{container}", query | position).body
-        try:
-            items = json.loads(body or "[]")
-            rows = [_row(item) for item in items]
-        except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
-            raise ClientError(f"{container}: the listing cannot be parsed") from None
-        yield from (row for row in rows if key in (None, row.key))
-        if not rows or key not in (None, rows[-1].key):
-            return
-        following = {"marker": rows[-1].key} | ({"version_marker": rows[-1].id} if is_versioned else {})
-        if following == position:
-            raise ClientError(f"{container}: the listing does not advance past {rows[-1].key!r}")
-        position = following
-
-
-def _row(item: Any) -> ListedObject:
-    version_id = str(item.get("version_id", NULL))
-    etag = MARKER if is_deleted(item["content_type"]) else str(item.get("slo_etag") or item["hash"]).strip('"')
-    ticks = listed_ticks(version_id, item["last_modified"])
-    return ListedObject(item["name"], version_id, etag, int(item["bytes"]), ticks, bool(item.get("is_latest", True)))

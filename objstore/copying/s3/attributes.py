@@ -14,6 +14,7 @@ from urllib.parse import parse_qsl, quote, urlencode
 from objstore.client.s3 import S3Client, S3Refused, response_document
 from objstore.copying.errors import NotCopyable
 from objstore.copying.s3.acls import grant_headers, grants_of
+from objstore.copying.version import ObjectVersion
 from objstore.http.s3_documents import Content, document, text_in
 from objstore.http.status import HTTPStatus
 
@@ -74,6 +75,40 @@ class VersionAttributes:
             body = document("Retention", [("Mode", mode), ("RetainUntilDate", until)] if value else "")
             headers = BYPASS if bypasses else {}
         self.s3.request("PUT", self.path, {name: "", **self.query}, body, headers)
+
+    def unlock(self, written: Mapping[str, str]) -> Mapping[str, str]:
+        """Lifts the lock that a copy was given, and returns the headers for its deletion.
+
+        written: The attributes that were copied. Raises NotCopyable if the version has any other lock.
+        """
+        current = {name: self.read(name)[0] for name in LOCKS} if any(map(written.get, LOCKS)) else {}
+        for name, value in current.items():
+            if not covers(name, written.get(name, ""), value):
+                raise NotCopyable(f"the copy was not removed, because its {name} was set in the destination")
+        if current.get(RETENTION, "").startswith("COMPLIANCE"):
+            raise NotCopyable("the copy was not removed, because its retention in compliance mode has not ended")
+        if current.get(HOLD):
+            self.write(HOLD, "")
+        return BYPASS if current.get(RETENTION) else {}
+
+
+def attributes_of(version: ObjectVersion) -> dict[str, str]:
+    """Returns the tags and the lock of a version, as far as they are set."""
+    retention = version.retention.value
+    found = {
+        TAGS: urlencode(sorted(parse_qsl(version.tags.value, keep_blank_values=True)), quote_via=quote),
+        HOLD: "ON" if version.hold.value == "ON" else "",
+        RETENTION: _retention(retention.mode, retention.until) if retention else "",
+    }
+    return {name: value for name, value in found.items() if value}
+
+
+def write_headers(attributes: Mapping[str, str]) -> dict[str, str]:
+    """Returns the headers that give a new version these tags and this lock."""
+    mode, _, until = attributes.get(RETENTION, "").partition(" ")
+    lock = {"mode": mode, "retain-until-date": until, HOLD: attributes.get(HOLD, "")}
+    found = {"x-amz-tagging": attributes.get(TAGS, "")} | {f"x-amz-object-lock-{name}": lock[name] for name in lock}
+    return {name: value for name, value in found.items() if value}
 
 
 def shown_in(headers: Mapping[str, str]) -> dict[str, str]:

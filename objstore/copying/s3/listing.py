@@ -36,12 +36,26 @@ def versions_of(
 
     page_rows: The size of the pages for one key.
     """
-    query = {"encoding-type": "url", "max-keys": str(_PAGE_ROWS)}
-    if key is not None:
-        query |= {"prefix": key, "max-keys": str(page_rows)}
+    if key is None:
+        return listing_of(s3, bucket, is_versioned=is_versioned)
+    return _rows(s3, bucket, {"prefix": key, "max-keys": str(page_rows)}, {}, key, is_versioned)
+
+
+def listing_of(
+    s3: S3Client, bucket: str, prefix: str = "", after: str = "", *, is_versioned: bool
+) -> Iterator[ListedObject]:
+    """Yields the versions of the keys that have a prefix and follow `after`. Raises ClientError."""
+    query = {"max-keys": str(_PAGE_ROWS)} | ({"prefix": prefix} if prefix else {})
+    position = {"key-marker" if is_versioned else "marker": after} if after else {}
+    return _rows(s3, bucket, query, position, None, is_versioned)
+
+
+def _rows(
+    s3: S3Client, bucket: str, query: dict[str, str], position: dict[str, str], key: str | None, is_versioned: bool
+) -> Iterator[ListedObject]:
+    query["encoding-type"] = "url"
     if is_versioned:
         query["versions"] = ""
-    position: dict[str, str] = {}
     while True:
         body = s3.request("GET", bucket, query | position).body
         page = response_document(body, "ListVersionsResult" if is_versioned else "ListBucketResult")

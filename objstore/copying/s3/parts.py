@@ -36,7 +36,7 @@ def stated_layout(attributes: bytes, count: int, size_bytes: int) -> PartLayout 
         ends = list(accumulate(int(part.findtext("Size") or "") for part in parts))
     except (ClientError, ValueError):
         return None
-    return _layout([0, *ends], count, size_bytes, is_exact=True)
+    return layout_of([0, *ends], count, size_bytes, is_exact=True)
 
 
 def probed_layout(head: Callable[[int], Mapping[str, str] | None], count: int, size_bytes: int) -> PartLayout | None:
@@ -59,7 +59,7 @@ def probed_layout(head: Callable[[int], Mapping[str, str] | None], count: int, s
     bounds = sorted([*bounds, *islice(guesses, max(count + 1 - len(bounds), 0))])
     if len(bounds) == count:
         bounds.append(size_bytes)  # No number leads to an empty part, which can only be the last.
-    return _layout(bounds, count, size_bytes, is_exact=is_exact)
+    return layout_of(bounds, count, size_bytes, is_exact=is_exact)
 
 
 def own_layout(size_bytes: int) -> PartLayout:
@@ -67,7 +67,8 @@ def own_layout(size_bytes: int) -> PartLayout:
     return PartLayout([range(start, min(start + step, size_bytes)) for start in range(0, size_bytes or 1, step)], False)
 
 
-def _layout(bounds: list[int], count: int, size_bytes: int, *, is_exact: bool) -> PartLayout | None:
+def layout_of(bounds: list[int], count: int, size_bytes: int, *, is_exact: bool) -> PartLayout | None:
+    """Returns the layout with these offsets, or None unless they describe `count` parts that S3 accepts."""
     parts = [range(*each) for each in pairwise(bounds)]
     is_valid = len(parts) == count and bounds[-1] == size_bytes and bounds == sorted(bounds)
     return (

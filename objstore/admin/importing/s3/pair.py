@@ -10,7 +10,7 @@ from objstore.admin.importing.model import REHEARSED, ImportRecord, ImportWrite,
 from objstore.admin.importing.s3.bucket import S3BucketFacts, S3BucketSettings, withheld
 from objstore.admin.importing.s3.minio import MinioSource
 from objstore.admin.importing.s3.rehearsal import RehearsedS3
-from objstore.admin.importing.s3.transfer import ENCRYPTION, BodyTransfer, abort_leftover_uploads
+from objstore.admin.importing.s3.transfer import BodyTransfer, abort_leftover_uploads
 from objstore.authz.original_time import ORIGINAL_TIME
 from objstore.client.errors import ClientError
 from objstore.client.s3 import S3Client, S3Refused
@@ -19,7 +19,6 @@ from objstore.copying.errors import NotCopyable, is_transient
 from objstore.copying.s3.acls import grant_headers
 from objstore.copying.s3.attributes import (
     ACL,
-    BYPASS,
     HOLD,
     LOCKS,
     RETENTION,
@@ -30,16 +29,14 @@ from objstore.copying.s3.attributes import (
     shown_in,
 )
 from objstore.copying.s3.listing import versions_of
-from objstore.copying.version import MARKER, ListedObject
+from objstore.copying.s3.upload import ENCRYPTION, put_marker
+from objstore.copying.version import CONTENT_HEADERS, MARKER, ListedObject
 from objstore.core.version_names import NULL
 from objstore.http.status import HTTPStatus
 
 _CLASS, _REDIRECT = "x-amz-storage-class", "x-amz-website-redirect-location"
 _KMS_KEY = f"{ENCRYPTION}-aws-kms-key-id"
-_COPIED = frozenset({
-    "cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires",
-    _CLASS, _REDIRECT, ENCRYPTION, _KMS_KEY,
-})  # fmt: skip
+_COPIED = CONTENT_HEADERS | {_CLASS, _REDIRECT, ENCRYPTION, _KMS_KEY}
 _CHANGED_HERE = "it was changed in the destination, and the import does not replace that value"
 
 
@@ -122,9 +119,7 @@ class S3BucketPair:
             write.announce(ObjectContent(MARKER))
             if self._is_dry:
                 return REHEARSED
-            response = self._destination.stream("DELETE", f"{self.name}/{version.key}", headers=conditions)
-            response.load()
-            return response.headers.get("x-amz-version-id", "")
+            return put_marker(self._destination, f"{self.name}/{version.key}", conditions)
         if not self._facts.is_versioned:
             old = write.replaces
             conditions |= {"if-none-match": "*"} if old is None else {"if-match": f'"{old.content.etag}"'}
@@ -214,18 +209,7 @@ class S3BucketPair:
         return True
 
     def remove(self, record: ImportRecord) -> None:
-        copy, headers = self._copy_of(record), {}
-        written = {name: value for name in LOCKS if (value := record.content.attributes.get(name))}
-        current = {name: copy.read(name)[0] for name in LOCKS} if written else {}
-        for name, value in current.items():
-            if not covers(name, written.get(name, ""), value):
-                raise NotCopyable(f"the copy was not removed, because its {name} was set in the destination")
-        if current.get(RETENTION, "").startswith("COMPLIANCE"):
-            raise NotCopyable("the copy was not removed, because its retention in compliance mode has not ended")
-        if current.get(HOLD):
-            copy.write(HOLD, "")
-        if current.get(RETENTION):
-            headers = BYPASS
+        headers = self._copy_of(record).unlock(record.content.attributes)
         if not self._facts.is_versioned:
             headers = {"if-match": f'"{record.content.etag}"'}
         self._destination.request("DELETE", f"{self.name}/{record.key}", self._query(record), headers=headers)

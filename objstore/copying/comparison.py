@@ -1,0 +1,42 @@
+"""Compares the listings of one key in a source and in a target. The module is pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+
+from objstore.copying.stores import TargetFacts
+from objstore.copying.version import ListedObject
+from objstore.core.version_names import NULL
+
+
+def missing_from(
+    held: Sequence[ListedObject], wanted: Sequence[ListedObject], facts: TargetFacts
+) -> list[ListedObject]:
+    """Returns the wanted versions that a target's listing does not show. Both sequences are newest first.
+
+    A store with its own ids is compared by ETag and size. One that computes other ETags, as with SSE-KMS, therefore
+    seems to lack versions, which apply() then reports as present.
+    """
+    if facts.keeps_ids:
+        ids = {each.id for each in held}
+        newest_null = max((each.ticks for each in held if each.id == NULL), default=-1)
+        return [each for each in wanted if (each.id not in ids if each.id != NULL else newest_null < each.ticks)]
+    # A target that has no object has nothing to hide.
+    if all(each.is_marker for each in wanted) and all(each.is_marker for each in held):
+        return []
+    if not facts.is_versioned:
+        wanted = wanted[:1]
+        if wanted and wanted[0].is_marker:
+            return list(wanted) if held else []
+    left, missing = Counter((each.etag, each.size_bytes) for each in held), []
+    for version in reversed(wanted):
+        # Swift gives a large object another ETag than S3 does.
+        matches = [each for each in +left if each[1] == version.size_bytes] if "-" in version.etag else []
+        own = version.etag, version.size_bytes
+        match = own if left[own] > 0 else next((each for each in matches if "-" not in each[0]), None)
+        if match is None:
+            missing.insert(0, version)
+        else:
+            left[match] -= 1
+    return missing

@@ -1,0 +1,1 @@
+"""The requests that read and write versions in a Swift cluster."""
