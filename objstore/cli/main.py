@@ -49,6 +49,7 @@ COMMANDS = {
     "traffic": "show or change the authentication and encryption of the traffic between servers",
     "policy": "list, recommend and add storage policies, with replicas or erasure coding",
     "engine": "show the storage engine of each policy, or convert a running cluster to another",
+    "site": "pair the cluster with a second site, and fail over or back",
     "events": "add, list, test and remove the targets of bucket notifications",
     "config": "check every configuration file of a cluster, or locate the samples",
     "service": "write a systemd unit that runs the node",

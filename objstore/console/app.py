@@ -33,7 +33,7 @@ from objstore.cluster.strict_json import Fields
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.errors import ConfigError
 from objstore.config.settings import reads
-from objstore.console.api import cluster, drives, event_targets, nodes, records, usage, users
+from objstore.console.api import cluster, drives, event_targets, nodes, records, site, usage, users
 from objstore.console.api import settings as settings_api
 from objstore.console.api.request import AdminRequest, ConsoleRefused
 from objstore.console.callers import ConsoleAuthenticator
@@ -231,6 +231,8 @@ ADMINISTRATION: Mapping[tuple[str, str], Callable[[AdminRequest], object]] = {
     ("GET", "/api/v1/usage/PERIOD"): usage.usage,
     ("GET", "/api/v1/limits"): usage.list_limits,
     ("POST", "/api/v1/limits"): usage.change_limit,
+    ("GET", "/api/v1/site"): site.status,
+    ("POST", "/api/v1/site"): site.act,
     ("GET", "/api/v1/rings"): cluster.rings,
     ("GET", "/api/v1/processes"): cluster.processes,
     ("POST", "/api/v1/steps"): nodes.pause,

@@ -22,6 +22,7 @@ from objstore.cluster.local.servers import PROXY_NODE
 from objstore.cluster.state.config_summary import UNCONFIRMED
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
+from objstore.config.site import SITE_ENTRY
 from objstore.core.errors import DomainError, LockTimeout
 from objstore.node.config_lease import LEASE_S, ConfigLease, lease_clock_s
 from objstore.node.watchdog import spawn_watchdog
@@ -80,7 +81,7 @@ class ConfigFollower:
         record = read_record(self._directory)
         latest = record.config.merged(stored).entries
         missing = [name for name, entry in latest.items() if entry != record.config.entries.get(name)]
-        is_current = not any(map(is_credential, missing))
+        is_current = not any(map(is_credential, missing)) and SITE_ENTRY not in missing
         if is_current and (self._lease.left_s > 0 or not (missing or record.needs_reload)):
             self._renew(began_s)
         with replica.files.locked(_LOCK_S):

@@ -44,6 +44,7 @@ from objstore.node.admission import admission_of
 from objstore.node.assembly import build
 from objstore.node.config_lease import ConfigLease
 from objstore.node.identity import server_identity
+from objstore.node.site import SiteGuard
 from objstore.node.usage import count_usage, with_limits
 from objstore.node.watchdog import spawn_watchdog
 from objstore.object.consistency import write_notes
@@ -157,7 +158,7 @@ def serve(
         records = NodeRecords.beside(server.swift_dir, cluster.recording, str(_recon_cache(server)))
         activity = None if feed is None else ProxyActivity(feed, records, app)
         if server.role == "proxy-server" and directory is not None:
-            app = with_limits(app, directory)
+            app = SiteGuard(with_limits(app, directory), directory).__call__
         if lease is not None and server.role in CLIENT_FACING_ROLES:
             app = lease.guarding(app, server.role, stop)
         tls = tls_context(server)

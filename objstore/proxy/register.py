@@ -86,6 +86,10 @@ class SealedRegisters:
 
     def write(self, name: str, data: bytes, etag: str) -> bool:
         """Stores a value if the register still has this ETag, and returns whether it certainly did."""
+        return self.replace(name, data, etag) is not None
+
+    def replace(self, name: str, data: bytes, etag: str) -> str | None:
+        """Like write(), but returns the new ETag or None."""
         path = self._path(name)
 
         def refusal() -> Response | None:
@@ -101,7 +105,7 @@ class SealedRegisters:
         response.discard()
         if response.status != HTTPStatus.CREATED and response.status not in _LOST_RACE:
             raise RegisterUnavailable(f"status {response.status}")
-        return response.status == HTTPStatus.CREATED
+        return response.headers["etag"].strip('"') if response.status == HTTPStatus.CREATED else None
 
     def create_container(self) -> None:
         response = self.send("PUT", self._container, body=b"")

@@ -32,6 +32,7 @@ from objstore.cluster.configuration.record import ConfigRecord, read_record, wri
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config.errors import ConfigError, with_location
 from objstore.config.report import check
+from objstore.config.site import SITE_ENTRY
 from objstore.core.rate_limits import is_limit_entry
 from objstore.middleware.auth.tempauth.settings import TempauthSettings
 from objstore.middleware.auth.tempauth.users import CHECK_INTERVAL_S
@@ -93,7 +94,7 @@ class NodeFiles:
         changed = {
             name: entry
             for name, entry in config.entries.items()
-            if not (is_credential(name) or is_limit_entry(name)) and entry != before.config.entries.get(name)
+            if not (is_credential(name) or _needs_no_line(name)) and entry != before.config.entries.get(name)
         }
         if changed:
             values = {name: entry.value for name, entry in changed.items()}
@@ -104,8 +105,8 @@ class NodeFiles:
                 for version in versions:
                     own = {name: value for name, value in values.items() if changed[name].version == version}
                     record = self._apply_settings(record, config, own)
-        # The proxy reads limits from the record itself. Only an earlier release can have noted a problem with one.
-        problems = {name: text for name, text in record.problems.items() if not is_limit_entry(name)}
+        # Only an earlier release can have noted a problem with such an entry.
+        problems = {name: text for name, text in record.problems.items() if not _needs_no_line(name)}
         record = replace(record, config=config, problems=problems)
         if record.needs_reload or (LATEST_CHANGE in record.problems and config != before.config):
             write_record(self.directory, record)
@@ -225,6 +226,11 @@ class NodeFiles:
         return (
             f"{place.path.relative_to(self.directory.etc) if is_inside else place.path} [{place.section}] {place.key}"
         )
+
+
+def _needs_no_line(name: str) -> bool:
+    """Returns whether the servers read an entry from the record itself."""
+    return is_limit_entry(name) or name == SITE_ENTRY
 
 
 def _states(record: ConfigRecord, config: ClusterConfig, lines: CredentialLines) -> Iterator[CredentialState]:

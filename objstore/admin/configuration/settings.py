@@ -29,6 +29,7 @@ from objstore.cluster.configuration.document import ClusterConfig
 from objstore.cluster.configuration.record import read_record, write_record
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config.cluster import load_cluster
+from objstore.config.site import SITE_ENTRY
 from objstore.middleware.encryption.root_secrets import SECRET_BYTES_MIN
 from objstore.proxy.register import RegisterUnavailable
 from objstore.runtime.process import lock
@@ -108,7 +109,7 @@ def node_values(directory: ClusterDirectory) -> dict[str, Any]:
     lines, material = CredentialLines(node, draft), key.prefix + b"\0" + key.suffix
 
     def shown(name: str, value: str) -> str:
-        if not (value and (is_credential(name) or catalog.is_hidden(name, value))):
+        if not (value and (is_credential(name) or name == SITE_ENTRY or catalog.is_hidden(name, value))):
             return value
         return f"(secret {hmac.new(material, f'objstore config diff {value}'.encode(), 'sha256').hexdigest()[:6]})"
 

@@ -30,6 +30,7 @@ from objstore.cluster.status.engines import engine_rows
 from objstore.cluster.status.policies import configured_policies, fragment_problems, hides_stale_replicas, policy_status
 from objstore.cluster.status.progress import FillProgress, progress_of, progress_rows
 from objstore.cluster.status.remote_nodes import STATE_UNKNOWN, lost_places
+from objstore.cluster.status.site import site_summary
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
@@ -43,7 +44,7 @@ _TEXT_MAX = 4096
 _BACKFILL = "votes"
 _RECOUNTED = ("copies", "fragments", "lost-objects")
 """The kinds of reason that are derived anew from the reports of all nodes."""
-_CLUSTER_WIDE = (*_RECOUNTED, "ring", "reclaim", "reclaim-node", "config", "unconfirmed")
+_CLUSTER_WIDE = (*_RECOUNTED, "ring", "reclaim", "reclaim-node", "config", "unconfirmed", "site")
 """The kinds of reason that concern the whole cluster, and that every node therefore reports."""
 
 
@@ -70,7 +71,7 @@ def cluster_report(directory: ClusterDirectory) -> dict[str, Any]:
             directory, lambda client, node: validate_report(client.report(node, "status")), RESPONSE_TIMEOUT_S
         )
     engines = engine_rows(directory, control.send_command(directory.run, {"do": "status"}))
-    return {**merge_reports(directory, here, others), "engines": engines}
+    return {**merge_reports(directory, here, others), "engines": engines, "site": site_summary(directory)}
 
 
 def merge_reports(

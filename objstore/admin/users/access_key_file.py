@@ -5,7 +5,7 @@ middleware/auth/tempauth/access_keys.py describes the line format and explains w
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from objstore.admin.section_file import SectionFile
 from objstore.admin.users.user_file import TEMPAUTH, UserError
@@ -13,6 +13,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError, ConfigProblem
 from objstore.config.inifile import IniEntry
+from objstore.config.site import SiteFile
 from objstore.middleware.auth.tempauth.access_keys import KeyPair, cluster_key, default_pair, parse_pairs
 from objstore.middleware.auth.tempauth.users import User, parse_users
 from objstore.runtime.disk.fs import Fs
@@ -23,11 +24,13 @@ LDAPAUTH = "ldapauth"
 class AccessKeyFile:
     """An editor for the access keys. Changes are written immediately."""
 
-    def __init__(self, tempauth: SectionFile | None, ldapauth: SectionFile | None, key: bytes) -> None:
-        """Requires at least one of the two sections. `key` is the result of tempauth_keys.cluster_key()."""
+    def __init__(
+        self, tempauth: SectionFile | None, ldapauth: SectionFile | None, key: bytes, foreign_keys: Sequence[bytes] = ()
+    ) -> None:
+        """Requires at least one of the two sections. The keys are the cluster_key() of this site and of others."""
         self._tempauth = tempauth
         self._sections = [each for each in (tempauth, ldapauth) if each is not None]
-        self._key = key
+        self._keys = key, *foreign_keys
 
     @classmethod
     def open(cls, directory: ClusterDirectory, fs: Fs) -> AccessKeyFile:
@@ -36,11 +39,13 @@ class AccessKeyFile:
         tempauth, ldapauth = (SectionFile.of_filter(path, name, fs) for name in (TEMPAUTH, LDAPAUTH))
         if tempauth is None and ldapauth is None:
             raise ConfigError([ConfigProblem(str(path), "filter:tempauth", "use", "", "use = egg:objstore#tempauth")])
-        return cls(tempauth, ldapauth, cluster_key(load_cluster(directory.etc).secrets))
+        foreign_keys = SiteFile(directory.etc).current().foreign_keys("users")
+        return cls(tempauth, ldapauth, cluster_key(load_cluster(directory.etc).secrets), foreign_keys)
 
     def pairs(self) -> list[KeyPair]:
         """Returns the access keys that are not revoked, with the default keys first."""
-        defaults = {pair.id: pair for pair in (default_pair(self._key, user) for user in self._users())}
+        users = self._users()
+        defaults = {pair.id: pair for pair in (default_pair(key, user) for key in self._keys for user in users)}
         return [pair for pair in (defaults | {line.id: line for line in self.lines()}).values() if not pair.is_revoked]
 
     def find(self, key_id: str) -> KeyPair:

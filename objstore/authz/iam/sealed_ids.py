@@ -10,6 +10,7 @@ from __future__ import annotations
 import base64
 import hmac
 import secrets
+from collections.abc import Callable, Iterable
 
 KEY_PREFIX, ROLE_PREFIX = "OBI", "OBR"
 OWNER_BYTES_MAX = 63
@@ -19,16 +20,17 @@ _ID_CHARACTERS_MAX = 128
 
 
 class SealedIds:
-    """key: A secret that all proxies share."""
+    """key: A secret that all proxies share. foreign_keys: Returns those of other sites, whose IDs are valid too."""
 
-    def __init__(self, key: bytes) -> None:
-        self._key = key
+    def __init__(self, key: bytes, foreign_keys: Callable[[], Iterable[bytes]] = tuple) -> None:
+        self.key = key
+        self._foreign_keys = foreign_keys
 
     def new(self, prefix: str, owner: str) -> str:
-        return self._id(prefix, secrets.token_bytes(_RANDOM_BYTES), owner.encode())
+        return _sealed(self.key, prefix, secrets.token_bytes(_RANDOM_BYTES), owner.encode())
 
     def owner_of(self, text: str) -> str | None:
-        """Returns the account that an ID names, or None if this cluster did not issue the ID."""
+        """Returns the account that an ID names, or None if neither site issued the ID."""
         if not text.startswith((KEY_PREFIX, ROLE_PREFIX)) or len(text) > _ID_CHARACTERS_MAX or not text.isascii():
             return None
         prefix, encoded = text[: len(KEY_PREFIX)], text[len(KEY_PREFIX) :]
@@ -37,8 +39,11 @@ class SealedIds:
         except ValueError:
             return None
         owner = data[_RANDOM_BYTES + _MAC_BYTES :]
-        return owner.decode() if hmac.compare_digest(self._id(prefix, data[:_RANDOM_BYTES], owner), text) else None
+        keys, random = (self.key, *self._foreign_keys()), data[:_RANDOM_BYTES]
+        is_issued = any(hmac.compare_digest(_sealed(key, prefix, random, owner), text) for key in keys)
+        return owner.decode() if is_issued else None
 
-    def _id(self, prefix: str, random: bytes, owner: bytes) -> str:
-        mac = hmac.digest(self._key, prefix.encode() + random + owner, "sha256")[:_MAC_BYTES]
-        return prefix + base64.b32encode(random + mac + owner).decode().rstrip("=")
+
+def _sealed(key: bytes, prefix: str, random: bytes, owner: bytes) -> str:
+    mac = hmac.digest(key, prefix.encode() + random + owner, "sha256")[:_MAC_BYTES]
+    return prefix + base64.b32encode(random + mac + owner).decode().rstrip("=")

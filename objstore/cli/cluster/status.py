@@ -247,6 +247,10 @@ def _move_line(move: Mapping[str, Any]) -> str:
     return text if text.isprintable() else repr(text)[1:-1]
 
 
+def _site_lines(site: Mapping[str, Any] | None) -> list[str]:
+    return ["Site:     " + "; ".join(site[name] for name in ("text", "recovery_point") if name in site)] if site else []
+
+
 def _summary_lines(found: Mapping[str, Any], is_verbose: bool) -> list[str]:
     problems = reasons_of(found)
     verdict = (
@@ -264,6 +268,7 @@ def _summary_lines(found: Mapping[str, Any], is_verbose: bool) -> list[str]:
         *policy_lines(found),
         *engine_lines(found.get("engines", ())),
         *events,
+        *_site_lines(found.get("site")),
         *map(_move_line, found.get("bucket_moves", ())),
         *_consistency_lines(found),
     ]

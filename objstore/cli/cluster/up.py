@@ -41,6 +41,7 @@ from objstore.node import (
 )
 from objstore.node.checks import check_cluster_directory
 from objstore.node.serve import programs
+from objstore.node.site import with_site_follower
 from objstore.runtime.disk.devices import is_exhausted
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import current, detach, lock
@@ -269,10 +270,11 @@ def supervise(
             agent_program = agent.program(directory)
             # Without the daemons no data moves, so a next step would never become due.
             steps_program = steps.program(directory) if has_daemons else None
+            steps_program = steps_program and with_site_follower(steps_program, directory)
             extra = [each for each in (rsync, agent_program, steps_program, creation.program()) if each is not None]
             host = agent_program or steps_program
             extra = [drive_keeper.with_keeper(each, directory) if each is host else each for each in extra]
-            extra += [config_follower.program(directory, lease)] if lease else []
+            extra += [with_site_follower(config_follower.program(directory, lease), directory)] if lease else []
             gated = [_gated(each, directory) for each in servers]
             serving = programs(gated, directory.log, directory.request_history, lease, directory)
             if grace_s is not None:

@@ -40,6 +40,7 @@ STEPS = {
     "ring": "Distribute the current rings: objstore ring push {directory}",
     "unconfirmed": "Start or reconnect the other nodes, or repair the file that the cause names.",
     "config": "Compare the nodes, and set the right value: objstore config diff {directory}",
+    "site": "Check that the other site is running and reachable: objstore site status {directory}",
     "unknown": "Check that all nodes are running and reachable, and then: objstore doctor {directory}",
 }
 """The suggested fix for each kind of reason (HealthProblem.what).

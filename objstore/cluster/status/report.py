@@ -29,6 +29,7 @@ from objstore.cluster.status.consistency import consistency
 from objstore.cluster.status.engines import engine_rows
 from objstore.cluster.status.policies import configured_policies, fragment_problems, hides_stale_replicas, policy_status
 from objstore.cluster.status.progress import FillProgress, drive_progress, progress_rows
+from objstore.cluster.status.site import site_problems, site_summary
 from objstore.daemon import recon
 from objstore.daemon.event_backlogs import EventBacklog, event_backlogs
 from objstore.daemon.move_reports import MoveReport, move_reports
@@ -142,6 +143,7 @@ def cluster_status(directory: ClusterDirectory, supervisor: control.Message) -> 
         *health_problems(facts, now_s),
         *fragment_problems(configured_policies(directory), facts.reconstruction),
         *late,
+        *site_problems(site_summary(directory)),
         *(config_problem(node, text) for node, text in config_problems(configs)),
     ]
     reasons.sort(key=lambda reason: reason.severity is not ClusterHealth.DATA_AT_RISK)
@@ -184,6 +186,7 @@ def status_json(directory: ClusterDirectory, supervisor: control.Message) -> dic
     return {
         **status.to_json(),
         "engines": engines,
+        "site": site_summary(directory),
         **policy_status(directory, lost, facts.stale, facts.reconstruction, is_upper_bound=is_upper_bound),
         "consistency": consistency(directory, status.reasons),
     }

@@ -21,6 +21,7 @@ from objstore.authz.iam.sealed_ids import SealedIds
 from objstore.authz.iam.service import KEYSTONE_ID, AccessKeyTaken, DirectoryChangeRefused, IdentitiesUnavailable
 from objstore.authz.identity import IDENTITY, SERVICE_IDENTITY
 from objstore.authz.key_tokens import LIMITED
+from objstore.config.site import SiteFile
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import REMOTE_USER, RESELLER, Environ, InfoService, WSGIApp
 from objstore.http.wsgi.request_notes import notes_of
@@ -67,7 +68,8 @@ class StoredIdentities:
         self._cache = DirectoryCache(services, self._store)
         self._marks: dict[str, _Mark] = {}
         self._changing: dict[str, green.Future] = {}
-        self.ids = SealedIds(derive("ids"))
+        site = SiteFile(cluster.swift_dir)
+        self.ids = SealedIds(derive("ids"), lambda: site.current().foreign_keys("iam"))
         self.external_users = CombinedAccessKeys()
 
     def directory(self, owner: str, *, fresh: bool = False) -> IamDirectory | None:

@@ -34,6 +34,7 @@ from objstore.client.session import Session
 from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import PROXY_NODE, scan_server
+from objstore.config.site import SiteFile
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.events import EventQueueError
 from objstore.runtime.disk.errors import unless_full
@@ -166,6 +167,9 @@ class BucketCreation:
             return str(error)
         except ClientError as error:
             if isinstance(error, RequestRefused) and error.status in _PERMANENT:
+                if SiteFile(self._directory.etc).current().refuses_writes:
+                    _log.info("the active site has to %s", left.pop(0).what)
+                    return self._attempt(left)
                 raise CannotStart([f"cannot {left[0].what}: {error}"]) from None
             is_full = isinstance(error, RequestRefused) and error.status == HTTPStatus.INSUFFICIENT_STORAGE
             return _FULL if is_full else str(error)

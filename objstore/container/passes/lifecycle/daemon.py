@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from objstore.config.settings import reads
+from objstore.config.site import SiteFile
 from objstore.container.passes.lifecycle.bucket import BucketReader, LifecycleBucket, RulesNotApplied
 from objstore.container.passes.lifecycle.clock import CorrectedClock
 from objstore.container.passes.lifecycle.discovery import (
@@ -200,6 +201,7 @@ def factory(context: DaemonContext[ContainerLifecycleSettings]) -> ContainerLife
         BucketReader(peers, lambda: ring.current),
         corrected,
         min(BACKDATE_MAX_S, settings.reclaim_age / 4),
+        SiteFile(context.cluster.swift_dir),
     )
 
     discovery = BucketDiscovery(context.devices, lambda: ring.current, local_addresses(ip), port, clock)

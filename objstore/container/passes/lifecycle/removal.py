@@ -24,6 +24,7 @@ from itertools import islice
 from objstore.authz.operation import S3Request
 from objstore.authz.removal import REMOVAL_HEADER
 from objstore.authz.request_parser import VERSION_PARAMETER
+from objstore.config.site import SiteFile
 from objstore.container.passes.lifecycle.bucket import BucketReader, LifecycleBucket, RulesNotApplied
 from objstore.container.passes.lifecycle.listing import linked_version, listed_versions
 from objstore.core.lifecycle.plan import DueRemoval, LifecycleAction, ListedCurrent, ListedVersion
@@ -74,6 +75,7 @@ class LifecycleRemover:
     listings: The bare proxy.
     backdate_s: The most by which a tombstone is backdated. It must be well below the time for which tombstones are
     kept, because a replica that is down has to receive the tombstone before it is reclaimed.
+    site: The pairing with a second site. A standby removes nothing, because the active site's removals follow.
     """
 
     client: InternalClient
@@ -81,6 +83,7 @@ class LifecycleRemover:
     buckets: BucketReader
     clock: Clock
     backdate_s: float = BACKDATE_MAX_S
+    site: SiteFile | None = None
 
     def read_bucket(self, account: str, name: str, partition: int) -> LifecycleBucket | None:
         """Returns the bucket if it has enabled rules. Raises RulesNotApplied."""
@@ -88,6 +91,8 @@ class LifecycleRemover:
 
     def remove(self, bucket: LifecycleBucket, due: DueRemoval) -> str:
         """Removes a candidate if it is still due, and returns the name of the counter for the outcome."""
+        if self.site is not None and self.site.current().refuses_writes:
+            return PROTECTED
         try:
             return self._remove(_Verification(self, bucket, due))
         except _Kept as kept:

@@ -28,6 +28,7 @@ from datetime import UTC, datetime
 from urllib.parse import quote, unquote
 
 from objstore.config.settings import SettingProblem
+from objstore.config.site import SitePairing
 from objstore.core.hashing import HashSecrets
 from objstore.middleware.auth.tempauth.tokens import derived_key
 from objstore.middleware.auth.tempauth.users import User
@@ -239,15 +240,30 @@ def _secret_of(digest: bytes) -> str:
 class KeyPairs:
     """All known pairs, by id."""
 
-    def __init__(self, lines: Mapping[str, KeyPair], users: Iterable[User], key: Callable[[], bytes]) -> None:
+    def __init__(
+        self,
+        lines: Mapping[str, KeyPair],
+        users: Iterable[User],
+        key: Callable[[], bytes],
+        site: Callable[[], SitePairing] | None = None,
+    ) -> None:
         """Indexes the configured pairs and the default pairs.
 
         users: The users that have a default pair.
         key: Returns cluster_key(). It is not called if there are no users.
+        site: Returns the pairing with a second site. The default pairs of that site are valid too.
         """
-        defaults = (default_pair(key(), user) for user in users)
+        self._users, self._site = list(users), site
+        defaults = (default_pair(key(), user) for user in self._users)
         self._pairs = {pair.id: pair for pair in defaults} | dict(lines)
+        self._foreign: tuple[SitePairing | None, dict[str, KeyPair]] = None, {}
 
     def find(self, key_id: str) -> KeyPair | None:
         """Returns the pair with this id, even if it has expired or was revoked."""
-        return self._pairs.get(key_id)
+        found = self._pairs.get(key_id)
+        if found is not None or self._site is None or not key_id.startswith(_ID_PREFIX):
+            return found
+        if (pairing := self._site()) is not self._foreign[0]:
+            pairs = (default_pair(key, user) for key in pairing.foreign_keys("users") for user in self._users)
+            self._foreign = pairing, {pair.id: pair for pair in pairs}
+        return self._foreign[1].get(key_id)

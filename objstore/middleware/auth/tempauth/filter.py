@@ -31,6 +31,7 @@ from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError, with_location
 from objstore.config.settings import reads
+from objstore.config.site import SiteFile
 from objstore.core.activity.redaction import abbreviated
 from objstore.core.errors import BadRequest, InvalidName
 from objstore.core.names import quoted, text_of
@@ -103,6 +104,7 @@ class Tempauth:
         now: Callable[[], float] = time.time,
         throttle: LoginThrottle | None = None,
         users: UserStore | None = None,
+        site: SiteFile | None = None,
     ) -> None:
         """Creates the filter.
 
@@ -110,8 +112,10 @@ class Tempauth:
         is configured.
         source: The section to reload when the file changes.
         users: An external user store, or None to use the users in the settings.
+        site: The pairing with a second site, whose default access keys are accepted too.
         """
         self._users = users
+        self._site = None if site is None else site.current
         self._app = app
         self._now = now
         self._logger = logger or logging.getLogger("objstore.tempauth")
@@ -134,7 +138,7 @@ class Tempauth:
         self._access = TempauthAccess({prefix: settings.required_group(prefix) for prefix in prefixes})
         users = settings.users()
         self._members = {identity: _Member(user, user.granted(prefixes)) for identity, user in users.items()}
-        self._pairs = KeyPairs(settings.access_keys(), users.values(), self._default_key)
+        self._pairs = KeyPairs(settings.access_keys(), users.values(), self._default_key, self._site)
         self._token_cache.clear()
         self._access_key_cache.clear()
 
@@ -581,4 +585,5 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
     def default_key() -> bytes:
         return cluster_key(load_cluster(swift_dir_of(global_conf)).secrets)
 
-    return lambda app: Tempauth(app, settings, default_key=default_key, source=source)
+    site = SiteFile(swift_dir_of(global_conf))
+    return lambda app: Tempauth(app, settings, default_key=default_key, source=source, site=site)

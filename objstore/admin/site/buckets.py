@@ -1,0 +1,213 @@
+"""The items of the ledger for the settings of accounts and buckets. Swift's containers are buckets too."""
+
+from __future__ import annotations
+
+import math
+import re
+import secrets
+from collections.abc import Callable
+from functools import partial
+from typing import Any, TypeVar
+
+from objstore.admin.reports.stored_buckets import cluster_buckets
+from objstore.admin.site.ledger import FieldValues
+from objstore.admin.site.store import SiteConflict, SiteError, SiteStore
+from objstore.core.info import AccountInfo, ContainerInfo
+from objstore.core.names import RESERVED
+from objstore.core.object_lock import BUCKET_LOCK, VERSIONS_LOCKED
+from objstore.core.site import BUCKET_ID, followed_headers
+from objstore.core.timestamp import Timestamp
+from objstore.core.uploads import hidden_container
+from objstore.core.version_names import versions_container
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import BUCKET_NAMES, BucketNames
+from objstore.runtime import green
+from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.wire import container_info
+from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.object_read import CHANGED, OPEN_EXPIRED
+
+_SYSMETA = "x-container-sysmeta-"
+ID_FIELD, NAME_FIELD, _POLICY_FIELD = _SYSMETA + BUCKET_ID, "has-name", "policy"
+_VERSIONS, _LOCK = _SYSMETA + "versions-container", _SYSMETA + BUCKET_LOCK
+_PIECE = re.compile(r"(x-\w+-sysmeta-.*?)(-ids)?(-\d+)?")
+"""The pieces of a long value are one field, and so are a policy and the IDs of its principals."""
+_REMOVED_AT_ONCE = 8
+_Info = TypeVar("_Info", AccountInfo, ContainerInfo)
+
+
+class AppliedDifferently(SiteError):
+    """An item was applied with a difference, which the message describes."""
+
+
+class AccountItems:
+    """The items `account/ACCOUNT`."""
+
+    def __init__(self, store: SiteStore) -> None:
+        self._store = store
+
+    def names(self) -> tuple[set[str], list[str]]:
+        """Returns the items of the accounts that have buckets, and notes about the drives that were not read."""
+        stored = cluster_buckets(self._store.directory)
+        return {f"account/{name.partition('/')[0]}" for name in stored.creators}, stored.notes
+
+    def read(self, name: str, known: FieldValues) -> FieldValues | None:
+        info = green.in_hub(lambda: self._store.proxy.infos.account({}, name.partition("/")[2], fresh=True))
+        return None if _checked(info).status == HTTPStatus.NOT_FOUND else _fields(info)
+
+    def write(self, name: str, before: FieldValues, after: FieldValues) -> None:
+        green.in_hub(partial(self._store.send, "POST", name.partition("/")[2], _differences(before, after)))
+
+
+class BucketItems:
+    """The items `bucket/ACCOUNT/BUCKET`.
+
+    infos: What read() has last found for each bucket that exists.
+    purge_before_s: If the other site has deleted a bucket, the objects from before this time are deleted with it.
+    keep_lease: Is called during long work, and raises if this node may not go on.
+    """
+
+    def __init__(self, store: SiteStore, keep_lease: Callable[[], None] = lambda: None) -> None:
+        self._store = store
+        self._keep_lease = keep_lease
+        self._names: BucketNames = green.in_hub(store.client.services)[BUCKET_NAMES]
+        self.infos: dict[str, ContainerInfo] = {}
+        self.purge_before_s = 0.0
+
+    def names(self, account: str) -> list[str]:
+        def listed() -> list[str]:
+            if not _checked(self._store.proxy.infos.account({}, account)).exists:
+                return []
+            rows = (row for page in self._store.client.pages(f"/v1/{account}") for row in page.rows)
+            return [f"bucket/{account}/{row['name']}" for row in rows if not row["name"].startswith(RESERVED)]
+
+        return green.in_hub(listed)
+
+    def read(self, name: str, known: FieldValues) -> FieldValues | None:
+        """Returns {} for a bucket that was deleted, and None for one that is absent without such evidence."""
+        return green.in_hub(partial(self._read, name, known))
+
+    def _read(self, name: str, known: FieldValues) -> FieldValues | None:
+        (_, account, bucket), infos = name.split("/"), self._store.proxy.infos
+        self.infos.pop(name, None)
+        if infos.account({}, account).status == HTTPStatus.GONE:
+            return {}
+        info = _checked(infos.container_now({}, account, bucket))
+        if not info.exists:
+            return {} if info.was_deleted else None
+        if info.was_deleted:
+            raise SiteError("its deletion is not decided yet")
+        if BUCKET_ID not in info.sysmeta:
+            if known and not container_info.deleted_at(infos.container_head({}, account, bucket)[1]).is_set():
+                return None  # The database was lost, and a client has created an empty one.
+            self._store.send("POST", f"{account}/{bucket}", {ID_FIELD: secrets.token_hex(8)})
+            return self._read(name, {})
+        self.infos[name], fields = info, _fields(info)
+        if fields[ID_FIELD] == known.get(ID_FIELD):
+            fields |= {key: known[key] for key in (NAME_FIELD, _POLICY_FIELD) if key in known}
+        if NAME_FIELD not in fields and self._names.owner({}, bucket) == account:
+            fields[NAME_FIELD] = True
+        if policy := self._store.cluster.policies.by_index(info.policy_index):
+            fields.setdefault(_POLICY_FIELD, policy.name)
+        return fields
+
+    def write(self, name: str, before: FieldValues, after: FieldValues) -> None:
+        _, account, bucket = name.split("/")
+        self.infos.pop(name, None)
+        if before and before[ID_FIELD] != after.get(ID_FIELD):
+            is_gone = self._remove(account, bucket, is_replaced=ID_FIELD in after)
+            if ID_FIELD not in after:
+                if not is_gone:
+                    raise AppliedDifferently(
+                        "the other site has deleted it without having all its objects, so it was kept"
+                    )
+                return
+            if not is_gone:  # The remaining versions need their settings.
+                after = {key: before[key] for key in before if "-versions-" in key or key == _LOCK} | after
+        if ID_FIELD in after:
+            green.in_hub(partial(self._store_settings, account, bucket, before, after))
+
+    def _store_settings(self, account: str, bucket: str, before: FieldValues, after: FieldValues) -> None:
+        """Writes all settings in one request, which comes last."""
+        store, headers, owner = self._store, _differences(before, after), account
+        info = _checked(store.proxy.infos.container_now({}, account, bucket))
+        policies = store.cluster.policies
+        named = policies.by_index(info.policy_index) if info.exists else policies.by_name(after.get(_POLICY_FIELD, ""))
+        placed = {"x-storage-policy": named.name} if named and not named.is_deprecated else {}
+        if NAME_FIELD in after and (NAME_FIELD not in before or not info.exists):
+            if (claimed := self._names.claim({}, bucket, account)) is None:
+                raise SiteError("its name cannot be claimed now")
+            owner = claimed
+        if _VERSIONS in after and headers.keys() & {_VERSIONS, _LOCK, ID_FIELD}:
+            locked = {_SYSMETA + VERSIONS_LOCKED: "true"} if _LOCK in after else {}
+            exists = _checked(store.proxy.infos.container_now({}, account, versions_container(bucket))).exists
+            store.send("PUT", f"{account}/{versions_container(bucket)}", locked if exists else locked | placed)
+        store.send(
+            "POST" if info.exists else "PUT", f"{account}/{bucket}", headers if info.exists else headers | placed
+        )
+        if owner != account:
+            raise AppliedDifferently(
+                f"S3 clients find the bucket of {owner} under its name at this site; rename one of them"
+            )
+
+    def _remove(self, account: str, bucket: str, *, is_replaced: bool) -> bool:
+        """Deletes the objects that the other site had. Returns whether none remain.
+
+        is_replaced: The other site has a new bucket of this name, so the visible container stays.
+        """
+        containers = (bucket, versions_container(bucket), hidden_container(bucket))
+        if not all([self._purge(f"{account}/{each}") for each in containers]):
+            return False
+        for container in reversed(containers[is_replaced:]):
+            if green.in_hub(partial(self._store.send, "DELETE", f"{account}/{container}", {}, 404, 409)) == 409:
+                return False
+        if not is_replaced:
+            green.in_hub(partial(self._names.release, bucket, account))
+        return True
+
+    def _purge(self, container: str) -> bool:
+        pages, is_empty = self._store.client.pages(f"/v1/{container}"), True
+        while page := green.in_hub(lambda: next(pages, None)):
+            for start in range(0, len(page.rows), 100):
+                self._keep_lease()
+                paths = [f"{container}/{row['name']}" for row in page.rows[start : start + 100]]
+                is_empty &= all(green.in_hub(partial(bounded_map, _REMOVED_AT_ONCE, self._purge_object, paths)))
+        return is_empty
+
+    def _purge_object(self, path: str) -> bool:
+        found = self._store.client.request("HEAD", f"/v1/{path}", headers={OPEN_EXPIRED: "true"})
+        found.discard()
+        if not found.is_success and found.status != HTTPStatus.NOT_FOUND:
+            raise SiteError(f"an object cannot be read (status {found.status})")
+        changed = timestamp_in(found.headers, CHANGED)
+        if not changed.is_set() or changed.seconds >= self.purge_before_s:
+            return not found.is_success
+        # A tombstone of the present would hide the objects of a new bucket of this name, which arrive later.
+        stamp = {"x-timestamp": Timestamp(changed.ticks + 1).internal}
+        if self._store.send("DELETE", path, stamp, 403, 404, 409) == HTTPStatus.FORBIDDEN:
+            if math.isinf(self.purge_before_s):
+                raise SiteConflict("the other site has deleted it, but object lock still protects versions here")
+            return False
+        return True
+
+
+def _fields(info: AccountInfo | ContainerInfo) -> FieldValues:
+    fields: dict[str, Any] = {}
+    for name, value in followed_headers(info).items():
+        piece = _PIECE.fullmatch(name)
+        fields.setdefault(piece[1] if piece else name, {})[name] = value
+    return fields
+
+
+def _differences(before: FieldValues, after: FieldValues) -> dict[str, str]:
+    """Returns the headers that turn one set of fields into the other."""
+    old, new = (
+        {k: v for key in each if key.startswith("x-") for k, v in each[key].items()} for each in (before, after)
+    )
+    return {name: new.get(name, "") for name in old | new if old.get(name) != new.get(name)}
+
+
+def _checked(info: _Info) -> _Info:
+    if not info.exists and info.status not in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE):
+        raise SiteError(f"too few of its servers responded (status {info.status})")
+    return info

@@ -1,0 +1,140 @@
+"""The status, failover and failback of `objstore site` and of the console, and the responses to the other site.
+
+Functions block, and raise DomainError, ConfigError or OSError. Their results are JSON values.
+"""
+
+from __future__ import annotations
+
+import time
+from contextlib import closing, suppress
+from dataclasses import asdict
+from typing import Any
+
+from objstore.admin.site import channel
+from objstore.admin.site.channel import Message, SiteUnreachable
+from objstore.admin.site.pairing import answer_invited, invite, join, leave, unpair
+from objstore.admin.site.roles import SiteRole
+from objstore.admin.site.status import describe, moment
+from objstore.admin.site.store import SiteError, SiteReport, SiteStore, change_pairing, read_pairing
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.strict_json import BadFields, Fields
+from objstore.config.site import ACTIVE, CHECK_INTERVAL_S, INVITING, PAUSED, STANDBY, SitePairing
+
+ACTIONS = {
+    "token": ("url", "ca_file", "allow_http"),
+    "join": ("token", "url", "ca_file", "allow_http"),
+    "failover": ("force", "timeout"),
+    "failback": ("timeout",),
+    "unpair": (),
+}
+"""The fields that each action takes. ca_file has the content of the file."""
+SWITCH_S, _SWITCH_S_MAX = 120, 3600
+_POLL_S, _SPARE_S = 0.2, 30.0
+"""The request for a pause outlasts the command's own deadline, so the other site does not resume during the switch."""
+
+
+def site_status(directory: ClusterDirectory) -> dict[str, Any]:
+    pairing = read_pairing(directory)
+    if not pairing.is_paired:
+        return describe(pairing, SiteReport())
+    with closing(SiteStore(directory)) as store:
+        return describe(pairing, store.report(pairing))
+
+
+def act(directory: ClusterDirectory, request: Fields, author: str) -> dict[str, Any]:
+    """Runs one of ACTIONS. Returns the status with `warnings`, and with the `token` for that action."""
+    action, given = request.text("action"), request.plain()
+    if action not in ACTIONS or given.keys() - {"action", *ACTIONS[action]}:
+        raise BadFields(f"expected one of the actions {', '.join(ACTIONS)}, with only its own fields")
+    result: dict[str, Any] = {"warnings": []}
+    if action in ("failover", "failback"):
+        timeout_s = request.number("timeout", 1, _SWITCH_S_MAX) if "timeout" in request else SWITCH_S
+        is_forced = "force" in request and request.truth("force")
+        result["warnings"] = _switch(directory, author, timeout_s, is_back=action == "failback", is_forced=is_forced)
+    elif action == "unpair":
+        result["warnings"] = unpair(directory, author)
+    else:
+        url, authorities = request.text("url"), request.long_text("ca_file", 1 << 20) if "ca_file" in request else ""
+        allows_http = "allow_http" in request and request.truth("allow_http")
+        if action == "token":
+            result["token"] = invite(directory, url, authorities, author, allows_http=allows_http)
+        else:
+            join(directory, request.text("token", 2048), url, authorities, author, allows_http=allows_http)
+    return site_status(directory) | result
+
+
+def _switch(directory: ClusterDirectory, author: str, timeout_s: float, *, is_back: bool, is_forced: bool) -> list[str]:
+    """Makes this site the active one, and returns warnings.
+
+    is_back: This must be the primary site.
+    is_forced: Go on although the other site has not confirmed that it has stopped and sent everything.
+    """
+    pairing = read_pairing(directory)
+    if not pairing.is_paired:
+        raise SiteError("this cluster has no second site; pair one with: objstore site token")
+    if pairing.role == ACTIVE:
+        raise SiteError(f"this site is already active; run the command at the site to switch to, {pairing.other_url}")
+    if is_back and not pairing.is_primary:
+        raise SiteError(f"a failback returns to the primary site; run it at {pairing.other_url}")
+    with closing(SiteStore(directory)) as store:
+        try:
+            epoch, diverged_s, warnings = _drained_epoch(store, pairing, author, timeout_s), None, []
+        except SiteError as error:
+            received_s = store.report(pairing).received_s
+            loss = "objects and settings" if received_s is None else f"changes after {moment(received_s)}"
+            loss = f"its {loss} may be missing here until it returns"
+            if not is_forced:
+                raise SiteError(f"{error}; nothing was switched. With failover --force, {loss}") from None
+            epoch, diverged_s = pairing.epoch, min(received_s or 0.0, time.time())
+            warnings = [f"{error}, so {loss}", "it becomes the standby when it reaches this site; keep clients off it"]
+        pairing = read_pairing(directory)
+        epoch = max(epoch, pairing.epoch) + 1
+        if pairing.diverged_s is not None:
+            diverged_s = pairing.diverged_s if diverged_s is None else min(diverged_s, pairing.diverged_s)
+        active = {"role": ACTIVE, "epoch": epoch, "active_epoch": epoch, "until_s": 0.0, "diverged_s": diverged_s}
+        pairing, unreached = change_pairing(directory, pairing, author, **active)
+        time.sleep(2 * CHECK_INTERVAL_S)
+        return warnings + [f"{node['name']}: {node['text']}" for node in unreached]
+
+
+def _drained_epoch(store: SiteStore, pairing: SitePairing, author: str, timeout_s: float) -> int:
+    """Makes the other site pause, and returns its epoch when all that it has acknowledged is here. Raises SiteError."""
+    channel.call(pairing, {"do": "hello"})
+    directory, give_up_s, problem = store.directory, time.monotonic() + timeout_s, "it has not paused"
+    change_pairing(directory, read_pairing(directory), author, until_s=time.time() + timeout_s + _SPARE_S)
+    try:
+        while time.monotonic() < give_up_s:
+            try:
+                reply = channel.call(pairing, {"do": "hello"})
+            except SiteUnreachable as error:
+                problem = str(error)
+            else:
+                other, theirs = SiteRole(*reply["role"]), SiteReport.parse(reply["report"], pairing.id)
+                if other.role in (PAUSED, STANDBY) and theirs.quiet_s is not None:
+                    ours = store.report(pairing)
+                    if (ours.received_s or 0.0) > theirs.quiet_s:
+                        return other.epoch
+                    problem = "; ".join([*ours.problems, *theirs.problems, *theirs.behind][:3]) or "it is still sending"
+            time.sleep(_POLL_S)
+        raise SiteError(f"the other site has not handed over within {timeout_s:g} s ({problem})")
+    except BaseException:
+        with suppress(SiteError):
+            change_pairing(directory, read_pairing(directory), author, until_s=0.0)
+        raise
+
+
+def answer(store: SiteStore, pairing: SitePairing, request: Message) -> Message:
+    """Responds to an authenticated request of the other site."""
+    action = request["do"]
+    if pairing.role == INVITING and action in ("inventory", "join"):
+        return answer_invited(store, pairing, request)
+    if action in ("role", "hello"):
+        # The role is read first, because an older report could confirm an earlier pause.
+        role = SiteRole.of(read_pairing(store.directory), time.time())
+        return {"role": role, "report": asdict(store.report(pairing)) if action == "hello" else None}
+    if action == "shard":
+        return {"shard": store.read(int(request["index"]))[0]}
+    if action == "unpair":
+        leave(store.directory, pairing.other_url)
+        return {}
+    raise SiteError(f"this site does not know the request {action!r:.40}")

@@ -1,0 +1,205 @@
+"""Pairs two clusters and ends their pairing, on both sides. Functions block, and raise DomainError or OSError."""
+
+from __future__ import annotations
+
+import ipaddress
+import secrets
+import ssl
+import time
+from contextlib import closing, suppress
+from dataclasses import replace
+from typing import Any
+from urllib.parse import urlsplit
+
+from objstore.admin.site import channel
+from objstore.admin.site.buckets import ID_FIELD, NAME_FIELD, AccountItems, BucketItems
+from objstore.admin.site.channel import Message, SiteToken
+from objstore.admin.site.identities import ConfigurationItem, IamItems
+from objstore.admin.site.ledger import SHARD_COUNT
+from objstore.admin.site.store import SiteError, SiteStore, change_pairing, read_pairing
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.local.self_signed import SelfSignedFiles
+from objstore.config.site import ACTIVE, CHECK_INTERVAL_S, INVITING, JOINING, LEAVING, STANDBY, SitePairing
+from objstore.core.rate_limits import is_limit_entry
+from objstore.core.site import json_digest
+from objstore.middleware.auth.tempauth.access_keys import CLUSTER_OWNER, cluster_key
+from objstore.middleware.auth.tempauth.users import option_for
+from objstore.wire.identity import cluster_id
+
+INVITATION_S = 3600
+_INVENTORY_S, _JOIN_S = 600.0, 180.0
+_OWNER = "tempauth." + option_for(*CLUSTER_OWNER.split(":"))
+"""Every cluster has this user. The joining one takes the other's."""
+_NAMES_SHOWN = 20
+
+
+def invite(directory: ClusterDirectory, url: str, authorities: str, author: str, *, allows_http: bool) -> str:
+    """Returns a token with which one other cluster can become this one's standby. It replaces an earlier token."""
+    before, own = _unpaired(directory), _own_fields(directory, url, authorities, allows_http)
+    pairing = _change(
+        directory,
+        before,
+        author,
+        role=INVITING,
+        secret=secrets.token_hex(32),
+        until_s=time.time() + INVITATION_S,
+        **own,
+    )
+    return SiteToken(pairing.url, pairing.cluster, pairing.secret).text()
+
+
+def join(directory: ClusterDirectory, text: str, url: str, authorities: str, author: str, *, allows_http: bool) -> None:
+    """Makes this cluster the standby of the one that has issued the token."""
+    token, before = SiteToken.parse(text), _unpaired(directory)
+    own = _own_fields(directory, url, authorities, allows_http)
+    if token.cluster == own["cluster"]:
+        raise SiteError("the token is from this cluster or from a copy of it; run this command on the other cluster")
+    invited = SitePairing(secret=token.secret, other_cluster=token.cluster, other_url=token.url)
+    theirs = channel.call(invited, {"do": "inventory"}, _INVENTORY_S, verifies_tls=False)
+    invited = replace(invited, authorities=theirs["authorities"])
+    with closing(SiteStore(directory)) as store:
+        _refuse_conflicts(_inventory(store), theirs["inventory"])
+        # The stamps of an earlier pairing would outrank those of the active site.
+        for index in range(SHARD_COUNT):
+            if etag := store.read(index)[1]:
+                store.write(index, {}, etag)
+        keys = _keys(store, before)
+    shared = {
+        "id": secrets.token_hex(6),
+        "secret": secrets.token_hex(32),
+        "epoch": max(before.epoch, theirs["epoch"]) + 1,
+    }
+    other = {"other_cluster": token.cluster, "other_url": token.url, "authorities": invited.authorities}
+    pairing = _change(directory, before, author, role=JOINING, **shared, **own, **other)
+    try:
+        request = {"do": "join", "shared": shared, "own": own, "keys": keys}
+        keys |= channel.call(invited, request, _JOIN_S)["keys"]
+    except SiteError:
+        _change(directory, pairing, author, role="", secret="")
+        raise
+    del keys[pairing.cluster]
+    standby = {"role": STANDBY, "is_primary": False, "active_epoch": 0, "until_s": 0.0, "diverged_s": 0.0}
+    _change(directory, pairing, author, keys=keys, **standby)
+
+
+def answer_invited(store: SiteStore, pairing: SitePairing, request: Message) -> Message:
+    """Responds to the two requests of a cluster that has the token."""
+    if time.time() > pairing.until_s:
+        raise SiteError("the token has expired; print another with: objstore site token")
+    if request["do"] == "inventory":
+        return {"inventory": _inventory(store), "authorities": pairing.own_authorities, "epoch": pairing.epoch}
+    theirs, keys = request["own"], _keys(store, pairing)
+    changes = {name: request["shared"][name] for name in ("id", "secret", "epoch")}
+    changes |= {
+        "other_cluster": theirs["cluster"],
+        "other_url": theirs["url"],
+        "authorities": theirs["own_authorities"],
+    }
+    channel.call(replace(pairing, **changes), {"do": "hello"})
+    changes |= {
+        "role": ACTIVE,
+        "is_primary": True,
+        "active_epoch": changes["epoch"],
+        "until_s": 0.0,
+        "diverged_s": None,
+    }
+    foreign = {cluster: each for cluster, each in (keys | request["keys"]).items() if cluster != pairing.cluster}
+    _change(store.directory, pairing, theirs["url"], keys=foreign, **changes)
+    return {"keys": keys}
+
+
+def unpair(directory: ClusterDirectory, author: str) -> list[str]:
+    """Makes this cluster independent, and the other too if it responds. Returns warnings."""
+    pairing, warnings = read_pairing(directory), []
+    if pairing.role in ("", LEAVING):
+        raise SiteError("this cluster has no second site")
+    if pairing.role != INVITING:
+        try:
+            channel.call(pairing, {"do": "unpair"}, _JOIN_S)
+        except SiteError as error:
+            warnings.append(f"{error}; if that site still exists, run objstore site unpair there too")
+    leave(directory, author)
+    return warnings
+
+
+def leave(directory: ClusterDirectory, author: str) -> None:
+    """The follower then removes the buckets' rules, and ends the role."""
+    change_pairing(directory, read_pairing(directory), author, role=LEAVING, secret="")
+
+
+def _unpaired(directory: ClusterDirectory) -> SitePairing:
+    pairing = read_pairing(directory)
+    if pairing.role == LEAVING:
+        raise SiteError("this cluster is still ending its last pairing; repeat the command in a moment")
+    if pairing.role not in ("", INVITING):
+        raise SiteError(f"this cluster is paired with {pairing.other_url}; end that first with: objstore site unpair")
+    return pairing
+
+
+def _change(directory: ClusterDirectory, before: SitePairing, author: str, **changes: Any) -> SitePairing:
+    """Returns when the proxies have the change. Takes it back if a node could not enforce a role."""
+    pairing, unreached = change_pairing(directory, before, author, **changes)
+    refusing = [node["name"] for node in unreached if node["state"] == "refused" or "earlier release" in node["text"]]
+    if refusing and pairing.role in (INVITING, JOINING):
+        change_pairing(directory, pairing, author, role="", secret="")
+        raise SiteError(f"upgrade these nodes first: {', '.join(refusing)}")
+    time.sleep(2 * CHECK_INTERVAL_S)
+    return pairing
+
+
+def _own_fields(directory: ClusterDirectory, url: str, authorities: str, allows_http: bool) -> dict[str, str]:
+    """Checks that this cluster can be a site at this URL."""
+    with closing(SiteStore(directory)) as store:
+        if not store.cluster.is_strong:
+            raise SiteError("a second site needs strong consistency; see doc/operations/consistency.md")
+        store.read(0)
+    url, is_valid, is_local = url.rstrip("/"), False, False
+    with suppress(ValueError):
+        parts = urlsplit(url)
+        is_origin = url == f"{parts.scheme}://{parts.netloc}" and "@" not in url and url.isascii() and len(url) < 300
+        is_valid = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0 and is_origin
+        is_local = parts.hostname == "localhost" or ipaddress.ip_address(parts.hostname or "").is_loopback
+    if not (is_valid and url.isprintable() and " " not in url):
+        raise SiteError("--url: expected the endpoint at which the other site reaches this one, as https://HOST:PORT")
+    if url.startswith("http:") and not (is_local or allows_http):
+        raise SiteError("objects would cross the network unencrypted; use https, or --allow-http in a private network")
+    authority = SelfSignedFiles.in_etc(directory.etc).authority
+    if not authorities and authority.exists():
+        authorities = authority.read_text(encoding="ascii")
+    if authorities and (len(authorities) > 16_000 or "PRIVATE KEY" in authorities or ssl.PEM_HEADER not in authorities):
+        raise SiteError("--ca-file: expected up to 16 kB of certificates in PEM format, without a private key")
+    return {"cluster": cluster_id(store.cluster.secrets), "url": url, "own_authorities": authorities}
+
+
+def _keys(store: SiteStore, pairing: SitePairing) -> dict[str, Any]:
+    own = {"users": cluster_key(store.cluster.secrets).hex(), "iam": store.proxy.access_keys.ids.key.hex()}
+    return {**pairing.keys, cluster_id(store.cluster.secrets): own}
+
+
+def _inventory(store: SiteStore) -> dict[str, str]:
+    """Returns a digest of what each name of a user or a bucket stands for."""
+    lines, iam, buckets = ConfigurationItem(store).read("", {}), IamItems(store), BucketItems(store)
+    found: dict[str, object] = {
+        name.partition(".")[2]: text for name, text in lines.items() if name != _OWNER and not is_limit_entry(name)
+    }
+    for name in iam.names():
+        for field, value in (iam.read(name, {}) or {}).items():
+            if field.count(" ") == 1:
+                found[f"{name}/{field.partition(' ')[0]}/{value['key']}"] = field
+            elif field.split(" ")[2:3] == ["keys"]:
+                found[f"access key {field.split(' ', 3)[3]}"] = field
+    for account in AccountItems(store).names()[0]:
+        for name in buckets.names(account.partition("/")[2]):
+            if fields := buckets.read(name, {}):
+                found[name.replace("/", " ", 1)] = fields[ID_FIELD]
+                found |= {f"bucket name {name.rpartition('/')[2]}": account} if NAME_FIELD in fields else {}
+    return {name: json_digest(value) for name, value in found.items()}
+
+
+def _refuse_conflicts(ours: dict[str, str], theirs: dict[str, str]) -> None:
+    if names := sorted(name for name in ours if theirs.get(name, ours[name]) != ours[name]):
+        more = f" and {len(names) - _NAMES_SHOWN} more" if len(names) > _NAMES_SHOWN else ""
+        raise SiteError(
+            f"both clusters have different things under the same name: {', '.join(names[:_NAMES_SHOWN])}{more}; "
+            "remove them from one cluster, and repeat the command"
+        )

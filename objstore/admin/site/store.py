@@ -1,0 +1,156 @@
+"""A site's access to its own cluster: a proxy, the registers of the ledger and the report, and the pairing.
+
+/.site/<NUL>ledger/<NUL>0 … 15        the shards of the ledger
+/.site/<NUL>ledger/<NUL>report        the result of the latest round
+"""
+
+from __future__ import annotations
+
+import hmac
+import json
+import logging
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass, field, replace
+from typing import Any
+
+from objstore.admin.configuration.settings import store_entry
+from objstore.cluster.configuration.document import ClusterConfig
+from objstore.cluster.configuration.record import read_record
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.local.identity import identity_of
+from objstore.config.cluster import load_cluster
+from objstore.config.site import SITE_ENTRY, SitePairing
+from objstore.core.errors import DomainError
+from objstore.http.client.peer_identity import calling_as
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.internal_client import InternalClient
+from objstore.proxy.app import ProxyApp, make_services
+from objstore.proxy.register import VALUE_BYTES_MAX, SealedRegisters
+from objstore.proxy.settings import ProxySettings
+from objstore.runtime import green
+from objstore.runtime.process import shutdown
+
+REPORT = "report"
+_PROXY = {"read_local_drives": "no", "account_autocreate": "yes", "error_suppression_interval": "0"}
+_QUIET = logging.Logger("objstore.site.proxy", logging.CRITICAL)
+"""The caller reports the outcome once, instead of each refused connection."""
+
+
+class SiteError(DomainError):
+    """An operation on the pair of sites has failed. The message says why, and has no secret."""
+
+
+class SiteConflict(SiteError):
+    """An item cannot be applied as it is, and a repetition would not change that."""
+
+
+@dataclass(frozen=True, slots=True)
+class SiteReport:
+    """What a site's latest rounds have found. Times are in seconds since 1970, and None if there is none yet.
+
+    pairing, node, at_s: The pairing's id, the node that runs the rounds, and the time of the report.
+    shards: The digests of the ledger's shards.
+    point_s: The ledger has every earlier change of this site, and the other site has every earlier object.
+    received_s: This site has everything that the other one acknowledged before this time of the other's clock.
+    delivered_s: The other site's received_s, which is this site's recovery point.
+    quiet_s: No write has been acknowledged here since this time, because the site is not active.
+    contact_s, other_role: The time of the other site's last response, and its role then.
+    behind, problems: The first of the items that the other site lacks, and of the errors.
+    notes: The latest items that were applied with a difference.
+    """
+
+    pairing: str = ""
+    node: str = ""
+    at_s: float = 0.0
+    shards: list[str] = field(default_factory=list)
+    point_s: float | None = None
+    received_s: float | None = None
+    delivered_s: float | None = None
+    quiet_s: float | None = None
+    contact_s: float | None = None
+    other_role: str = ""
+    behind: list[str] = field(default_factory=list)
+    problems: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+
+    @classmethod
+    def parse(cls, content: dict[str, Any], pairing: str) -> SiteReport:
+        """Returns an empty report in place of one from another pairing."""
+        known = {name: value for name, value in content.items() if name in cls.__slots__}
+        return cls(**known) if known.get("pairing") == pairing else cls(pairing)
+
+
+class SiteStore:
+    """The methods block, and raise DomainError. `proxy` and `client` must be used in the hub (green.in_hub)."""
+
+    def __init__(self, directory: ClusterDirectory) -> None:
+        """Raises ConfigError or RingFileError."""
+        self.directory, self.cluster = directory, load_cluster(directory.etc)
+        settings = ProxySettings.from_pairs(_PROXY)[0].of_cluster(self.cluster.is_strong)
+
+        def open_proxy() -> None:
+            with calling_as(identity_of(self.cluster)), shutdown.collecting() as self._hooks:
+                self.proxy = ProxyApp(make_services(self.cluster, settings, {}, _QUIET))
+                self.client = InternalClient(self.proxy.at_the_edge(self.proxy), "objstore site")
+
+        green.in_hub(open_proxy)
+        secrets, prefix = self.cluster.secrets, self.cluster.limits.auto_create_account_prefix
+        key = hmac.digest(secrets.prefix + b"\0" + secrets.suffix, b"objstore site ledger", "sha256")
+        self._registers = SealedRegisters(self.proxy, [key], f"{prefix}site", "ledger", "SITE")
+
+    def close(self) -> None:
+        green.in_hub(lambda: shutdown.run(self._hooks))
+
+    def send(self, method: str, path: str, headers: Mapping[str, str], *expected: int) -> int:
+        """Sends a request without a body from the hub, and returns its status, which is a success or expected."""
+        response = self.client.request(method, f"/v1/{path}", headers=headers)
+        response.discard()
+        if not response.is_success and response.status not in expected:
+            kind = SiteConflict if response.status in (HTTPStatus.BAD_REQUEST, HTTPStatus.FORBIDDEN) else SiteError
+            raise kind(f"this site responded to a {method} with {response.status_line}")
+        return response.status
+
+    def read(self, name: object) -> tuple[dict[str, Any], str]:
+        """Returns a register's JSON object and its ETag."""
+        found = green.in_hub(lambda: self._registers.read(str(name)))
+        assert found is not None
+        return json.loads(found.data or b"{}"), found.etag
+
+    def write(self, name: object, content: object, etag: str) -> str:
+        """Replaces a register that still has this ETag, and returns the new one."""
+        data = json.dumps(content, separators=(",", ":")).encode()
+        if len(data) > 2 * VALUE_BYTES_MAX:
+            raise SiteError(f"a shard of the ledger would exceed {VALUE_BYTES_MAX >> 19} MiB")
+        if not etag:
+            green.in_hub(self._registers.create_container)
+        if (stored := green.in_hub(lambda: self._registers.replace(str(name), data, etag))) is None:
+            raise SiteError("another node has changed the ledger")
+        return stored
+
+    def report(self, pairing: SitePairing) -> SiteReport:
+        return SiteReport.parse(self.read(REPORT)[0], pairing.id)
+
+    def write_report(self, report: SiteReport, etag: str) -> str:
+        return self.write(REPORT, asdict(report), etag)
+
+
+def read_pairing(directory: ClusterDirectory) -> SitePairing:
+    return SitePairing.load(read_record(directory).config.value(SITE_ENTRY))
+
+
+def change_pairing(
+    directory: ClusterDirectory, before: SitePairing, author: str, **changes: Any
+) -> tuple[SitePairing, list[dict[str, str]]]:
+    """Changes fields on all nodes. Returns the result, and the state of the nodes on which it is not in effect.
+
+    Raises SiteError if the pairing is no longer `before`.
+    """
+    after = replace(before, **changes)
+
+    def value(config: ClusterConfig) -> str:
+        if SitePairing.load(config.value(SITE_ENTRY)) not in (before, after):
+            raise SiteError("the pairing has changed meanwhile; see objstore site status, and repeat the command")
+        return after.dump()
+
+    result = store_entry(directory, SITE_ENTRY, value, author, "site", after.role or "unpaired")
+    return after, [node for node in result["nodes"] if node["state"] != "applied"]

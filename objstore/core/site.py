@@ -1,0 +1,49 @@
+"""The settings of accounts and buckets that follow to a second site, and the mark that releases a bucket's objects.
+
+    X-Container-Sysmeta-Objstore-Site: <id of the pairing> <digest of the settings that the other site has applied>
+
+Objects are sent only while the digest is that of the current settings, so a restriction precedes the objects that were
+written after it (doc/decisions/0064-second-site.md).
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+
+from objstore.core.info import AccountInfo, ContainerInfo
+
+SITE_MARK = "objstore-site"
+BUCKET_ID = "objstore-bucket-id"
+"""A random value that tells a bucket from an earlier or an unrelated one of the same name."""
+_OF_ONE_SITE = re.compile(
+    r"closed|shard.*|quota-\w+-policy-\d+|objstore-(site|iam|move|posted|uploads|watched|replication.*|snapshots.*)"
+)
+"""The system metadata that describes a cluster's own state, or refers to its policies and targets."""
+
+
+def followed_headers(info: AccountInfo | ContainerInfo) -> dict[str, str]:
+    """Returns the stored headers that are the same at both sites."""
+    kind = "account" if isinstance(info, AccountInfo) else "container"
+    found = {f"x-{kind}-meta-{name}": value for name, value in info.meta.items()}
+    found |= {
+        f"x-{kind}-sysmeta-{name}": text for name, text in info.sysmeta.items() if not _OF_ONE_SITE.fullmatch(name)
+    }
+    if isinstance(info, ContainerInfo):
+        others = {
+            "container-read": info.read_acl,
+            "container-write": info.write_acl,
+            "versions-location": info.versions,
+        }
+        found |= {f"x-{name}": value or "" for name, value in others.items()}
+    return {name: value for name, value in found.items() if value}
+
+
+def site_mark(pairing: str, info: ContainerInfo) -> str:
+    """Returns the mark of a bucket whose settings the other site has."""
+    return f"{pairing} {json_digest(followed_headers(info))}"
+
+
+def json_digest(value: object) -> str:
+    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:32]

@@ -1,0 +1,150 @@
+"""Connects a node with its cluster's second site: the guard in front of the proxy, and the follower's loop.
+
+The code in admin/site/ is imported only when the cluster has a pairing.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any
+from xml.sax.saxutils import escape
+
+from objstore.cluster.directory import ClusterDirectory
+from objstore.config.site import ACTIVE, LEAVING, SITE_PATH, STANDBY, SiteFile, SitePairing
+from objstore.core.errors import DomainError
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
+from objstore.http.wsgi.response import Response
+from objstore.http.wsgi.subrequest import call
+from objstore.runtime import green
+from objstore.runtime.process.worker import Program, Worker
+
+if TYPE_CHECKING:
+    from objstore.admin.site.store import SiteStore
+
+_READS = frozenset({"GET", "HEAD", "OPTIONS"})
+_FIRST_CHECK_S, _IDLE_S = 2.0, 1.0
+_THREADS = 3
+_log = logging.getLogger("objstore.site")
+
+
+class SiteGuard:
+    """Refuses clients' changes unless this site is active, and serves the other site."""
+
+    def __init__(self, app: WSGIApp, directory: ClusterDirectory) -> None:
+        self._app, self._directory = app, directory
+        self._file = SiteFile(directory.etc)
+        self._threads = green.ThreadPool(_THREADS)
+        self._store: SiteStore | None = None
+        self._first_check: green.Task | None = None
+        self._superseded_epoch = -1
+
+    def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        if environ["REQUEST_METHOD"] in _READS:
+            return self._app(environ, start_response)
+        pairing = self._file.current()
+        if environ["PATH_INFO"] == SITE_PATH:
+            return self._answer(environ, pairing)(environ, start_response)
+        if not (pairing.is_paired or pairing.refuses_writes) or _is_for_iam(environ):
+            return self._app(environ, start_response)
+        if pairing.role == ACTIVE:
+            self._first_check = self._first_check or green.spawn(self._threads.run, self._check_other, pairing)
+            self._first_check.join()
+        if pairing.role != ACTIVE or pairing.epoch == self._superseded_epoch:
+            return _refusal(environ, pairing)(environ, start_response)
+        response = call(self._app, environ)
+        # A planned switch waits only for the writes that were acknowledged before the pause.
+        if response.is_success and (pairing := self._file.current()).refuses_writes:
+            response.close()
+            return _refusal(environ, replace(pairing, role=ACTIVE))(environ, start_response)
+        start_response(response.status_line, response.header_list)
+        return response.body
+
+    def _check_other(self, pairing: SitePairing) -> None:
+        """Asks the other site before the first write, because it may have taken over while this one was down."""
+        from objstore.admin.site import channel, roles
+
+        with suppress(DomainError):
+            other = roles.SiteRole(*channel.call(pairing, {"do": "role"}, _FIRST_CHECK_S)["role"])
+            self._superseded_epoch = pairing.epoch if roles.is_superseded(pairing, other) else -1
+
+    def _answer(self, environ: Environ, pairing: SitePairing) -> Response:
+        if not pairing.secret:
+            return Response(HTTPStatus.FORBIDDEN)
+        from objstore.admin.site import channel
+
+        length = environ.get("CONTENT_LENGTH") or ""
+        if not (length.isdigit() and len(length) < 9 and int(length) <= channel.REQUEST_BYTES_MAX):
+            return Response(HTTPStatus.REQUEST_ENTITY_TOO_LARGE)
+        request = channel.unseal(pairing.secret, pairing.cluster, environ["wsgi.input"].read(int(length)))
+        if request is None:
+            return Response(HTTPStatus.FORBIDDEN)
+        body = self._threads.run(partial(self._sealed_reply, pairing, request))
+        return Response(HTTPStatus.OK, {"content-type": "application/octet-stream"}, body)
+
+    def _sealed_reply(self, pairing: SitePairing, request: dict[str, Any]) -> bytes:
+        from objstore.admin.site import channel, operations, rounds, store
+
+        try:
+            self._store = self._store or store.SiteStore(self._directory)
+            reply = operations.answer(self._store, pairing, request)
+        except rounds.FAILURES as error:
+            reply = {"error": str(error)}
+        return channel.seal(pairing.secret, request["nonce"], reply)
+
+
+def _is_for_iam(environ: Environ) -> bool:
+    """Returns whether a request is one of IAM or STS, which use POST for everything. Both sites accept them."""
+    is_form = environ.get("CONTENT_TYPE", "").startswith("application/x-www-form-urlencoded")
+    is_at_root = environ["REQUEST_METHOD"] == "POST" and environ["PATH_INFO"] == "/"
+    return is_at_root and is_form and not environ.get("QUERY_STRING")
+
+
+def _refusal(environ: Environ, pairing: SitePairing) -> Response:
+    if pairing.role == STANDBY:
+        status, code, headers = HTTPStatus.FORBIDDEN, "StandbySite", {}
+        text = f"This site is a standby, and accepts no changes. Send them to {pairing.other_url}."
+    else:
+        status, code, headers = HTTPStatus.SERVICE_UNAVAILABLE, "ServiceUnavailable", {"retry-after": "1"}
+        text = f"This site is handing over to {pairing.other_url}. Try again."
+    if environ["PATH_INFO"].startswith("/v1/"):
+        return Response(status, {"content-type": "text/plain; charset=UTF-8", **headers}, text.encode())
+    body = f"<Error><Code>{code}</Code><Message>{escape(text)}</Message></Error>"
+    return Response(status, {"content-type": "application/xml", **headers}, body.encode())
+
+
+def with_site_follower(program: Program, directory: ClusterDirectory) -> Program:
+    """Returns a Program that also follows the other site. That work may end at any moment."""
+
+    def run(worker: Worker) -> None:
+        task = green.spawn(_follow, directory)
+        try:
+            program.run(worker)
+        finally:
+            task.kill()
+
+    return replace(program, run=run) if directory.has_proxy else program
+
+
+def _follow(directory: ClusterDirectory) -> None:
+    file, pool = SiteFile(directory.etc), green.ThreadPool(1)
+    while True:
+        green.sleep(_IDLE_S)
+        if not (file.current().is_paired or file.current().role == LEAVING):
+            continue
+        from objstore.admin.site.follower import SiteFollower
+
+        try:
+            follower = pool.run(SiteFollower, directory)
+            try:
+                while file.current().role:
+                    green.sleep(pool.run(follower.tick))
+            finally:
+                follower.close()
+        except Exception:  # A failed round must not end the loop; the next one may succeed.
+            _log.exception("unexpected error")
+            green.sleep(10 * _IDLE_S)
