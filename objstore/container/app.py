@@ -13,7 +13,7 @@ from objstore.config.settings import reads
 from objstore.config.sync_realms import LiveRealms
 from objstore.container.account_update import AccountUpdates, Send
 from objstore.container.batch_reports import BatchReports
-from objstore.container.handlers import put, read, replicate, rows, shards
+from objstore.container.handlers import feed, put, read, replicate, rows, shards
 from objstore.container.reporter import CountReporter
 from objstore.container.service import ContainerService
 from objstore.container.settings import ContainerServerSettings
@@ -36,6 +36,7 @@ from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import format_address
 from objstore.wire import shard_range
 from objstore.wire.name_claim import CLAIM
+from objstore.wire.row_feed import FEED
 from objstore.wire.update_targets import UpdateTarget, targets_of
 from objstore.wire.write_batches import METHOD as WRITES
 
@@ -99,9 +100,8 @@ def make_app(
     repair = DatabaseRepairHandlers.of(service.node)
     replicating = repair.replicating(partial(replicate.replicate, service))
     writes = write_channel_handler(partial(rows.commit_records, service), logger)
-    app = service.node.app(
-        handlers, replicating, {**repair.handlers, WRITES: writes, CLAIM: partial(rows.claim, service)}
-    )
+    own = {WRITES: writes, CLAIM: partial(rows.claim, service), FEED: partial(feed.follow_rows, service)}
+    app = service.node.app(handlers, replicating, {**repair.handlers, **own})
     if service.reports is not None:
         app.resources.callback(service.reports.close)
     return app

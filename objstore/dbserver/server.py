@@ -47,6 +47,7 @@ from objstore.wire.consistency.times import (
 from objstore.wire.container_change import is_closed
 from objstore.wire.probe import METHOD as PROBE
 from objstore.wire.request import USES_RESERVE
+from objstore.wire.row_feed import FEED
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,7 +152,7 @@ class DatabaseServer:
 
         Only a proxy that forms quorums requests these headers.
         """
-        if method not in ("GET", "HEAD", "PUT", "POST", "DELETE", TIMES):
+        if method not in ("GET", "HEAD", "PUT", "POST", "DELETE", TIMES, FEED):
             return handler
 
         def respond(request: Request) -> Response:

@@ -74,6 +74,7 @@ class NodeClient:
     agent: The caller's name, for the servers' logs.
     headers: Headers for every request.
     unresponsive: The servers to skip; with None, every server is always tried.
+    use_replication: Whether to use the replication network. A proxy may be unable to reach it.
     """
 
     def __init__(
@@ -84,7 +85,9 @@ class NodeClient:
         headers: Headers = (),
         unresponsive: Unresponsive | None = None,
         pool: ConnectionPool | None = None,
+        use_replication: bool = True,
     ) -> None:
+        self._use_replication = use_replication
         self._always = (*headers, ("User-Agent", f"{agent} {os.getpid()}"))
         self._timeouts = timeouts
         self._unresponsive = unresponsive
@@ -167,7 +170,7 @@ class NodeClient:
         return lines
 
     def _started(self, slot: int, node: ReplicaLocation, request: BackendRequest) -> BackendExchange:
-        return self._caller.start(node, request, slot=slot, use_replication=True)
+        return self._caller.start(node, request, slot=slot, use_replication=self._use_replication)
 
     def _result(self, exchange: BackendExchange, answer_s: float, answer_bytes_max: int) -> Reply | NodeFailure:
         head = exchange.head

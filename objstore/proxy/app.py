@@ -55,6 +55,7 @@ from objstore.peers.local.objects import LocalObjects
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
 from objstore.proxy.filter_services.bucket_names import ClaimedNames
+from objstore.proxy.filter_services.bucket_replication import replication_services
 from objstore.proxy.filter_services.deferred_deletions import DeferredDeletions
 from objstore.proxy.filter_services.event_queues import EventQueues
 from objstore.proxy.filter_services.part_holds import PartHolds
@@ -81,6 +82,7 @@ from objstore.proxy.responses import without_error_body
 from objstore.proxy.routing import METHODS, SERVER_PATHS, RoutingFailure, route
 from objstore.proxy.services import ProxyRings, Services
 from objstore.proxy.settings import ProxySettings
+from objstore.replication.buckets.service import BUCKET_REPLICATION
 from objstore.ring.policy_rings import policy_ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import SystemClock
@@ -189,6 +191,7 @@ class ProxyApp:
         readiness = ClusterReadiness(self._services)
         events = EventQueues(self._services, self)
         replication_targets = StoredReplicationTargets(self._services, self)
+        replication = replication_services(self._services, self, infos)
         for_accounts = ContainerCorsRules.of(self._cors, {})
         is_strong = all(each.is_strong for each in (self._settings, *self._services.policy_settings.values()))
 
@@ -201,6 +204,7 @@ class ProxyApp:
             environ[IDENTITIES] = identities
             environ[READINESS] = readiness
             environ[EVENTS] = events
+            environ[BUCKET_REPLICATION] = replication
             environ[REPLICATION_TARGETS] = replication_targets
             if collector is not None:
                 environ[SMALL_OBJECTS] = collector

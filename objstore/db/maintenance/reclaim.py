@@ -4,7 +4,7 @@ A deletion is kept as a row or as an empty value, so that it reaches every repli
 replicator calls reclaim() with an age at which every replica has received it (replication/horizon.py). If one node
 reclaimed a deletion that another never received, the deleted object would reappear.
 
-An entry is reclaimed only because of its own timestamp. Rows are removed in pages, with one transaction for each page
+An entry is reclaimed only because of its own timestamp, and a row only after bucket replication has passed it. Rows are removed in pages, with one transaction for each page
 that has old rows. A database is therefore never locked for long, and is only read if there is nothing to remove. The
 next run continues the work of an interrupted one. See doc/formats/databases.md.
 """
@@ -19,6 +19,7 @@ from typing import Any, NamedTuple
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
 from objstore.db import metadata as meta
 from objstore.db.container import shards
+from objstore.db.container.feed import reclaimable_through
 from objstore.db.database import Database
 from objstore.db.location import ACCOUNTS, CONTAINERS
 from objstore.db.sync_points import has_idle_sync_points, oldest_update_s, remove_idle_sync_points
@@ -119,9 +120,9 @@ def _keeps_tombstones(database: Database) -> bool:
 
 def _page(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs, after: str, rows: int) -> _Page:
     """Reads the next page of tombstones by name. The rows of one name, one for each policy, belong to the same page."""
-    table, column = _ROWS[datadir]
+    table, _ = _ROWS[datadir]
     found = connection.execute(
-        f"SELECT name, {column} < ? FROM {table} WHERE deleted = 1 AND name > ? ORDER BY name LIMIT ?",
+        f"SELECT name, {_is_old(connection, datadir)} FROM {table} WHERE deleted = 1 AND name > ? ORDER BY name LIMIT ?",
         (cutoffs.deleted.internal, after, rows),
     ).fetchall()
     last = found[-1][0] if len(found) == rows else None
@@ -129,11 +130,17 @@ def _page(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs, after:
 
 
 def _purge(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs, page: _Page) -> int:
-    table, column = _ROWS[datadir]
+    table, is_old = _ROWS[datadir][0], _is_old(connection, datadir)
     return connection.execute(
-        f"DELETE FROM {table} WHERE deleted = 1 AND name > ? AND (? IS NULL OR name <= ?) AND {column} < ?",
+        f"DELETE FROM {table} WHERE deleted = 1 AND name > ? AND (? IS NULL OR name <= ?) AND {is_old}",
         (page.after, page.last, page.last, cutoffs.deleted.internal),
     ).rowcount
+
+
+def _is_old(connection: sqlite3.Connection, datadir: str) -> str:
+    """Returns the condition for a tombstone that may be removed. Its parameter is the cutoff."""
+    is_passed = f" AND ROWID <= {reclaimable_through(connection)}" if datadir == CONTAINERS else ""
+    return f"{_ROWS[datadir][1]} < ?{is_passed}"
 
 
 def _has_more(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs) -> bool:

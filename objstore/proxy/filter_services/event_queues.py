@@ -13,20 +13,17 @@ from urllib.parse import urlencode
 from objstore.core.events.record import ObjectEvent
 from objstore.core.events.targets import REFUSE, EventTarget
 from objstore.core.events.watchers import EventWatcher
-from objstore.core.http.headers import title
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, WSGIApp
 from objstore.http.wsgi.events import EventQueueError
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed, rows_of
-from objstore.peers.exchange import BackendRequest
 from objstore.proxy.filter_services.background_batches import BackgroundBatches
 from objstore.proxy.filter_services.event_watches import EventWatches
-from objstore.proxy.headers import trace_headers
+from objstore.proxy.filter_services.system_rows import store_rows
 from objstore.proxy.services import Services, uses_replication
-from objstore.proxy.write.update_targets import plan_without_targets
 from objstore.runtime.process import shutdown
 from objstore.runtime.sealed_text import opened_text, sealed_text
-from objstore.wire.container_update import ContainerUpdate, update_request
+from objstore.wire.container_update import ContainerUpdate
 from objstore.wire.event_queue import (
     EVENTS_ACCOUNT,
     REGISTRY,
@@ -133,16 +130,7 @@ class EventQueues:
             raise EventQueueError(f"The backlog of the event target {target} is half full.")
 
     def store(self, environ: Environ, rows: Sequence[ContainerUpdate]) -> None:
-        headers, body = update_request(rows)
-        place = self._services.container_place(EVENTS_ACCOUNT, rows[0].container)
-        lines = [
-            ("Host", "localhost"),
-            *((title(name), value) for name, value in headers.items()),
-            ("Content-Length", str(len(body))),
-            *trace_headers(environ),
-        ]
-        plan = plan_without_targets(BackendRequest("UPDATE", place.path, lines, body))
-        status = self._services.write(place, plan, use_replication=uses_replication(environ)).status
+        status = store_rows(self._services, environ, rows)
         if status != HTTPStatus.ACCEPTED:
             raise _unavailable(rows[0].container, status)
 

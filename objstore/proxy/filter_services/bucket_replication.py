@@ -1,0 +1,48 @@
+"""Builds the proxy's BucketReplication from its servers and rings."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import cache, partial
+
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import Environ, InfoService, WSGIApp
+from objstore.http.wsgi.internal_client import InternalClient
+from objstore.peers.node_client import NodeClient, Timeouts
+from objstore.peers.recent_timeouts import RecentTimeouts
+from objstore.proxy.filter_services.system_rows import store_rows
+from objstore.proxy.services import REPLICATION_FLAG, Services, uses_replication
+from objstore.replication.buckets.feed import BucketFeed
+from objstore.replication.buckets.service import BucketReplication
+from objstore.replication.buckets.state import ReplicationState
+
+_RESPONSE_S = 3.0
+"""The time for which a replica that hangs delays replication, before it is skipped for a while."""
+
+
+def replication_services(
+    services: Services, proxy: WSGIApp, infos: InfoService
+) -> Callable[[Environ], BucketReplication]:
+    """Returns the value of BUCKET_REPLICATION. `proxy` is the bare proxy application."""
+
+    @cache
+    def on_network(use_replication: bool) -> BucketReplication:
+        flag, clock, cluster = str(use_replication).lower(), services.clock, services.cluster
+        environ = {REPLICATION_FLAG: flag}
+        state = ReplicationState(
+            InternalClient(proxy, "objstore replication"),
+            {"x-backend-use-replication-network": flag},
+            lambda rows: store_rows(services, environ, rows) == HTTPStatus.ACCEPTED,
+            clock,
+            cluster.limits.container_listing_limit,
+        )
+        peers = NodeClient(
+            "objstore replication",
+            Timeouts(services.settings.conn_timeout, _RESPONSE_S),
+            unresponsive=RecentTimeouts(clock.monotonic),
+            use_replication=use_replication,
+        )
+        feed = BucketFeed(peers, lambda: services.rings.container.current, cluster.secrets)
+        return BucketReplication(state, feed, partial(infos.container, environ))
+
+    return lambda environ: on_network(uses_replication(environ))

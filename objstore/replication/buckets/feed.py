@@ -1,0 +1,161 @@
+"""Reads the rows of a bucket's databases from all their replicas (wire/row_feed.py).
+
+An acknowledged row is on a majority, so a reader that has reached the end of a majority has seen it. A row that the
+reader has passed on one replica is not new when it arrives on another. That also holds for a replica with a new id,
+whose rows are therefore compared once and not sent again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from objstore.consistency.in_sync_replicas import InSyncReplicas
+from objstore.consistency.joint_quorum import replica_slots_of
+from objstore.core.hashing import HashSecrets
+from objstore.core.http.headers import title
+from objstore.core.info import ContainerInfo
+from objstore.core.names import quoted
+from objstore.core.timestamp import decode
+from objstore.core.version_names import versions_container
+from objstore.http.status import HTTPStatus
+from objstore.peers.failure import NodeFailure
+from objstore.peers.node_client import NodeClient, Reply
+from objstore.replication.buckets.state import ReplicationUnavailable
+from objstore.ring.model import ReplicaLocation, Ring
+from objstore.wire.consistency.times import WANTS_DIGEST
+from objstore.wire.row_feed import FEED, Cursors, FeedRow, RowQuery, RowReply, row_id_of
+
+_HEADERS = ((title(WANTS_DIGEST), "no"),)
+"""Makes a server state whether its replica is in sync."""
+_REPLY_BYTES_MAX = 64 << 20
+
+
+class DatabaseReplies(NamedTuple):
+    """The replies of the replicas of one database, which include a majority.
+
+    has_all: Every replica has replied.
+    is_complete: A majority has reached its end.
+    """
+
+    path: str
+    replies: list[RowReply]
+    has_all: bool
+    is_complete: bool
+
+
+@dataclass(slots=True)
+class FeedPage:
+    """The next rows of a bucket.
+
+    rows: The rows that the reader has not passed on any replica, each of them once.
+    cursors: The cursors after them.
+    now_s: The earliest time that a server has stated, so that one clock which is ahead does not matter.
+    is_complete: The reader has then seen every row that was acknowledged at now_s.
+    has_more: A replica has further rows.
+    """
+
+    rows: list[FeedRow] = field(default_factory=list)
+    cursors: dict[str, int] = field(default_factory=dict)
+    now_s: float = float("inf")
+    is_complete: bool = True
+    has_more: bool = False
+
+
+def databases_of(account: str, bucket: str, info: ContainerInfo) -> list[str]:
+    """Returns the databases of a bucket as account/container. Their replies name any shards."""
+    hidden = [versions_container(bucket)] if info.sysmeta.get("versions-container") else []
+    return [f"{account}/{name}" for name in (bucket, *hidden)]
+
+
+@dataclass(frozen=True, slots=True)
+class BucketFeed:
+    """`ring` returns the container ring. The methods raise ReplicationUnavailable."""
+
+    peers: NodeClient
+    ring: Callable[[], Ring]
+    secrets: HashSecrets
+
+    def page(self, databases: Sequence[str], cursors: Cursors, lanes: int, limit: int) -> FeedPage:
+        page, has_all = FeedPage(), True
+        for database in self.ask(databases, RowQuery(cursors, lanes, limit)):
+            page.rows += self._new_rows(database, cursors)
+            page.cursors |= {each.id: each.through for each in database.replies if each.id}
+            page.now_s = min(page.now_s, *(each.now_s for each in database.replies))
+            page.is_complete &= database.is_complete
+            page.has_more |= any(not each.is_complete and each.through != each.start for each in database.replies)
+            has_all &= database.has_all
+        if not has_all:
+            page.cursors = {**cursors, **page.cursors}
+        return page
+
+    def ask(self, databases: Sequence[str], query: RowQuery) -> Iterator[DatabaseReplies]:
+        """Yields the replies for the databases and for their shards."""
+        paths = list(databases)
+        for path in paths:
+            yield (found := self._ask(path, query))
+            paths += sorted({shard for each in found.replies for shard in each.shards}.difference(paths))
+
+    def find(self, path: str, name: str, cursors: Cursors) -> Iterator[RowReply]:
+        """Asks one replica after the other for the row of a name, and then those of any shards."""
+        paths = [path]
+        for each in paths:
+            target, members = self._place(each)
+            for node in members:
+                reply = _parsed(self.peers.request(node, FEED, target, (), RowQuery(cursors, names=[name]).encode()))
+                if reply is not None:
+                    yield reply
+                    paths += [shard for shard in reply.shards if shard not in paths]
+
+    def _new_rows(self, database: DatabaseReplies, cursors: Cursors) -> list[FeedRow]:
+        seen: dict[tuple[str, str, bool], list[FeedRow]] = {}
+        for reply in database.replies:
+            for row in reply.rows:
+                seen.setdefault((row.name, row.created_at, row.is_deleted), []).append(row)
+        doubtful = sorted({rows[0].name for rows in seen.values() if len(rows) < len(database.replies)})
+        passed: dict[str, list[FeedRow]] = {}
+        for reply in self._ask(database.path, RowQuery(cursors, names=doubtful)).replies if doubtful else ():
+            for row in reply.rows:
+                if row.row_id <= row_id_of(reply.start):
+                    passed.setdefault(row.name, []).append(row)
+        return [row for row, *_ in seen.values() if not any(_includes(each, row) for each in passed.get(row.name, ()))]
+
+    def _ask(self, path: str, query: RowQuery) -> DatabaseReplies:
+        target, members = self._place(path)
+        slots = replica_slots_of(members)
+        in_sync, replies = InSyncReplicas(slots), {}
+        responses = self.peers.request_all(
+            members, FEED, target, _HEADERS, query.encode(), answer_bytes_max=_REPLY_BYTES_MAX
+        )
+        for response in responses:
+            if isinstance(response, Reply) and (reply := _parsed(response)) is not None:
+                in_sync.record(response.node, response.headers)
+                replies[response.node.index or 0] = reply
+        counted = in_sync.indexes
+        if not slots.is_majority(counted, counted):
+            raise ReplicationUnavailable(
+                f"Only {len(counted)} of {len(members)} replicas of the database {quoted(path)} are available, in sync "
+                "and of a release with bucket replication."
+            )
+        is_complete = slots.is_majority([index for index in counted if replies[index].is_complete], counted)
+        return DatabaseReplies(path, list(replies.values()), len(replies) == len(members), is_complete)
+
+    def _place(self, path: str) -> tuple[str, Sequence[ReplicaLocation]]:
+        ring = self.ring()
+        partition = ring.partition(self.secrets.digest(*path.split("/", 1)))
+        return quoted(f"/{partition}/{path}"), ring.members(partition)
+
+
+def _parsed(response: Reply | NodeFailure) -> RowReply | None:
+    if isinstance(response, Reply) and response.status == HTTPStatus.OK:
+        with suppress(ValueError):
+            return RowReply.decode(response.body)
+    return None
+
+
+def _includes(row: FeedRow, other: FeedRow) -> bool:
+    """Returns whether a row describes the state of another row, or a later one."""
+    (written, _, changed), (other_written, _, other_changed) = decode(row.created_at), decode(other.created_at)
+    return (written, row.is_deleted) >= (other_written, other.is_deleted) and changed >= other_changed
