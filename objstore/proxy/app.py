@@ -68,6 +68,7 @@ from objstore.proxy.handlers.containers import ContainerHandlers
 from objstore.proxy.handlers.cors import ClusterCorsRules, ContainerCorsRules
 from objstore.proxy.handlers.object_read import ObjectReads
 from objstore.proxy.handlers.object_write import ObjectWrites
+from objstore.proxy.handlers.replication_targets import TARGET_REQUESTS, respond_about_targets
 from objstore.proxy.headers import ignore_owner_headers
 from objstore.proxy.identities.service import StoredIdentities
 from objstore.proxy.info_cache import InfoCache
@@ -319,6 +320,8 @@ class ProxyApp:
             return page(HTTPStatus.METHOD_NOT_ALLOWED, headers={"allow": METHODS})
         if path.container is None and request.method == "GET" and self._summaries.is_requested(request, SHARED):
             return self._summaries.shared(request, path)
+        if path.container is None and self._summaries.is_requested(request, TARGET_REQUESTS):
+            return respond_about_targets(request, path)
         if handler not in self._self_authorizing:
             denied = denial(request)
             if denied is not None:

@@ -53,7 +53,7 @@ _BUCKET_ACTIONS = {
         "publicAccessBlock": "GetBucketPublicAccessBlock", "replication": "GetReplicationConfiguration",
         "requestPayment": "GetBucketRequestPayment", "tagging": "GetBucketTagging",
         "uploads": "ListBucketMultipartUploads", "versioning": "GetBucketVersioning", "versions": "ListBucketVersions",
-        "website": "GetBucketWebsite",
+        "website": "GetBucketWebsite", "replication-targets": "GetReplicationConfiguration",
     },
     "HEAD": {"": "ListBucket"},
     "PUT": {
@@ -63,13 +63,14 @@ _BUCKET_ACTIONS = {
         "publicAccessBlock": "PutBucketPublicAccessBlock", "tagging": "PutBucketTagging",
         "versioning": "PutBucketVersioning", "website": "PutBucketWebsite",
         "object-lock": "PutBucketObjectLockConfiguration", "logging": "PutBucketLogging",
+        "replication": "PutReplicationConfiguration",
     },
     "DELETE": {
         "": "DeleteBucket", "cors": "PutBucketCORS", "lifecycle": "PutLifecycleConfiguration",
         "encryption": "PutEncryptionConfiguration",
         "ownershipControls": "PutBucketOwnershipControls", "policy": "DeleteBucketPolicy",
         "publicAccessBlock": "PutBucketPublicAccessBlock", "tagging": "PutBucketTagging",
-        "website": "DeleteBucketWebsite",
+        "replication": "PutReplicationConfiguration", "website": "DeleteBucketWebsite",
     },
 }  # fmt: skip
 _READS = {

@@ -35,7 +35,7 @@ SETTINGS = frozenset(
     {
         "cors", "encryption", "legal-hold", "lifecycle", "notification", "object-lock", "ownershipControls", "policy",
         "policyStatus", "publicAccessBlock", "replication", "retention", "tagging", "versioning", "website",
-        "notification-targets",
+        "notification-targets", "replication-targets",
     }
 )  # fmt: skip
 """The available subresources. The others transfer data or need the identity of a signer."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from objstore.s3.minio_admin import policies, quotas, server_info, service_accounts, trace, users
+from objstore.s3.minio_admin import policies, quotas, replication, server_info, service_accounts, trace, users
 from objstore.s3.minio_admin.call import AdminRoute
 from objstore.s3.minio_admin.messages import AdminRefused, not_implemented
 
@@ -14,6 +14,7 @@ ROUTES: Mapping[tuple[str, str], AdminRoute] = {
     **policies.ROUTES,
     **service_accounts.ROUTES,
     **quotas.ROUTES,
+    **replication.ROUTES,
     **server_info.ROUTES,
     **trace.ROUTES,
 }
@@ -32,7 +33,8 @@ _EQUIVALENTS = {
     "tier": "Use: objstore policy add, and objstore bucket move",
     "kms/": "The root secrets are in a file or in a key manager. See doc/operations/encryption.md",
     "idp": "Use LDAP or OpenID Connect as in doc/operations/identity.md and doc/s3-iam.md",
-    "site-replication/|replication/|.*-remote-target": "Use: objstore import --follow",
+    "site-replication/": "Use: objstore site",
+    "replication/": "Use: objstore replicate verify",
     "(export|import)-": "Use: objstore import. For backups, see doc/operations/backup.md",
     "temporary-account-info|revoke-tokens": "Temporary credentials are not stored. They end with their access key.",
     ".*-job": "Use: objstore cp, objstore import or objstore bucket lifecycle",

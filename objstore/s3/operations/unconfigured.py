@@ -15,9 +15,6 @@ from objstore.s3.call import S3Call
 from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import S3Error
 
-_ERRORS = {
-    "replication": "ReplicationConfigurationNotFoundError",
-}
 _DOCUMENTS: dict[str, tuple[str, Content]] = {
     "abac": ("AbacStatus", [("Status", "Disabled")]),
     "accelerate": ("AccelerateConfiguration", ""),
@@ -33,11 +30,6 @@ _LISTS = {
 """The settings of which a bucket can have many. A request names one by its id, or lists them."""
 
 
-def _missing(code: str, call: S3Call) -> Response:
-    authorized_info(call)
-    raise S3Error(code, fields={"BucketName": call.bucket})
-
-
 def _empty(root: str, content: Content, call: S3Call) -> Response:
     authorized_info(call)
     return Response(HTTPStatus.OK, {"content-type": "application/xml"}, document(root, content))
@@ -45,12 +37,12 @@ def _empty(root: str, content: Content, call: S3Call) -> Response:
 
 def _one_or_all(root: str, call: S3Call) -> Response:
     if "id" in call.query:
-        return _missing("NoSuchConfiguration", call)
+        authorized_info(call)
+        raise S3Error("NoSuchConfiguration", fields={"BucketName": call.bucket})
     return _empty(root, [("IsTruncated", False)], call)
 
 
 OPERATIONS = {
-    **{("GET", "bucket", name): partial(_missing, code) for name, code in _ERRORS.items()},
     **{("GET", "bucket", name): partial(_empty, root, content) for name, (root, content) in _DOCUMENTS.items()},
     **{("GET", "bucket", name): partial(_one_or_all, root) for name, root in _LISTS.items()},
 }

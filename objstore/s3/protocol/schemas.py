@@ -39,6 +39,7 @@ _MFA_DELETE = Unsupported("MfaDelete", ("", "Disabled"))
 _ALL_VERSIONS = Unsupported(
     "removing all versions at once; use NoncurrentVersionExpiration (in mc: --noncurrent-expire-days)", ("false",)
 )
+_STATUS = _texts("Status")
 _DIRECTORY_BUCKETS = Unsupported("directory buckets")
 
 SCHEMAS: Mapping[str, Schema] = {
@@ -104,6 +105,25 @@ SCHEMAS: Mapping[str, Schema] = {
     "PublicAccessBlockConfiguration": _texts(
         "BlockPublicAcls IgnorePublicAcls BlockPublicPolicy RestrictPublicBuckets"
     ),
+    "ReplicationConfiguration": {
+        "Role": TEXT,
+        "Rule*": {
+            **_texts("ID Priority Status Prefix"),
+            "Filter": {"Prefix": TEXT, "Tag": _TAG, "And": {"Prefix": TEXT, "Tag*": _TAG}},
+            "DeleteMarkerReplication": _STATUS,
+            "DeleteReplication": _STATUS,  # This is MinIO's.
+            "ExistingObjectReplication": _STATUS,
+            "SourceSelectionCriteria": {"ReplicaModifications": _STATUS, "SseKmsEncryptedObjects": _STATUS},
+            "Destination": {
+                **_texts("Bucket StorageClass"),
+                "Metrics": {**_STATUS, "EventThreshold": Unsupported("events for late replicas")},
+                "Account": Unsupported("another owner for replicas; the target's credentials decide it", ("",)),
+                "AccessControlTranslation": Unsupported("another owner for replicas"),
+                "EncryptionConfiguration": Unsupported("another key for replicas; set the destination's default"),
+                "ReplicationTime": Unsupported("Replication Time Control"),
+            },
+        },
+    },
     "Retention": {
         **_texts("Mode RetainUntilDate"),
         "EventHold": Unsupported("event holds", ("", "OFF")),

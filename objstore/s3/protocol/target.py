@@ -26,6 +26,7 @@ SUBRESOURCES = frozenset(
         "policy", "policyStatus", "publicAccessBlock", "renameObject", "replication", "requestPayment", "restore",
         "retention", "select", "session", "tagging", "torrent", "uploadId", "uploads", "versioning", "versions",
         "website", "notification-targets", "events",
+        "replication-targets",
     }
 )  # fmt: skip
 """The parameters that select a subresource instead of the object or bucket. Tests compare them with AWS's model."""

@@ -1,0 +1,113 @@
+"""The operations for a bucket's replication rules, and the list of the targets that its rules may name."""
+
+from __future__ import annotations
+
+import os
+import time
+
+from objstore.copying.destinations import DestinationRefused, check_destination
+from objstore.core.bucket_replication.rules import (
+    REPLICATION,
+    REPLICATION_PIECES_MAX,
+    Destination,
+    ReplicationRules,
+    stored_replication,
+)
+from objstore.core.bucket_replication.targets import ReplicationTarget
+from objstore.core.info import ContainerInfo
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.replication_targets import REPLICATION_TARGETS, ReplicationTargetService, TargetsUnavailable
+from objstore.http.wsgi.response import Response
+from objstore.s3.access.settings import authorized_info, store_text
+from objstore.s3.call import S3Call
+from objstore.s3.protocol.documents import Content, document
+from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.replication_document import render_replication_rules, replication_rules_of
+
+_DOCUMENT_BYTES_MAX = 2 << 20
+_DESTINATIONS_MAX = 28
+"""The limit of Amazon S3. Each destination is contacted during the request, and followed separately."""
+_XML = {"content-type": "application/xml"}
+
+
+def put(call: S3Call) -> Response:
+    info = authorized_info(call)
+    body, targets = call.body(_DOCUMENT_BYTES_MAX), _offered_targets(call)
+    rules = replication_rules_of(body, targets, lambda: os.urandom(8).hex())
+    if info.has_legacy_versions:
+        why = "A container with X-Versions-Location or X-History-Location cannot be replicated."
+        raise S3Error("InvalidBucketState", f"{why} Remove that header first.")
+    if (count := len(rules.destinations)) > _DESTINATIONS_MAX:
+        raise S3Error("InvalidRequest", f"A bucket can have at most {_DESTINATIONS_MAX} destinations, not {count}.")
+    try:
+        former = stored_replication(info.sysmeta)
+    except ValueError:
+        former = None
+    for destination in rules.destinations:
+        # A known destination is not checked again, so that its rules can be changed while it is down.
+        if former is None or destination not in former.destinations:
+            _check(call, info, destination, targets)
+    store_text(call, REPLICATION, rules.replacing(former, time.time()).dump(), info, REPLICATION_PIECES_MAX)
+    return Response(HTTPStatus.OK)
+
+
+def get(call: S3Call) -> Response:
+    return Response(HTTPStatus.OK, dict(_XML), render_replication_rules(rules_of(call, authorized_info(call))))
+
+
+def delete(call: S3Call) -> Response:
+    info = authorized_info(call)
+    if REPLICATION in info.sysmeta:
+        store_text(call, REPLICATION, "", info)
+    return Response(HTTPStatus.NO_CONTENT)
+
+
+def list_targets(call: S3Call) -> Response:
+    """Lists the names of the targets, but not their addresses. Amazon S3 has no such operation."""
+    authorized_info(call)
+    listed: Content = [
+        ("Target", [("Name", target.name), ("Kind", target.kind), ("Bucket", target.bucket)])
+        for target in _offered_targets(call).values()
+    ]
+    return Response(HTTPStatus.OK, dict(_XML), document("ReplicationTargets", listed))
+
+
+def rules_of(call: S3Call, info: ContainerInfo) -> ReplicationRules:
+    """Returns the bucket's rules. Raises S3Error if it has none."""
+    try:
+        rules = stored_replication(info.sysmeta)
+    except ValueError as error:
+        raise S3Error("InternalError", f"The stored rules cannot be read ({error}). Set them again.") from None
+    if rules is None:
+        raise S3Error("ReplicationConfigurationNotFoundError", fields={"BucketName": call.bucket})
+    return rules
+
+
+def _offered_targets(call: S3Call) -> dict[str, ReplicationTarget]:
+    service: ReplicationTargetService = call.environ[REPLICATION_TARGETS]
+    try:
+        return {name: each for name, each in service.all().items() if each.is_offered_to(call.account, call.bucket)}
+    except TargetsUnavailable as error:
+        raise S3Error("ServiceUnavailable", str(error)) from None
+
+
+def _check(call: S3Call, info: ContainerInfo, destination: Destination, targets: dict[str, ReplicationTarget]) -> None:
+    target = targets.get(destination.target)
+    if target is None:
+        problem = f"The bucket has no target {destination.target!r}." if destination.target else "Role names no target."
+        known = ", ".join(targets) or "none; an operator must add one with: objstore replicate target add"
+        raise S3Error("InvalidRequest", f"{problem} The targets are: {known}.")
+    if not target.serves(call.account, call.bucket, destination):
+        raise S3Error("InvalidRequest", f"The target {target.name} leads only to the bucket {target.bucket}.")
+    try:
+        check_destination(target, destination.bucket, info)
+    except DestinationRefused as error:
+        raise S3Error("InvalidRequest", target.without_address(str(error))) from None
+
+
+OPERATIONS = {
+    ("PUT", "bucket", "replication"): put,
+    ("GET", "bucket", "replication"): get,
+    ("DELETE", "bucket", "replication"): delete,
+    ("GET", "bucket", "replication-targets"): list_targets,
+}
