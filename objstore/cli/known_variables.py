@@ -16,8 +16,8 @@ _NAMES = """
 """
 _KNOWN = frozenset(_PREFIX + name for name in _NAMES.split())
 """The variables that are no options, and the options that containers set, which saves their probes an import."""
-_OF_OTHERS = re.compile(rf"OBJSTORE_(SOURCE_.*|TEST_.*|{OF_SERVICE})")
-"""The variables of the import's source and of tests, and those that Kubernetes sets for a service named objstore."""
+_OF_OTHERS = re.compile(rf"OBJSTORE_(SOURCE_.*|TARGET_.*|TEST_.*|{OF_SERVICE})")
+"""The variables of other stores and of tests, and those that Kubernetes sets for a service named objstore."""
 
 
 def unknown_variables(environ: Mapping[str, str]) -> Iterator[str]:

@@ -56,6 +56,7 @@ COMMANDS = {
     "ls": "list containers, or the objects in a container",
     "cp": "copy files and directories into a cluster, out of it, or within it",
     "import": "copy buckets with their versions and settings from another S3 or Swift store",
+    "replicate": "copy a bucket continuously to another store; show and verify its state",
     "rm": "delete objects, or containers with all their contents",
     "stat": "show the metadata of an account, a container or an object",
     "versions": "list the versions of an object, or restore one",
@@ -68,6 +69,7 @@ COMMANDS = {
 }
 _OBJECT_COMMANDS = frozenset(
     {"bucket", "ls", "cp", "rm", "stat", "versions", "expire", "tag", "lock", "temp-url", "access", "share"}
+    | {"replicate"}
 )
 _UNRECORDED = _OBJECT_COMMANDS | {"status", "ready", "iam", "import"}
 """The commands without an audit record: health checks, and clients whose requests the proxy records."""
@@ -77,6 +79,7 @@ _SUBCOMMANDS = {
     "bucket events": "show, set and remove the notification rules of a bucket",
     "bucket lifecycle": "show, set, remove and preview the lifecycle rules of a bucket",
     "bucket move": "move a bucket to another storage policy while clients use it",
+    "replicate target": "add, list, change and remove the stores to which buckets may be replicated",
 }
 """Actions of a command that have options of their own. Their modules are in cli/objects/."""
 _OWN_HELP = frozenset({"ls"})

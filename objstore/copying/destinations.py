@@ -9,9 +9,9 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from objstore.client.errors import ClientError
-from objstore.copying.address import BucketAddress
-from objstore.copying.targets import open_target
-from objstore.core.bucket_replication.targets import ReplicationTarget, name_for_bucket
+from objstore.copying.connection import check_address
+from objstore.copying.targets import open_target, recognized_kind
+from objstore.core.bucket_replication.targets import S3, SWIFT, TARGET_KINDS, ReplicationTarget, name_for_bucket
 from objstore.core.errors import DomainError
 from objstore.core.events.targets import is_target_name
 from objstore.core.info import ContainerInfo
@@ -26,15 +26,10 @@ class DestinationRefused(DomainError):
     """A target or a bucket in it cannot be used. The message says why, and has no secret."""
 
 
-def address_of(target: ReplicationTarget, bucket: str) -> BucketAddress:
-    login = target.access_key, target.secret
-    return BucketAddress(target.endpoint, bucket, *login, target.kind, target.region, target.authorities)
-
-
 def checked_target(target: ReplicationTarget) -> ReplicationTarget:
     """Returns a target in its normal form. One for a single bucket gets its name here. Raises DestinationRefused."""
     try:
-        address_of(target, target.bucket or "any").check()
+        check_address(target)
         endpoint = str(parse_url(target.endpoint)).removesuffix("/")
     except ValueError as error:
         raise DestinationRefused(f"The target is not valid: {error}.") from None
@@ -46,6 +41,8 @@ def checked_target(target: ReplicationTarget) -> ReplicationTarget:
         raise DestinationRefused(f"Each setting of a target can have at most {_TEXT_MAX} characters.")
     if not target.accounts or not all("_" in each and ":" not in each for each in target.accounts):
         raise DestinationRefused("A target needs accounts, which are named as in the storage URL, such as AUTH_test.")
+    if target.kind not in TARGET_KINDS or "/" in target.bucket or not target.bucket.isprintable():
+        raise DestinationRefused(f"The kind must be {S3} or {SWIFT}, and the name of a bucket must have no slash.")
     name = target.name or name_for_bucket(target.accounts[0], target.source_bucket, endpoint, target.bucket)
     if not is_target_name(name):
         raise DestinationRefused("The name of a target must consist of at most 64 letters, digits, _ and -.")
@@ -53,14 +50,21 @@ def checked_target(target: ReplicationTarget) -> ReplicationTarget:
     return replace(target, name=name, endpoint=endpoint, authorities=authorities)
 
 
+def recognized(target: ReplicationTarget) -> ReplicationTarget:
+    """Contacts an S3 endpoint, and returns the target with its real kind. Raises DestinationRefused."""
+    try:
+        return target if target.kind == SWIFT else replace(target, kind=recognized_kind(target))
+    except ClientError as error:
+        raise DestinationRefused(f"{target.endpoint} cannot be used: {error}") from None
+
+
 def check_destination(target: ReplicationTarget, bucket: str, source: ContainerInfo) -> None:
     """Contacts a bucket. Raises DestinationRefused unless it can keep the versions and the locks of the source."""
     named = f"The bucket {bucket} at {target.endpoint}"
     try:
-        (address := address_of(target, bucket)).check()
-        with closing(open_target(address, _NoLedger())) as opened:
+        with closing(open_target(target, bucket)) as opened:
             facts = opened.check()
-    except (ClientError, ValueError) as error:
+    except ClientError as error:
         raise DestinationRefused(f"{named} cannot be used: {error}") from None
     if source.keeps_versions and not facts.is_versioned:
         raise DestinationRefused(f"{named} must have versioning enabled, because the source has.")
@@ -91,21 +95,11 @@ def remove_target(targets: dict[str, ReplicationTarget], name: str) -> None:
 
 def approves(own: ReplicationTarget, wanted: ReplicationTarget) -> bool:
     """Returns whether a target of the operator lets an account use the same address with its own credentials."""
-    is_same = (own.kind, own.endpoint) == (wanted.kind, wanted.endpoint)
+    is_same = own.endpoint == wanted.endpoint and own.kind != SWIFT
     return is_same and not own.source_bucket and own.is_offered_to(wanted.accounts[0], wanted.source_bucket)
 
 
 def within(own: ReplicationTarget, wanted: ReplicationTarget) -> ReplicationTarget:
-    """Returns an account's target with the certificates and the limit of the operator's target that approves it."""
+    """Returns an account's target with the certificates, options and limit of the operator's target that approves it."""
     limit = min(filter(None, (own.bytes_per_s, wanted.bytes_per_s)), default=0)
-    return replace(wanted, approved_by=own.name, authorities=own.authorities, bytes_per_s=limit)
-
-
-class _NoLedger:
-    """The KeyLedger of a target that is only checked."""
-
-    def read(self, key: str) -> str:
-        raise AssertionError("a check reads no key")
-
-    def write(self, key: str, text: str) -> None:
-        raise AssertionError("a check writes no key")
+    return replace(wanted, approved_by=own.name, authorities=own.authorities, options=own.options, bytes_per_s=limit)

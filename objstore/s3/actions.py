@@ -53,7 +53,8 @@ _BUCKET_ACTIONS = {
         "publicAccessBlock": "GetBucketPublicAccessBlock", "replication": "GetReplicationConfiguration",
         "requestPayment": "GetBucketRequestPayment", "tagging": "GetBucketTagging",
         "uploads": "ListBucketMultipartUploads", "versioning": "GetBucketVersioning", "versions": "ListBucketVersions",
-        "website": "GetBucketWebsite", "replication-targets": "GetReplicationConfiguration",
+        "website": "GetBucketWebsite",
+        **{f"replication-{name}": "GetReplicationConfiguration" for name in "metrics reset-status status targets".split()},
     },
     "HEAD": {"": "ListBucket"},
     "PUT": {
@@ -63,7 +64,7 @@ _BUCKET_ACTIONS = {
         "publicAccessBlock": "PutBucketPublicAccessBlock", "tagging": "PutBucketTagging",
         "versioning": "PutBucketVersioning", "website": "PutBucketWebsite",
         "object-lock": "PutBucketObjectLockConfiguration", "logging": "PutBucketLogging",
-        "replication": "PutReplicationConfiguration",
+        **dict.fromkeys(("replication", "replication-reset", "replication-verify"), "PutReplicationConfiguration"),
     },
     "DELETE": {
         "": "DeleteBucket", "cors": "PutBucketCORS", "lifecycle": "PutLifecycleConfiguration",

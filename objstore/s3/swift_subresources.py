@@ -4,9 +4,9 @@
     POST /v1/ACCOUNT/CONTAINER?s3=policy&method=PUT       runs PUT /BUCKET?policy with the request's body
     POST /v1/ACCOUNT/CONTAINER?s3=policy&method=DELETE    runs DELETE /BUCKET?policy
 
-`key` selects an object, and `versionId` one of its versions. The request runs S3's own operation and is authorized as
-that operation's action. Bodies, responses and errors have S3's format. s3/operations/console.py adds operations that S3
-lacks.
+`key` selects an object, `versionId` one of its versions, and `arn` a destination of replication. The request runs S3's
+own operation and is authorized as that operation's action. Bodies, responses and errors have S3's format.
+s3/operations/console.py adds operations that S3 lacks.
 
 Changes use POST, because a server without this feature would treat a PUT or DELETE as one of the container itself.
 """
@@ -35,7 +35,7 @@ SETTINGS = frozenset(
     {
         "cors", "encryption", "legal-hold", "lifecycle", "notification", "object-lock", "ownershipControls", "policy",
         "policyStatus", "publicAccessBlock", "replication", "retention", "tagging", "versioning", "website",
-        "notification-targets", "replication-targets",
+        "notification-targets", "replication-reset", "replication-status", "replication-targets", "replication-verify",
     }
 )  # fmt: skip
 """The available subresources. The others transfer data or need the identity of a signer."""
@@ -68,7 +68,7 @@ class SwiftSubresources:
             raise S3Error("AccessDenied", "The request requires a token in X-Auth-Token.")
         method = _method(environ, query)
         own = _OWN_OPERATIONS.get((method, level(target), query[PARAMETER]))
-        s3_query = _version_query(query) if own else _s3_query(query)
+        s3_query = _selection(query) if own else _s3_query(query)
         operation = (lambda call: own(call, with_token)) if own else operation_of(method, target, s3_query)
         environ.setdefault(keys.FINISH, [])  # The copied environ must share this list with the server.
         s3_environ = {**environ, "REQUEST_METHOD": method}
@@ -97,8 +97,8 @@ def _s3_query(query: Mapping[str, str]) -> dict[str, str]:
     name = query[PARAMETER]
     if name not in SETTINGS:
         raise S3Error("InvalidArgument", f"{PARAMETER} must be one of {', '.join(sorted(SETTINGS))}.")
-    return {name: ""} | _version_query(query)
+    return {name: ""} | _selection(query)
 
 
-def _version_query(query: Mapping[str, str]) -> dict[str, str]:
-    return {"versionId": query["versionId"]} if "versionId" in query else {}
+def _selection(query: Mapping[str, str]) -> dict[str, str]:
+    return {name: query[name] for name in ("versionId", "arn") if name in query}

@@ -29,21 +29,21 @@ class ImportSource:
     region: str = ""
 
 
-def source_of(text: str, environ: Mapping[str, str]) -> ImportSource:
-    """Parses the SOURCE argument and reads its credentials. Raises CommandError."""
+def source_of(text: str, environ: Mapping[str, str], prefix: str = PREFIX) -> ImportSource:
+    """Parses a store's address, and reads its credentials from the variables with this prefix. Raises CommandError."""
     kind, _, rest = text.strip().partition(":")
     match kind.lower():
         case "http" | "https":
-            key_id, key = _required(environ, "ACCESS_KEY"), _required(environ, "SECRET_KEY")
-            credentials = S3Credentials(key_id, key, _optional(environ, "SESSION_TOKEN"))
-            return _s3(text.strip(), credentials, value_of(environ, f"{PREFIX}REGION"))
+            key_id, key = _required(environ, f"{prefix}ACCESS_KEY"), _required(environ, f"{prefix}SECRET_KEY")
+            credentials = S3Credentials(key_id, key, _optional(environ, f"{prefix}SESSION_TOKEN"))
+            return _s3(text.strip(), credentials, value_of(environ, f"{prefix}REGION"))
         case "mc":
             return _mc_alias(rest.rstrip("/"), environ)
         case "aws":
-            return _aws_profile(rest or "default", environ)
+            return _aws_profile(rest or "default", environ, prefix)
         case "swift":
-            return ImportSource(_swift_login(rest, environ))
-    raise CommandError(f"the source is not valid: {_FORMS}", code=USAGE)
+            return ImportSource(_swift_login(rest, environ, prefix))
+    raise CommandError(f"the address is not valid: {_FORMS}", code=USAGE)
 
 
 def _s3(url: str, credentials: S3Credentials, region: str) -> ImportSource:
@@ -56,7 +56,7 @@ def _s3(url: str, credentials: S3Credentials, region: str) -> ImportSource:
 
 def _check_url(url: str) -> None:
     if "@" in url:
-        raise CommandError(f"the source's URL must not contain credentials; use the {PREFIX}* variables", code=USAGE)
+        raise CommandError("the URL must not contain credentials; use the variables that --help names", code=USAGE)
     try:
         parts = urlsplit(url)
         if parts.scheme in ("http", "https") and parts.hostname and parts.port != 0:
@@ -87,7 +87,7 @@ def _mc_alias(alias: str, environ: Mapping[str, str]) -> ImportSource:
         raise CommandError(f"{path} is not a configuration file of mc with a URL and keys for {alias!r}") from None
 
 
-def _aws_profile(profile: str, environ: Mapping[str, str]) -> ImportSource:
+def _aws_profile(profile: str, environ: Mapping[str, str], prefix: str) -> ImportSource:
     files = (
         ("AWS_CONFIG_FILE", "config", profile if profile == "default" else f"profile {profile}"),
         ("AWS_SHARED_CREDENTIALS_FILE", "credentials", profile),
@@ -105,7 +105,7 @@ def _aws_profile(profile: str, environ: Mapping[str, str]) -> ImportSource:
     if not (key_id and key):
         raise CommandError(
             f"the AWS profile {profile!r} has no aws_access_key_id and aws_secret_access_key; for other kinds of "
-            f"login, give the endpoint's URL and set {PREFIX}ACCESS_KEY, _SECRET_KEY and _SESSION_TOKEN",
+            f"login, give the endpoint's URL and set {prefix}ACCESS_KEY, _SECRET_KEY and _SESSION_TOKEN",
             code=USAGE,
         )
     region = values.get("region", "")
@@ -115,30 +115,28 @@ def _aws_profile(profile: str, environ: Mapping[str, str]) -> ImportSource:
     return _s3(url, S3Credentials(key_id, key, values.get("aws_session_token", "")), region)
 
 
-def _swift_login(url: str, environ: Mapping[str, str]) -> Login:
+def _swift_login(url: str, environ: Mapping[str, str], prefix: str) -> Login:
     if url:
         _check_url(url)
-        return PasswordV1(url, _required(environ, "USER"), _required(environ, "KEY"))
-    names = {name.removeprefix(PREFIX).removesuffix("_FILE") for name in environ if name.startswith(f"{PREFIX}OS_")}
-    login = openstack_login({name: _optional(environ, name) for name in names})
+        return PasswordV1(url, _required(environ, f"{prefix}USER"), _required(environ, f"{prefix}KEY"))
+    names = {name.removeprefix(prefix).removesuffix("_FILE") for name in environ if name.startswith(f"{prefix}OS_")}
+    login = openstack_login({name: _optional(environ, prefix + name) for name in names})
     if login is None:
         raise CommandError(
-            f"swift: needs an authentication URL, or {PREFIX}OS_AUTH_URL and the other variables of Keystone",
+            f"swift: needs an authentication URL, or {prefix}OS_AUTH_URL and the other variables of Keystone",
             code=USAGE,
         )
     return login
 
 
 def _optional(environ: Mapping[str, str], name: str) -> str:
-    return (secret(environ, PREFIX + name) or "").strip()
+    return (secret(environ, name) or "").strip()
 
 
 def _required(environ: Mapping[str, str], name: str) -> str:
     value = _optional(environ, name)
     if not value:
-        raise CommandError(
-            f"the source's credentials are missing; set {PREFIX}{name} or {PREFIX}{name}_FILE", code=USAGE
-        )
+        raise CommandError(f"the other store's credentials are missing; set {name} or {name}_FILE", code=USAGE)
     return value
 
 

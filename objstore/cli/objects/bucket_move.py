@@ -12,8 +12,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from objstore.cli.login import add_arguments as add_login
-from objstore.cli.login import environment
-from objstore.cli.objects.remote import bucket_name, printable, with_account
+from objstore.cli.objects.remote import as_operator, bucket_name, printable, with_account
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.errors import ClientError, RequestRefused, Stopped
@@ -32,7 +31,6 @@ Only an operator may move buckets. With --cluster and without --user, the comman
 Exit codes: 0 success; 1 failure, or the move was refused or reversed.
 """
 POLL_S = 1.0
-_OPERATOR = "cluster:admin"
 _REPEAT_S = 10.0
 """The shortest time between two lines of progress in one phase."""
 _PHASES = {"announced": "informing all nodes", "moving": "converting", "closing": "checking every name"}
@@ -53,23 +51,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if not arguments.to and (arguments.dry_run or arguments.no_wait or arguments.to is not None):
         raise CommandError("--to needs the name of a storage policy, and --dry-run and --no-wait need --to", code=USAGE)
-    login = _as_operator(arguments, terminal)
+    login = as_operator(arguments, terminal)
     return with_account(login, terminal, lambda account: _Move(account, arguments, terminal).run())
-
-
-def _as_operator(arguments: argparse.Namespace, terminal: Terminal) -> argparse.Namespace:
-    """Returns the operator's login for the account of a local cluster's first user, unless a user is given."""
-    is_local = arguments.auth is None and (arguments.cluster or environment(terminal).get("OBJSTORE_CLUSTER"))
-    if not is_local or arguments.user is not None:
-        return arguments
-    login = argparse.Namespace(**vars(arguments))
-
-    def switch(account: Account) -> int:
-        login.user, login.key, login.account = _OPERATOR, None, account.name
-        return OK
-
-    with_account(arguments, terminal, switch)
-    return login
 
 
 class _Move:

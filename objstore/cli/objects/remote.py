@@ -8,13 +8,14 @@ import re
 from collections.abc import Callable
 
 from objstore.cli.login import account_of, environment
-from objstore.cli.terminal import FAILED, USAGE, CommandError, Terminal
+from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.errors import ClientError, Stopped
 from objstore.client.location import RemoteLocation, parse
 from objstore.client.login import PasswordV1
 from objstore.client.s3 import S3Client, S3Credentials
 
+_OPERATOR = "cluster:admin"
 _CONTROL = re.compile("[\x00-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
 
 
@@ -54,6 +55,21 @@ def with_s3(arguments: argparse.Namespace, terminal: Terminal, run: Callable[[S3
         return run(S3Client(account, [pair for pair in (*pairs, from_variables) if len(pair.key_id.split()) == 1]))
 
     return with_account(arguments, terminal, run_with_client)
+
+
+def as_operator(arguments: argparse.Namespace, terminal: Terminal) -> argparse.Namespace:
+    """Returns the operator's login for the account of a local cluster's first user, unless a user is given."""
+    is_local = arguments.auth is None and (arguments.cluster or environment(terminal).get("OBJSTORE_CLUSTER"))
+    if not is_local or arguments.user is not None:
+        return arguments
+    login = argparse.Namespace(**vars(arguments))
+
+    def switch(account: Account) -> int:
+        login.user, login.key, login.account = _OPERATOR, None, account.name
+        return OK
+
+    with_account(arguments, terminal, switch)
+    return login
 
 
 def bucket_name(text: str) -> str:

@@ -153,6 +153,10 @@ class ReplicationRules:
         found = (rule for rule in self.enabled if key.startswith(rule.prefix or ""))
         return [rule for rule in found if destination in (None, rule.destination)]
 
+    def without_sites(self) -> ReplicationRules:
+        """Returns the rules that the bucket's users have set."""
+        return ReplicationRules([rule for rule in self.rules if not rule.is_site], self.role)
+
     def replacing(self, former: ReplicationRules | None, now_s: float) -> ReplicationRules:
         """Returns these rules with their since_s, and with the former rules of sites.
 
@@ -197,6 +201,14 @@ def stored_replication(sysmeta: Mapping[str, str]) -> ReplicationRules | None:
     if not first:
         return None
     return _loaded(tuple([(name, sysmeta.get(name, "")) for name in piece_names(REPLICATION, first)]))
+
+
+def own_replication(sysmeta: Mapping[str, str]) -> ReplicationRules:
+    """Returns the rules that a bucket's users have set. There are none if they cannot be read."""
+    try:
+        return (stored_replication(sysmeta) or ReplicationRules(())).without_sites()
+    except ValueError:
+        return ReplicationRules(())
 
 
 def replication_sysmeta(rules: ReplicationRules, former: Mapping[str, str]) -> dict[str, str]:

@@ -12,18 +12,22 @@ from urllib.parse import urlsplit
 from objstore.core.bucket_replication.rules import Destination
 
 
+OBJSTORE, S3, SWIFT = TARGET_KINDS = ("objstore", "s3", "swift")
+
 
 @dataclass(frozen=True, slots=True)
 class ReplicationTarget:
     """A target as every node knows it.
 
-    kind: s3 or swift. An objstore cluster has the kind s3, and is recognized when it is contacted.
+    kind: One of TARGET_KINDS.
     endpoint: The URL of the S3 API, or the authentication URL of Swift.
     access_key, secret: The credentials. For Swift, they are the user and its key or password.
     authorities: The certificates to trust, in PEM format, or "" for those of the system.
     bytes_per_s: The limit for the whole cluster's traffic to the target, or 0.
     accounts: The accounts whose buckets may use the target. They can write wherever its credentials can.
     source_bucket, bucket: If set, the only bucket that may use the target, and the only one that it may write.
+    options: `plaintext` lets encrypted objects be stored without encryption. A Keystone user has `project`,
+        `project_domain` and `user_domain`.
     approved_by: The operator's target with the same address, if an account has added this one with its own credentials.
     is_site: The target is the other one of a pair of sites. It serves the rules of sites in all accounts, and no other.
     """
@@ -39,6 +43,7 @@ class ReplicationTarget:
     accounts: tuple[str, ...] = ()
     source_bucket: str = ""
     bucket: str = ""
+    options: Mapping[str, str] = field(default_factory=dict, hash=False)
     approved_by: str = ""
     is_site: bool = False
 

@@ -14,15 +14,15 @@ from dataclasses import replace
 from typing import Any
 
 from objstore.authz.check import denial
-from objstore.cluster.strict_json import BadFields, Fields
 from objstore.copying.destinations import (
     DestinationRefused,
     check_destination,
     checked_target,
     put_target,
+    recognized,
     remove_target,
 )
-from objstore.core.bucket_replication.targets import ReplicationTarget
+from objstore.core.bucket_replication.targets import S3, ReplicationTarget
 from objstore.core.names import ClientPath
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import INFO, REMOTE_USER, RESELLER
@@ -34,9 +34,10 @@ from objstore.proxy.handlers.bucket_summary import MEDIA_TYPE
 
 TARGET_REQUESTS = "replication-targets"
 _BODY_BYTES_MAX = 128 << 10
-_SHOWN = "name kind endpoint access_key region bytes_per_s accounts source_bucket bucket approved_by".split()
-_CHANGEABLE = {"endpoint", "access_key", "secret", "region", "authorities", "bytes_per_s", "accounts"}
-_FIELDS = {"add": {"name", "kind", "source_bucket", "bucket", *_CHANGEABLE}, "set": {"name", *_CHANGEABLE}, "remove": {"name"}}
+_SHOWN = "name kind endpoint access_key region bytes_per_s accounts source_bucket bucket options approved_by".split()
+_CHANGEABLE = set("name kind endpoint access_key secret region authorities bytes_per_s accounts options".split())
+_FIELDS = {"add": {"source_bucket", "bucket", *_CHANGEABLE}, "set": _CHANGEABLE, "remove": {"name"}}
+_OPTIONS = {"plaintext", "project", "project_domain", "user_domain"}
 _log = logging.getLogger("objstore.proxy")
 
 
@@ -54,8 +55,8 @@ def respond_about_targets(request: Request, path: ClientPath) -> Response:
         elif request.method == "POST" and action in _FIELDS:
             targets = [_change(request, service, action, _fields(request, action), path.account)]
         else:
-            raise BadFields(f"Expected GET, or POST with {TARGET_REQUESTS}=add, set or remove.")
-    except (BadFields, DestinationRefused) as error:
+            raise DestinationRefused(f"Expected GET, or POST with {TARGET_REQUESTS}=add, set or remove.")
+    except DestinationRefused as error:
         return plain(HTTPStatus.BAD_REQUEST, str(error))
     except TargetsUnavailable as error:
         return plain(HTTPStatus.SERVICE_UNAVAILABLE, str(error))
@@ -64,54 +65,71 @@ def respond_about_targets(request: Request, path: ClientPath) -> Response:
 
 
 def _fields(request: Request, action: str) -> dict[str, Any]:
-    """Returns the validated fields of the body. Raises BadFields."""
-    fields = Fields.parse(request.environ["wsgi.input"].read(_BODY_BYTES_MAX), "body")
-    found = fields.plain()
-    for name, value in found.items():
-        if name not in _FIELDS[action]:
-            raise BadFields(f"body: {name[:64]!r} is not a field of {action}")
-        if name == "bytes_per_s":
-            fields.number(name)
-        elif name == "authorities":
-            fields.long_text(name, _BODY_BYTES_MAX)
-        elif name != "accounts":
-            fields.text(name)
-        elif isinstance(value, list) and all(isinstance(each, str) and each.isprintable() for each in value):
-            found[name] = tuple(value)
-        else:
-            raise BadFields("body: accounts: expected a list of names")
-    return found
+    """Returns the validated fields of the body. Raises DestinationRefused."""
+    try:
+        fields = dict(json.loads(request.environ["wsgi.input"].read(_BODY_BYTES_MAX)))
+    except (ValueError, TypeError, RecursionError):
+        raise DestinationRefused(f"The body must be a JSON object of at most {_BODY_BYTES_MAX >> 10} KiB.") from None
+    for name, value in fields.items():
+        if name not in _FIELDS[action] or not _is_valid(name, value):
+            raise DestinationRefused(f"The field {str(name)[:64]!r} is not valid for {action}.")
+    return fields | ({"accounts": tuple(fields["accounts"])} if "accounts" in fields else {})
+
+
+def _is_valid(name: str, value: object) -> bool:
+    match name, value:
+        case "bytes_per_s", int(count):
+            return 0 <= count < 1 << 53
+        case "accounts", list(texts):
+            return all(_is_valid("", each) for each in texts)
+        case "options", dict(options):
+            return options.keys() <= _OPTIONS and all(_is_valid("", each) for each in options.values())
+        case _, str(text) if name not in ("bytes_per_s", "accounts", "options"):
+            return text.isprintable() or (name == "authorities" and text.isascii())
+    return False
 
 
 def _change(
     request: Request, service: ReplicationTargetService, action: str, fields: dict[str, Any], account: str
 ) -> ReplicationTarget:
     """Applies a change, and returns the target. Raises DestinationRefused and TargetsUnavailable."""
-    new = None
-    if action == "add":
-        new = checked_target(replace(ReplicationTarget("", "s3", "", accounts=(account,)), **fields))
-        if bool(new.source_bucket) != bool(new.bucket) or bool(new.bucket) == bool(fields.get("name")):
-            raise DestinationRefused("A target needs either a name, or source_bucket and bucket.")
-        if new.bucket:
-            source = request.environ[INFO].container(request.environ, account, new.source_bucket, fresh=True)
-            check_destination(new, new.bucket, source)
+    new = _new_target(request, fields, account) if action == "add" else None
 
-    def apply(targets: dict[str, ReplicationTarget]) -> ReplicationTarget:
-        known = targets.get(new.name if new else fields.get("name", ""))
-        if new is not None and known not in (None, new) and not new.bucket:
-            raise DestinationRefused(f"The target {new.name} already exists.")
-        if new is None and known is None:
+    def add(targets: dict[str, ReplicationTarget]) -> ReplicationTarget:
+        assert new is not None
+        if targets.get(new.name, new) != new and not new.bucket:
+            raise DestinationRefused(f"The target {new.name} already exists. Change it, or remove it first.")
+        put_target(targets, new)
+        return new
+
+    def edit(targets: dict[str, ReplicationTarget]) -> ReplicationTarget:
+        target = targets.get(fields.get("name", ""))
+        if target is None or target.is_site:
             raise DestinationRefused(f"There is no such target. The targets are: {', '.join(targets) or 'none'}.")
-        target = new or known
-        assert target is not None
         if action == "remove":
             remove_target(targets, target.name)
         else:
-            put_target(targets, target := new or checked_target(replace(target, **fields)))
+            options = {name: value for name, value in {**target.options, **fields.get("options", {})}.items() if value}
+            changed = checked_target(replace(target, **{**fields, "kind": target.kind, "options": options}))
+            if changed.endpoint != target.endpoint:
+                raise DestinationRefused("The address of a target cannot be changed. Remove it, and add it again.")
+            put_target(targets, target := changed)
         return target
 
-    target = service.change(apply)
+    target = service.change(edit if new is None else add)
     user = str(request.environ.get(REMOTE_USER, "")).partition(",")[0]
     notes_of(request.environ).detail = f"replication target {action} {target.name} {target.endpoint}"
     _log.info("action=%s target=%s endpoint=%r user=%r: target changed", action, target.name, target.endpoint, user)
+    return target
+
+
+def _new_target(request: Request, fields: dict[str, Any], account: str) -> ReplicationTarget:
+    """Returns a target that has been contacted successfully. Raises DestinationRefused."""
+    target = replace(ReplicationTarget("", S3, "", accounts=(account,)), **fields)
+    if bool(target.source_bucket) != bool(target.bucket) or bool(target.bucket) == bool(target.name):
+        raise DestinationRefused("A target needs either a name, or source_bucket and bucket.")
+    target = recognized(checked_target(target))
+    if target.bucket:
+        source = request.environ[INFO].container(request.environ, account, target.source_bucket, fresh=True)
+        check_destination(target, target.bucket, source)
     return target

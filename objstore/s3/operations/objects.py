@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 
+from objstore.core.bucket_replication.rules import REPLICATION
 from objstore.core.encryption import ENCRYPTION
 from objstore.core.http import ranges
 from objstore.core.http.conditional import range_applies
@@ -26,6 +27,7 @@ from objstore.s3.expiration import expiration_of_read, expiration_of_write
 from objstore.s3.operations import object_lock
 from objstore.s3.operations.copying import SOURCE_HEADER, copy
 from objstore.s3.operations.multipart.upload import opened
+from objstore.s3.operations.replication_status import status_header
 from objstore.s3.protocol import checksums, etags, storage_classes, tags
 from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.errors import S3Error, invalid_argument
@@ -79,6 +81,8 @@ def read(call: S3Call) -> Response:
         headers["x-amz-version-id"] = inner[VERSION_ID]
     if response.status != HTTPStatus.NOT_MODIFIED:
         headers.update(expiration_of_read(call, inner))
+        if REPLICATION in call.known_sysmeta:
+            headers = status_header(call, inner) | headers
     if headers.get(storage_classes.HEADER) in storage_classes.ARCHIVED:
         headers["x-amz-restore"] = 'ongoing-request="false"'
     if "x-parts-count" in inner:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import time
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 
 from objstore.copying.destinations import DestinationRefused, check_destination
 from objstore.core.bucket_replication.rules import (
@@ -11,14 +13,18 @@ from objstore.core.bucket_replication.rules import (
     REPLICATION_PIECES_MAX,
     Destination,
     ReplicationRules,
+    own_replication,
     stored_replication,
 )
 from objstore.core.bucket_replication.targets import ReplicationTarget
 from objstore.core.info import ContainerInfo
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.replication_targets import REPLICATION_TARGETS, ReplicationTargetService, TargetsUnavailable
 from objstore.http.wsgi.response import Response
-from objstore.s3.access.settings import authorized_info, store_text
+from objstore.replication.buckets.service import replication_of
+from objstore.replication.buckets.state import ReplicationUnavailable
+from objstore.s3.access.settings import authorized_info, pieces_of, store_text
 from objstore.s3.call import S3Call
 from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import S3Error
@@ -39,15 +45,12 @@ def put(call: S3Call) -> Response:
         raise S3Error("InvalidBucketState", f"{why} Remove that header first.")
     if (count := len(rules.destinations)) > _DESTINATIONS_MAX:
         raise S3Error("InvalidRequest", f"A bucket can have at most {_DESTINATIONS_MAX} destinations, not {count}.")
-    try:
-        former = stored_replication(info.sysmeta)
-    except ValueError:
-        former = None
+    known = own_replication(info.sysmeta).destinations
     for destination in rules.destinations:
         # A known destination is not checked again, so that its rules can be changed while it is down.
-        if former is None or destination not in former.destinations:
+        if destination not in known:
             _check(call, info, destination, targets)
-    store_text(call, REPLICATION, rules.replacing(former, time.time()).dump(), info, REPLICATION_PIECES_MAX)
+    _store(call, info, rules)
     return Response(HTTPStatus.OK)
 
 
@@ -58,7 +61,7 @@ def get(call: S3Call) -> Response:
 def delete(call: S3Call) -> Response:
     info = authorized_info(call)
     if REPLICATION in info.sysmeta:
-        store_text(call, REPLICATION, "", info)
+        _store(call, info, ReplicationRules(()))
     return Response(HTTPStatus.NO_CONTENT)
 
 
@@ -78,17 +81,42 @@ def rules_of(call: S3Call, info: ContainerInfo) -> ReplicationRules:
         rules = stored_replication(info.sysmeta)
     except ValueError as error:
         raise S3Error("InternalError", f"The stored rules cannot be read ({error}). Set them again.") from None
-    if rules is None:
+    if rules is None or not (rules := rules.without_sites()).rules:
         raise S3Error("ReplicationConfigurationNotFoundError", fields={"BucketName": call.bucket})
     return rules
 
 
-def _offered_targets(call: S3Call) -> dict[str, ReplicationTarget]:
-    service: ReplicationTargetService = call.environ[REPLICATION_TARGETS]
+@contextmanager
+def unavailable_as_503() -> Iterator[None]:
     try:
-        return {name: each for name, each in service.all().items() if each.is_offered_to(call.account, call.bucket)}
-    except TargetsUnavailable as error:
+        yield
+    except (ReplicationUnavailable, TargetsUnavailable) as error:
         raise S3Error("ServiceUnavailable", str(error)) from None
+
+
+def all_targets(environ: Environ) -> Mapping[str, ReplicationTarget]:
+    service: ReplicationTargetService = environ[REPLICATION_TARGETS]
+    with unavailable_as_503():
+        return service.all()
+
+
+def _offered_targets(call: S3Call) -> dict[str, ReplicationTarget]:
+    targets = all_targets(call.environ)
+    return {name: each for name, each in targets.items() if each.is_offered_to(call.account, call.bucket)}
+
+
+def _store(call: S3Call, info: ContainerInfo, wanted: ReplicationRules) -> None:
+    try:
+        former = stored_replication(info.sysmeta)
+    except ValueError:
+        former = None
+    rules = wanted.replacing(former, time.time())
+    text = rules.dump() if rules.rules else ""
+    pieces_of(REPLICATION, text, REPLICATION_PIECES_MAX)  # Rules that are too long must not be prepared.
+    if wanted.rules:
+        with unavailable_as_503():
+            replication_of(call.environ).prepare(call.account, call.bucket, rules)
+    store_text(call, REPLICATION, text, info, REPLICATION_PIECES_MAX)
 
 
 def _check(call: S3Call, info: ContainerInfo, destination: Destination, targets: dict[str, ReplicationTarget]) -> None:

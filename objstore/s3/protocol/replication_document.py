@@ -26,7 +26,9 @@ _ID_CHARACTERS_MAX = 255
 _ROLE_CHARACTERS_MAX = 2048
 _PRIORITY_MAX = (1 << 31) - 1
 _BUCKET = r"(?P<bucket>[^/\x00-\x1f]{1,255})"
-_of_target = re.compile(rf"arn:(?:minio|objstore):replication:[^:]{{0,64}}:(?P<target>[^:]{{1,64}}):{_BUCKET}").fullmatch
+_of_target = re.compile(
+    rf"arn:(?:minio|objstore):replication:[^:]{{0,64}}:(?P<target>[^:]{{1,64}}):{_BUCKET}"
+).fullmatch
 _of_aws = re.compile(rf"arn:aws[a-z-]{{0,16}}:s3:::{_BUCKET}").fullmatch
 _is_storage_class = re.compile(r"[A-Za-z0-9_-]{1,64}").fullmatch
 _SWITCHES = {

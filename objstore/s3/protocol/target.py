@@ -26,7 +26,8 @@ SUBRESOURCES = frozenset(
         "policy", "policyStatus", "publicAccessBlock", "renameObject", "replication", "requestPayment", "restore",
         "retention", "select", "session", "tagging", "torrent", "uploadId", "uploads", "versioning", "versions",
         "website", "notification-targets", "events",
-        "replication-targets",
+        "replication-metrics", "replication-reset", "replication-reset-status", "replication-status",
+        "replication-targets", "replication-verify",
     }
 )  # fmt: skip
 """The parameters that select a subresource instead of the object or bucket. Tests compare them with AWS's model."""

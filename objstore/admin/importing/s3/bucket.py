@@ -35,7 +35,10 @@ _AFTER_OBJECTS = ("tagging", "cors", "website", POLICY, "acl")
 _AFFECT_ALL_OBJECTS = ("website", "acl", "policy", "lifecycle", "object-lock")
 _NOT_COPIED = {
     "notification": ("NotificationConfiguration", "define the targets in this cluster, and set the rules again"),
-    "replication": ("ReplicationConfiguration", "objstore does not replicate to other S3 stores"),
+    "replication": (
+        "ReplicationConfiguration",
+        "no store reveals the keys of its targets; use: objstore replicate add",
+    ),
     "logging": ("BucketLoggingStatus", "objstore does not write access logs into buckets"),
 }
 _LOCK = "object-lock"

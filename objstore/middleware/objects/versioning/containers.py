@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from objstore.authz.bucket_access import POLICY
 from objstore.authz.check import caller_has_policies, denial, is_owner
 from objstore.authz.object_lock import lock_refusal
-from objstore.core.bucket_replication.rules import REPLICATION
+from objstore.core.bucket_replication.rules import own_replication
 from objstore.core.http.headers import environ_key, is_true
 from objstore.core.info import ContainerInfo
 from objstore.core.limits import Limits
@@ -166,8 +166,8 @@ class ContainerVersions:
             raise OperationRefused(denied)
         if info.has_object_lock and not is_on:
             raise LockRefused("InvalidBucketState", "Versioning cannot be suspended in a bucket with object lock.")
-        if REPLICATION in info.sysmeta and is_enabled(info) and not is_on:
-            raise LockRefused("InvalidBucketState", "Versioning cannot be suspended in a bucket with replication rules.")
+        if is_enabled(info) and not is_on and own_replication(info.sysmeta).rules:
+            raise LockRefused("InvalidBucketState", "Versioning cannot be suspended while the bucket is replicated.")
         if not (is_on or keys.S3_REQUEST in environ):
             environ[_key(_SYS_ENABLED)] = "False"
             return self._app(environ, start_response)
