@@ -54,6 +54,7 @@ _BUCKET_ACTIONS = {
         "requestPayment": "GetBucketRequestPayment", "tagging": "GetBucketTagging",
         "uploads": "ListBucketMultipartUploads", "versioning": "GetBucketVersioning", "versions": "ListBucketVersions",
         "website": "GetBucketWebsite",
+        **{f"replication-{name}": "GetReplicationConfiguration" for name in "metrics reset-status status targets".split()},
     },
     "HEAD": {"": "ListBucket"},
     "PUT": {
@@ -63,13 +64,14 @@ _BUCKET_ACTIONS = {
         "publicAccessBlock": "PutBucketPublicAccessBlock", "tagging": "PutBucketTagging",
         "versioning": "PutBucketVersioning", "website": "PutBucketWebsite",
         "object-lock": "PutBucketObjectLockConfiguration", "logging": "PutBucketLogging",
+        **dict.fromkeys(("replication", "replication-reset", "replication-verify"), "PutReplicationConfiguration"),
     },
     "DELETE": {
         "": "DeleteBucket", "cors": "PutBucketCORS", "lifecycle": "PutLifecycleConfiguration",
         "encryption": "PutEncryptionConfiguration",
         "ownershipControls": "PutBucketOwnershipControls", "policy": "DeleteBucketPolicy",
         "publicAccessBlock": "PutBucketPublicAccessBlock", "tagging": "PutBucketTagging",
-        "website": "DeleteBucketWebsite",
+        "replication": "PutReplicationConfiguration", "website": "DeleteBucketWebsite",
     },
 }  # fmt: skip
 _READS = {
