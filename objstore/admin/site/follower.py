@@ -151,7 +151,7 @@ class SiteFollower:
         self._due_s = now_s if result.has_changed else now_s + max(_REST_S, _REST_FACTOR * (now_s - began_s))
 
     def _leave(self, pairing: SitePairing) -> SitePairing:
-        SiteObjects(self._store).withdraw(pairing, self._keep_lease)
+        SiteObjects(self._store).withdraw(self._keep_lease)
         unpaired = {"role": "", "secret": "", "until_s": 0.0, "diverged_s": None}
         return change_pairing(self._directory, pairing, _AUTHOR, **unpaired)[0]
 

@@ -33,7 +33,7 @@ _ACCOUNT = "account"
 
 
 class ConfigurationItem:
-    """The item `users`, whose fields are entries of the configuration: users, keys, limits and named encryption keys."""
+    """The item `users`, with a field for each user, access key, limit and named encryption key."""
 
     def __init__(self, store: SiteStore) -> None:
         self._directory = store.directory

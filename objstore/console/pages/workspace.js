@@ -21,6 +21,7 @@ import { overviewView } from "./overview.js";
 import { recordsView } from "./records.js";
 import { RequestError } from "./requests.js";
 import { ringsView } from "./rings.js";
+import { siteView } from "./site.js";
 import { Uploads } from "./uploads.js";
 import { usageView } from "./usage.js";
 
@@ -36,6 +37,7 @@ const PAGES = /** @type {const} */ ([
     { href: "#/cluster/usage", text: "Usage", picture: "gauge", view: usageView },
     { href: "#/cluster/activity", text: "Activity", picture: "search", view: recordsView },
     { href: "#/cluster/rings", text: "Rings", picture: "ring", view: ringsView },
+    { href: "#/cluster/site", text: "Second site", picture: "link", view: siteView },
     { href: "#/cluster/configuration", text: "Configuration", picture: "sliders", view: configurationView },
 ]);
 
