@@ -29,14 +29,15 @@ def missing_from(
         wanted = wanted[:1]
         if wanted and wanted[0].is_marker:
             return list(wanted) if held else []
-    left, missing = Counter((each.etag, each.size_bytes) for each in held), []
+    left = Counter((each.etag, each.size_bytes) for each in held)
+    missing: list[ListedObject] = []
     for version in reversed(wanted):
-        # Swift gives a large object another ETag than S3 does.
-        matches = [each for each in +left if each[1] == version.size_bytes] if "-" in version.etag else []
-        own = version.etag, version.size_bytes
-        match = own if left[own] > 0 else next((each for each in matches if "-" not in each[0]), None)
-        if match is None:
-            missing.insert(0, version)
-        else:
+        match = version.etag, version.size_bytes
+        if not left[match] and "-" in version.etag:
+            # A large object gets another ETag in Swift, and in S3 if its parts had to change.
+            match = next((each for each in +left if each[1] == version.size_bytes), match)
+        if left[match]:
             left[match] -= 1
-    return missing
+        else:
+            missing.append(version)
+    return missing[::-1]

@@ -33,7 +33,8 @@ from objstore.http.status import HTTPStatus
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
 PARTS_AT_ONCE = 4
-_T, _R = TypeVar("_T"), TypeVar("_R")
+_T = TypeVar("_T")
+_R = TypeVar("_R")
 
 
 class S3Store:

@@ -29,7 +29,8 @@ SINGLE_BYTES_MAX = 5 << 30
 CHECKSUMS = ("crc32", "crc32c", "crc64nvme", "sha1", "sha256")
 """The algorithms that most stores accept."""
 _EMPTY_MD5 = hashlib.md5(usedforsecurity=False).hexdigest()
-_T, _R = TypeVar("_T"), TypeVar("_R")
+_T = TypeVar("_T")
+_R = TypeVar("_R")
 
 
 class ConcurrentMap(Protocol):

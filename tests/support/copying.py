@@ -1,0 +1,113 @@
+"""A Source and a ledger in memory, and a relay that loses responses, for the tests of targets."""
+
+import hashlib
+import itertools
+import select
+import socket
+import socketserver
+import threading
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+
+from objstore.copying.stores import SourceUnavailable
+from objstore.copying.version import ObjectVersion, VersionKind
+from objstore.core.timestamp import Timestamp
+
+
+class MemorySource:
+    """A bucket whose methods for writing return the change that a daemon would pass on."""
+
+    def __init__(self):
+        self.stored, self.bodies = {}, {}
+        self._times = (Timestamp.from_seconds(seconds) for seconds in itertools.count(1_700_000_000))
+
+    def put(self, key, body=b"", *, parts=(), id=None, **fields):
+        time, etag = next(self._times), hashlib.md5(body).hexdigest()
+        if parts:
+            digests = b"".join(hashlib.md5(part).digest() for part in parts)
+            body, etag = b"".join(parts), f"{hashlib.md5(digests).hexdigest()}-{len(parts)}"
+        self.bodies[time] = body
+        fields = {"size_bytes": len(body), "etag": etag, "part_sizes": tuple(map(len, parts)), **fields}
+        return self.change(ObjectVersion(key, id or time.normal, time), **fields)
+
+    def mark(self, key, id=None):
+        time = next(self._times)
+        return self.change(ObjectVersion(key, id or time.normal, time, VersionKind.MARKER))
+
+    def change(self, version, **fields):
+        changed = self.stored[version.key, version.id] = replace(version, **fields)
+        return changed
+
+    def remove(self, version):
+        return self.change(ObjectVersion(version.key, version.id, next(self._times), VersionKind.REMOVAL))
+
+    def versions(self, key):
+        found = [each for each in self.stored.values() if each.key == key and each.kind is not VersionKind.REMOVAL]
+        return sorted(found, key=lambda each: each.time)
+
+    def version(self, key, version_id):
+        return self.stored.get((key, version_id))
+
+    @contextmanager
+    def open(self, version, span=None):
+        if version.time not in self.bodies:
+            raise SourceUnavailable("the body is gone")
+        body = self.bodies[version.time][slice(span.start, span.stop) if span else slice(None)]
+        yield (body[start : start + 65536] for start in range(0, len(body), 65536))
+
+
+class MemoryLedger(dict):
+    def read(self, key):
+        return self.get(key, "")
+
+    def write(self, key, text):
+        self[key] = text
+        if not text:
+            del self[key]
+
+
+class Relay(socketserver.ThreadingTCPServer):
+    """Forwards connections to `upstream` while it is entered.
+
+    is_down: Every connection is closed at its next request.
+    loses_request, loses_response: Bytes of a request. The next request with them, or its response, is lost.
+    writes: The first line of each request that is no GET or HEAD.
+    """
+
+    def __init__(self, upstream):
+        super().__init__(("127.0.0.1", 0), None)
+        self.upstream, self.url = upstream, "http://{}:{}".format(*self.server_address)
+        self.is_down = self._is_closed = False
+        self.loses_request = self.loses_response = None
+        self.writes = []
+
+    def __enter__(self):
+        threading.Thread(target=self.serve_forever, args=(0.02,)).start()
+        return self
+
+    def __exit__(self, *_):
+        self._is_closed = True
+        self.shutdown()
+        self.server_close()
+
+    def finish_request(self, request, _):
+        is_doomed = False
+        with suppress(OSError), socket.create_connection(self.upstream) as server:
+            for each in (request, server):
+                each.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            while not self._is_closed:
+                for ready in select.select([request, server], [], [], 0.02)[0]:
+                    data = ready.recv(1 << 20)
+                    if not data or self.is_down or (ready is server and is_doomed):
+                        return
+                    if ready is server:
+                        request.sendall(data)
+                        continue
+                    if self.loses_request and self.loses_request in data:
+                        self.loses_request = None
+                        return
+                    if self.loses_response and self.loses_response in data:
+                        self.loses_response, is_doomed = None, True
+                    if data.startswith((b"PUT /", b"POST /", b"DELETE /")):
+                        self.writes.append(data.partition(b" HTTP/")[0].decode())
+                    server.sendall(data)
