@@ -100,6 +100,6 @@ def approves(own: ReplicationTarget, wanted: ReplicationTarget) -> bool:
 
 
 def within(own: ReplicationTarget, wanted: ReplicationTarget) -> ReplicationTarget:
-    """Returns an account's target with the certificates, options and limit of the operator's target that approves it."""
+    """Returns an account's target with the certificates, options and limit of the target that approves it."""
     limit = min(filter(None, (own.bytes_per_s, wanted.bytes_per_s)), default=0)
     return replace(wanted, approved_by=own.name, authorities=own.authorities, options=own.options, bytes_per_s=limit)

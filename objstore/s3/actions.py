@@ -54,7 +54,10 @@ _BUCKET_ACTIONS = {
         "requestPayment": "GetBucketRequestPayment", "tagging": "GetBucketTagging",
         "uploads": "ListBucketMultipartUploads", "versioning": "GetBucketVersioning", "versions": "ListBucketVersions",
         "website": "GetBucketWebsite",
-        **{f"replication-{name}": "GetReplicationConfiguration" for name in "metrics reset-status status targets".split()},
+        **dict.fromkeys(
+            ("replication-metrics", "replication-reset-status", "replication-status", "replication-targets"),
+            "GetReplicationConfiguration",
+        ),
     },
     "HEAD": {"": "ListBucket"},
     "PUT": {

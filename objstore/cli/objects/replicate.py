@@ -1,4 +1,4 @@
-"""objstore replicate ACTION BUCKET [DESTINATION]: sets a bucket's replication rules, and shows and verifies the copy."""
+"""objstore replicate ACTION BUCKET [DESTINATION]: sets a bucket's replication rules, and checks the copy."""
 
 from __future__ import annotations
 

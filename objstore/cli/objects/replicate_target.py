@@ -23,7 +23,7 @@ EXAMPLE = """\
 example:
   export OBJSTORE_TARGET_ACCESS_KEY=copier OBJSTORE_TARGET_SECRET_KEY_FILE=secret.txt
   objstore replicate target add backup https://backup.example.com:9000 --bandwidth 50M
-  objstore replicate target add cloud aws:archive --account AUTH_photos
+  objstore replicate target add cloud aws:archive --allow AUTH_photos
   objstore replicate target set backup mc:backup       renew the credentials
   objstore replicate target list
 

@@ -23,7 +23,7 @@ export class S3Error extends RequestError {
  * @param {"GET" | "PUT" | "DELETE"} method
  * @param {string} bucket
  * @param {string} subresource such as "policy"
- * @param {{key?: string, versionId?: string, body?: string, headers?: Record<string, string>}} [more] key selects an object
+ * @param {{key?: string, versionId?: string, arn?: string, body?: string, headers?: Record<string, string>}} [more] key selects an object
  * @returns {Promise<{text: string, xml: Document | null}>}
  */
 export async function s3Request(account, method, bucket, subresource, { body, headers = {}, ...target } = {}) {

@@ -19,6 +19,7 @@ import { ADDRESS as IDENTITIES, identitiesView } from "./identities/view.js";
 import { objectsView } from "./objects.js";
 import { overviewView } from "./overview.js";
 import { recordsView } from "./records.js";
+import { targetsView } from "./replication_targets.js";
 import { RequestError } from "./requests.js";
 import { ringsView } from "./rings.js";
 import { Uploads } from "./uploads.js";
@@ -36,6 +37,7 @@ const PAGES = /** @type {const} */ ([
     { href: "#/cluster/usage", text: "Usage", picture: "gauge", view: usageView },
     { href: "#/cluster/activity", text: "Activity", picture: "search", view: recordsView },
     { href: "#/cluster/rings", text: "Rings", picture: "ring", view: ringsView },
+    { href: "#/cluster/replication", text: "Replication", picture: "copy", view: targetsView },
     { href: "#/cluster/configuration", text: "Configuration", picture: "sliders", view: configurationView },
 ]);
 

@@ -11,7 +11,6 @@ from urllib.parse import urlsplit
 
 from objstore.core.bucket_replication.rules import Destination
 
-
 OBJSTORE, S3, SWIFT = TARGET_KINDS = ("objstore", "s3", "swift")
 
 

@@ -76,7 +76,7 @@ def _set(call: AdminCall) -> Response:
         if own is not None:
             target = within(own, target)
         elif not call.is_cluster_administrator:
-            command = f"objstore replicate target add NAME {target.endpoint} --account {call.caller.account}"
+            command = f"objstore replicate target add NAME {target.endpoint} --allow {call.caller.account}"
             raise denied(f"The cluster's operator has not approved this address. The command for that is: {command}")
         target = recognized(target)
         check_destination(target, target.bucket, info)

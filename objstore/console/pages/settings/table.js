@@ -11,6 +11,7 @@ import * as objectLock from "./object_lock.js";
 import * as policy from "./policy.js";
 import * as publicAccess from "./public_access.js";
 import * as quota from "./quota.js";
+import * as replication from "./replication.js";
 import * as sharing from "./sharing.js";
 import * as tags from "./tags.js";
 import * as versioning from "./versioning.js";
@@ -36,6 +37,7 @@ const FEATURES = {
     Lifecycle: lifecycle,
     Encryption: encryption,
     Events: events,
+    Replication: replication,
     Website: website,
     Quota: quota,
     Tags: tags,
