@@ -99,9 +99,10 @@ class SiteGuard:
 
 def _is_for_iam(environ: Environ) -> bool:
     """Returns whether a request is one of IAM or STS, which use POST for everything. Both sites accept them."""
+    path, query = environ["PATH_INFO"], environ.get("QUERY_STRING", "")
     is_form = environ.get("CONTENT_TYPE", "").startswith("application/x-www-form-urlencoded")
-    is_at_root = environ["REQUEST_METHOD"] == "POST" and environ["PATH_INFO"] == "/"
-    return is_at_root and is_form and not environ.get("QUERY_STRING")
+    has_token = query in ("iam", "iam=") and path.startswith("/v1/") and path.count("/") == 2
+    return environ["REQUEST_METHOD"] == "POST" and is_form and (has_token or (path == "/" and not query))
 
 
 def _refusal(environ: Environ, pairing: SitePairing) -> Response:

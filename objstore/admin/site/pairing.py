@@ -28,8 +28,8 @@ from objstore.wire.identity import cluster_id
 
 INVITATION_S = 3600
 _INVENTORY_S, _JOIN_S = 600.0, 180.0
-_OWNER = "tempauth." + option_for(*CLUSTER_OWNER.split(":"))
-"""Every cluster has this user. The joining one takes the other's."""
+_GENERATED = {f"tempauth.{option_for(*user.split(':'))}" for user in (CLUSTER_OWNER, "admin:admin", "cluster:admin")}
+"""Every new cluster has these users. The joining one takes the other's."""
 _NAMES_SHOWN = 20
 
 
@@ -180,7 +180,9 @@ def _inventory(store: SiteStore) -> dict[str, str]:
     """Returns a digest of what each name of a user or a bucket stands for."""
     lines, iam, buckets = ConfigurationItem(store).read("", {}), IamItems(store), BucketItems(store)
     found: dict[str, object] = {
-        name.partition(".")[2]: text for name, text in lines.items() if name != _OWNER and not is_limit_entry(name)
+        name.partition(".")[2]: text
+        for name, text in lines.items()
+        if name not in _GENERATED and not is_limit_entry(name)
     }
     for name in iam.names():
         for field, value in (iam.read(name, {}) or {}).items():

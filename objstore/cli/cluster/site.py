@@ -94,7 +94,7 @@ def _lines(action: str, result: Mapping[str, Any]) -> Iterator[str]:
         return
     yield f"Site:     {result['text']}"
     if action == "join":
-        yield "The keys of the active site's owner replace those of this cluster's owner."
+        yield "The users admin:owner, admin:admin and cluster:admin get the keys that they have at the active site."
     if action == "status" and "recovery_point" in result:
         yield f"Copy:     {result['recovery_point']}"
         for title, name in (("Behind:", "behind"), ("Problem:", "problems"), ("Note:", "notes")):

@@ -33,11 +33,11 @@ export function siteView(administration) {
         const isUnpaired = site.role === "" || site.role === "inviting";
         const canTakeOver = site.role === "standby" || site.role === "paused";
         const buttons = [
-            isUnpaired && button("Add a standby", () => pair("token", "Add a standby")),
-            isUnpaired && button("Become a standby", () => pair("join", "Become a standby")),
+            isUnpaired && button("Add a standby", () => pair("token", "Create token")),
+            isUnpaired && button("Become a standby", () => pair("join", "Join")),
             canTakeOver && button("Fail over to this site", failOver),
             canTakeOver && site.is_primary && button("Fail back to this site", () => ask("failback", "Fail back", [paragraph(PLANNED)])),
-            site.role !== "" && button("Unpair", () => ask("unpair", "Unpair", [paragraph("Both clusters keep their data and keys, accept writes, and stop following each other.")])),
+            site.role !== "" && button("Unpair", () => ask("unpair", "End the pairing", [paragraph("Both clusters keep their data and keys, accept writes, and stop following each other.")])),
         ];
         replaceContent(content, [
             element("h2", {}, sentence(site.text)),
@@ -59,7 +59,7 @@ export function siteView(administration) {
         if (action === "token") {
             return ask(action, title, fields, () => ({ url: url.value }));
         }
-        const note = paragraph("The keys of the active site's owner replace those of this cluster's owner.");
+        const note = paragraph("The users admin:owner, admin:admin and cluster:admin get the keys that they have at the active site.");
         return ask(action, title, [element("label", {}, "Token", token), ...fields, note], () => ({ url: url.value, token: token.value.trim() }));
     }
 

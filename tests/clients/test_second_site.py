@@ -1,0 +1,277 @@
+"""`objstore site` with two running clusters. See doc/operations/second-site.md."""
+
+import json
+import os
+import re
+import subprocess
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from objstore.admin.site.store import read_pairing
+from tests.clients.tools import python_with
+from tests.support.cluster import objstore
+from tests.support.importing import history, ok, put_parts, put_setting
+from tests.support.machines import Machines
+from tests.support.sites import (
+    caught_up,
+    default_key,
+    eventually,
+    iam,
+    pair,
+    refused,
+    s3,
+    site_status,
+    small_cluster,
+    succeeds,
+    token_of,
+)
+
+pytestmark = pytest.mark.long
+VERSIONING = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+PUBLIC = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::plain/*"}
+SETTINGS = {
+    "policy": json.dumps({"Version": "2012-10-17", "Statement": [PUBLIC]}),
+    "tagging": "<Tagging><TagSet><Tag><Key>team</Key><Value>blue</Value></Tag></TagSet></Tagging>",
+    "cors": "<CORSConfiguration><CORSRule><AllowedMethod>GET</AllowedMethod><AllowedOrigin>*</AllowedOrigin>"
+    "</CORSRule></CORSConfiguration>",
+    "lifecycle": "<LifecycleConfiguration><Rule><ID>r</ID><Status>Enabled</Status><Filter><Prefix>x</Prefix></Filter>"
+    "<Expiration><Days>9</Days></Expiration></Rule></LifecycleConfiguration>",
+    "website": "<WebsiteConfiguration><IndexDocument><Suffix>i.html</Suffix></IndexDocument></WebsiteConfiguration>",
+    "encryption": "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault><SSEAlgorithm>AES256"
+    "</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>",
+}
+
+
+@pytest.fixture
+def sites(tmp_path):
+    with small_cluster(tmp_path / "first") as first, small_cluster(tmp_path / "second", policies=["own:1"]) as second:
+        yield first, second
+        first.assert_no_traceback()
+        second.assert_no_traceback()
+
+
+def new_key(cluster, user="admin:admin"):
+    made = json.loads(succeeds("user", "add-key", cluster, user, "--json", "--secrets"))
+    return made["id"], made["secret"]
+
+
+def new_iam_key(cluster, user):
+    iam(cluster, "CreateUser", UserName=user)
+    iam(cluster, "AttachUserPolicy", UserName=user, PolicyArn="arn:aws:iam::aws:policy/AmazonS3FullAccess")
+    text = iam(cluster, "CreateAccessKey", UserName=user)
+    return tuple(re.search(f"<{name}>(.*?)<", text)[1] for name in ("AccessKeyId", "SecretAccessKey"))
+
+
+def accepted(cluster, *keys):
+    return [s3(cluster, key).get("/").status == 200 for key in keys]
+
+
+def settings_of(client, bucket):
+    answers = {name: client.ask("GET", f"/{bucket}?{name}") for name in (*SETTINGS, "acl", "versioning", "object-lock")}
+    return {name: answer.body if answer.status == 200 else answer.status for name, answer in answers.items()}
+
+
+def buckets_of(client):
+    return ok(client.get("/")).texts("Buckets/Bucket/Name")
+
+
+def test_buckets_settings_and_keys_follow_and_so_do_their_removals(sites):
+    first, second = sites
+    key = default_key(first)
+    here, there = s3(first, key), s3(second, key)
+    for bucket in ("plain", "gone", "again"):
+        ok(here.put(f"/{bucket}"))
+        ok(here.put(f"/{bucket}/old", b"old"))
+    for name, text in SETTINGS.items():
+        put_setting(here, f"/plain?{name}", text)
+    succeeds("config", "add-key", first, "payroll")
+    pair(first, second)
+    ok(here.put("/locked", b"", {"x-amz-bucket-object-lock-enabled": "true"}))
+    ok(here.put("/locked/held", b"held", {"x-amz-object-lock-legal-hold": "ON", "x-amz-checksum-crc32": "El2I0Q=="}))
+    put_parts(here, "/gone/parts", [b"last"])
+    kms = {"x-amz-server-side-encryption": "aws:kms", "x-amz-server-side-encryption-aws-kms-key-id": "payroll"}
+    ok(here.put("/plain/sealed", b"salaries", kms))
+    succeeds("user", "add", first, "other:bob", "--key", "a-long-key", "--group", ".admin")
+    assert first.request("PUT", "/Swift only", headers={"X-Container-Meta-Colour": "red"}, user="other:bob")[0] == 201
+    assert first.request("PUT", "/Swift only/o", b"swift", user="other:bob")[0] == 201
+    assert first.request("POST", headers={"X-Account-Meta-Temp-Url-Key": "k"}, user="other:bob")[0] == 204
+    keys = new_key(first), new_iam_key(first, "ann"), default_key(first, "other:bob")
+    caught_up(second, first)
+
+    assert accepted(second, *keys) == [True] * 3
+    assert accepted(first, default_key(second)) == [True]
+    for bucket in buckets_of(here):
+        assert settings_of(there, bucket) == settings_of(here, bucket)
+        assert history(there, bucket, has_ids=True) == history(here, bucket, has_ids=True)
+    assert second.raw_request("GET", "/plain/old")[2] == b"old"
+    assert second.request("GET", "/Swift only/o", user="other:bob")[2] == b"swift"
+    assert second.request("HEAD", "/Swift only", user="other:bob")[1]["x-container-meta-colour"] == "red"
+    assert second.request("HEAD", user="other:bob")[1]["x-account-meta-temp-url-key"] == "k"
+    refusal = there.put("/plain/new", b"x")
+    assert (refusal.status, b"StandbySite" in refusal.body, first.endpoint.encode() in refusal.body) == (
+        403,
+        True,
+        True,
+    )
+    assert second.request("DELETE", "/plain/old")[0] == 403
+    assert "this site is the standby of" in objstore("status", second.directory.root)[1]
+
+    # The objects' deletions have no time to travel before their buckets are gone.
+    for target in ("/gone/old", "/gone/parts", "/gone", "/again/old", "/again", "/plain?policy", "/plain?replication"):
+        ok(here.ask("DELETE", target))
+    for target in ("/again", "/again/new", "/plain/later"):
+        ok(here.put(target))
+    succeeds("user", "revoke-key", first, keys[0][0])
+    iam(first, "DeleteAccessKey", UserName="ann", AccessKeyId=keys[1][0])
+    succeeds("user", "remove", first, "other:bob")
+    caught_up(second, first)
+    assert accepted(second, *keys) == accepted(first, *keys) == [False] * 3
+    assert buckets_of(there) == buckets_of(here) == ["again", "locked", "plain"]
+    assert ok(there.get("/again")).texts("Contents/Key") == ok(here.get("/again")).texts("Contents/Key") == ["new"]
+    assert (second.raw_request("GET", "/plain/old")[0], there.get("/plain/later").status) == (403, 200)
+
+    succeeds("site", "unpair", second)
+    eventually(lambda: site_status(first)["role"] == site_status(second)["role"] == "", "both are unpaired", *sites)
+    ok(there.put("/plain/own", b"x"))
+    assert there.get("/plain/old").body == here.get("/plain/old").body == b"old"
+
+
+def test_pairing_is_refused_with_itself_with_different_namesakes_and_with_a_used_token(sites, tmp_path):
+    first, second = sites
+    for cluster in sites:
+        assert cluster.request("PUT", "/both")[0] == 201
+        succeeds("user", "add", cluster, "other:bob", "--key", f"key-of-{cluster.address[1]}")
+    assert "unencrypted" in refused("token", first, "--url", "http://first.example.com")
+    assert "expected the endpoint" in refused("token", first, "--url", "https://first.example.com/path")
+    replaced, token = token_of(first), token_of(first)
+    assert "from this cluster" in refused("join", first, token)
+    assert "does not know this pairing or token" in refused("join", second, replaced)
+    assert "bucket AUTH_admin/both, user_other_bob;" in refused("join", second, token)
+    assert second.request("DELETE", "/both")[0] == 204
+    succeeds("user", "remove", second, "other:bob")
+    assert "does not know" in refused("join", second, token, "--url", first.endpoint)
+    succeeds("site", "join", second, token)
+    assert "already active" in refused("failover", first)
+    assert "returns to the primary" in refused("failback", second)
+    assert first.raw_request("POST", "/.objstore-site", b"guess")[0] == 403
+    forged = {"X-Objstore-Site": "1 00"}
+    assert second.raw_request("GET", "/v1/AUTH_admin/both?objstore-replicas", headers=forged)[0] == 403
+    secret = read_pairing(first.directory).secret
+    assert secret not in first.logs() + succeeds("config", "diff", first) + json.dumps(site_status(first))
+    with small_cluster(tmp_path / "third") as third:
+        assert "does not know" in refused("join", third, token)
+
+
+@contextmanager
+def writers(key, sites, log):
+    environ = {"PATH": os.environ["PATH"], "AWS_EC2_METADATA_DISABLED": "true", "AWS_DEFAULT_REGION": "us-east-1"}
+    environ |= {"AWS_ACCESS_KEY_ID": key[0], "AWS_SECRET_ACCESS_KEY": key[1], "HOME": str(log.parent)}
+    command = [python_with("s3"), Path(__file__).with_name("site_writers.py"), *(each.endpoint for each in sites)]
+
+    def wait_for_writes():
+        wanted = log.read_text().count('"put"') + 20
+        eventually(lambda: log.read_text().count('"put"') >= wanted, "writes are acknowledged", *sites)
+
+    with log.open("w") as output, subprocess.Popen(command, stdin=subprocess.PIPE, stdout=output, env=environ):
+        yield wait_for_writes
+
+
+def assert_has_all(client, steps):
+    doomed = {key for action, _, key, _, _ in steps if action == "deleting"}
+    for action, bucket, key, body, version in steps:
+        if action == "put" and version:
+            assert ok(client.get(f"/{bucket}/{key}", versionId=version)).body.decode() == body
+        if action == "put" and key not in doomed:
+            assert ok(client.get(f"/{bucket}/{key}")).body.decode() >= body
+        if action == "deleted":
+            assert client.get(f"/{bucket}/{key}").status == 404, key
+
+
+def test_failover_and_failback_under_load_lose_no_acknowledged_write_setting_or_key(sites, tmp_path):
+    first, second = sites
+    key, log = default_key(first), tmp_path / "acknowledged"
+    here, there = s3(first, key), s3(second, key)
+    pair(first, second)
+    for bucket in ("plain", "versions", "dropped", "disputed"):
+        ok(here.put(f"/{bucket}"))
+    put_setting(here, "/versions?versioning", VERSIONING)
+    put_setting(here, "/plain?policy", SETTINGS["policy"])
+    revoked = [new_key(first), new_key(first), new_iam_key(first, "ann")]
+
+    def steps():
+        return [json.loads(line) for line in log.read_text().split("\n")[:-1]]
+
+    with writers(key, sites, log) as wait_for_writes:
+        wait_for_writes()
+        before = [step for step in steps() if step[0] == "put" and step[4]]
+        caught_up(second, first)
+        # The first site makes changes that only it has, and dies.
+        second.stop()
+        wait_for_writes()
+        ok(here.ask("DELETE", "/plain?policy"))
+        for target in ("/only-first", "/only-first/o", "/disputed/late"):
+            ok(here.put(target))
+        succeeds("user", "revoke-key", first, revoked[0][0])
+        iam(first, "DeleteAccessKey", UserName="ann", AccessKeyId=revoked[2][0])
+        added = [new_iam_key(first, "early")]
+        first.crash()
+        second.start()
+
+        assert "nothing was switched" in refused("failover", second)
+        assert "may be missing here until it returns" in succeeds("site", "failover", second, "--force")
+        for _, bucket, name, body, version in before:
+            assert ok(there.get(f"/{bucket}/{name}", versionId=version)).body.decode() == body
+        wait_for_writes()
+        put_setting(there, "/plain?tagging", SETTINGS["tagging"])
+        ok(there.put("/only-second"))
+        for target in ("/dropped", "/disputed"):
+            ok(there.ask("DELETE", target))
+        succeeds("user", "revoke-key", second, revoked[1][0])
+        added += [new_key(second), new_iam_key(second, "late")]
+
+        first.start()
+        assert here.put("/plain/split", b"brain").status in (403, 503)
+        eventually(lambda: site_status(first)["role"] == "standby", "the first site has stepped down", *sites)
+        wait_for_writes()
+        before = steps()
+        succeeds("site", "failback", first)
+        assert there.put("/plain/split", b"brain").status in (403, 503)
+        assert_has_all(here, [step for step in before if step[0] == "put" and step[4]])
+        wait_for_writes()
+    caught_up(second, first)
+
+    for cluster, client in ((first, here), (second, there)):
+        assert_has_all(client, steps())
+        assert accepted(cluster, *revoked, *added) == [False] * 3 + [True] * 3
+        assert buckets_of(client) == ["disputed", "only-first", "only-second", "plain", "versions"]
+        assert client.get("/only-first/o").status == client.get("/disputed/late").status == 200
+        assert (client.ask("GET", "/plain?policy").status, client.ask("GET", "/plain?tagging").status) == (404, 200)
+    assert history(here, "versions", has_ids=True) == history(there, "versions", has_ids=True)
+
+
+def test_an_empty_replacement_with_two_nodes_is_refilled_over_tls_and_takes_over(sites, tmp_path):
+    first, second = sites
+    key = default_key(first)
+    ok(s3(first, key).put("/plain"))
+    ok(s3(first, key).put("/plain/o", b"kept"))
+    keys = key, new_iam_key(first, "ann")
+    pair(first, second)
+    caught_up(second, first)
+    first.crash()
+    succeeds("site", "failover", second, "--force")
+    assert "run objstore site unpair there too" in succeeds("site", "unpair", second)
+    eventually(lambda: site_status(second)["role"] == "", "the pairing has ended", second)
+    second.stop()
+    second.start("--tls-self-signed")
+    with Machines(tmp_path / "third") as machines:
+        nodes = machines.add(), machines.add()
+        machines.wait_for_rings()
+        pair(second, nodes[1])
+        caught_up(nodes[0], second)
+        assert [s3(node, each).get("/plain/o").body for node in nodes for each in keys] == [b"kept"] * 4
+        assert [s3(node, key).put("/plain/new").status for node in nodes] == [403, 403]
+        succeeds("site", "failover", nodes[0])
+        assert [s3(node, key).put("/plain/new").status for node in nodes] == [200, 200]
+        caught_up(second, nodes[0])
