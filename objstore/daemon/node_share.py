@@ -33,8 +33,12 @@ def predecessors(key: str, me: str, members: Collection[str]) -> list[str]:
     """
     if me not in members:
         return []
-    order = sorted(set(members), key=lambda member: _weight(key, member), reverse=True)
+    order = rendezvous_order(key, members)
     return order[: order.index(me)]
+
+
+def rendezvous_order(key: str, members: Iterable[str]) -> list[str]:
+    return sorted(set(members), key=lambda member: _weight(key, member), reverse=True)
 
 
 def belongs_to_process(container: str, entry: str, process: int, processes: int) -> bool:

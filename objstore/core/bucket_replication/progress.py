@@ -118,12 +118,15 @@ class BacklogEntry:
 
     point_s: The recovery point that the entry does not spoil.
     reason: Why it has failed, or "" if it is only waiting.
+    due_s: The time of the next attempt.
     serial: The timestamp of its row, in ticks.
     """
 
     nomination: Nomination
     point_s: float | None
     reason: str = ""
+    attempts: int = 0
+    due_s: float = 0.0
     serial: int = 0
 
 

@@ -4,9 +4,10 @@ A deletion is kept as a row or as an empty value, so that it reaches every repli
 replicator calls reclaim() with an age at which every replica has received it (replication/horizon.py). If one node
 reclaimed a deletion that another never received, the deleted object would reappear.
 
-An entry is reclaimed only because of its own timestamp, and a row only after bucket replication has passed it. Rows are removed in pages, with one transaction for each page
-that has old rows. A database is therefore never locked for long, and is only read if there is nothing to remove. The
-next run continues the work of an interrupted one. See doc/formats/databases.md.
+An entry is reclaimed only because of its own timestamp, and a row only after bucket replication has passed it. Rows are
+removed in pages, with one transaction for each page that has old rows. A database is therefore never locked for long,
+and is only read if there is nothing to remove. The next run continues the work of an interrupted one. See
+doc/formats/databases.md.
 """
 
 from __future__ import annotations
@@ -120,13 +121,13 @@ def _keeps_tombstones(database: Database) -> bool:
 
 def _page(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs, after: str, rows: int) -> _Page:
     """Reads the next page of tombstones by name. The rows of one name, one for each policy, belong to the same page."""
-    table, _ = _ROWS[datadir]
+    table, is_old = _ROWS[datadir][0], _is_old(connection, datadir)
     found = connection.execute(
-        f"SELECT name, {_is_old(connection, datadir)} FROM {table} WHERE deleted = 1 AND name > ? ORDER BY name LIMIT ?",
+        f"SELECT name, {is_old} FROM {table} WHERE deleted = 1 AND name > ? ORDER BY name LIMIT ?",
         (cutoffs.deleted.internal, after, rows),
     ).fetchall()
     last = found[-1][0] if len(found) == rows else None
-    return _Page(after, last, any(is_old for _, is_old in found))
+    return _Page(after, last, any(is_due for _, is_due in found))
 
 
 def _purge(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs, page: _Page) -> int:

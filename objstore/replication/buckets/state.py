@@ -94,7 +94,7 @@ class ReplicationState:
     # The registry
 
     def flows(self, account: str = "", bucket: str = "") -> list[ReplicationFlow]:
-        """Returns the flows of one bucket, or all. Of two with the same destination, the later one replaces the other."""
+        """Returns the flows of one bucket, or all. A later one replaces those with its destination."""
         prefix = f"flow/{account}/{bucket}/" if account else "flow/"
         return [_value(ReplicationFlow, content) for _, content in self._rows(_REGISTRY, prefix)]
 

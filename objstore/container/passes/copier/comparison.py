@@ -1,0 +1,118 @@
+"""Compares the listing of a bucket with that of a destination, and nominates the versions that the destination lacks.
+
+The first copy, a resync, the periodic repair and a verification are all this comparison. It nominates only what the
+source lists, so it deletes nothing, and a nomination is read again before it is sent, so it revives nothing.
+"""
+
+from __future__ import annotations
+
+import math
+import os.path
+from collections.abc import Iterator
+from dataclasses import replace
+from heapq import merge
+from itertools import groupby, islice
+from urllib.parse import urlencode
+
+from objstore.authz.operation import S3Request
+from objstore.container.passes.copier.sender import FlowSender
+from objstore.copying.comparison import missing_from
+from objstore.copying.version import MARKER, ListedObject, listed_ticks
+from objstore.core.bucket_replication.progress import Nomination, ReplicationFlow
+from objstore.core.bucket_replication.rules import BucketChange, ChangeKind, ReplicationRules
+from objstore.core.bucket_replication.status import BucketComparison
+from objstore.core.listing import WRITE_TIMES
+from objstore.core.row_etag import etag_of_row
+from objstore.core.timestamp import TICKS_PER_SECOND
+from objstore.core.version_names import EXPIRED_PARAMETER, NULL, is_deleted
+from objstore.http.wsgi.environ import S3_REQUEST
+from objstore.http.wsgi.internal_client import InternalClient, rows_of
+from objstore.runtime.concurrency.bounded_map import bounded_map
+
+PAGE_KEYS = 1000
+MISSING_SHOWN = 100
+_READS_AT_ONCE = 8
+
+
+class ComparisonRun:
+    """A comparison that continues after state.marker. It raises ClientError or ListingFailed, and cannot go on then.
+
+    is_resync: Every version counts as new, so that existing objects and replicas are wanted too.
+    before_s: Later versions are left out, because their rows are still being followed.
+    """
+
+    def __init__(
+        self,
+        client: InternalClient,
+        sender: FlowSender,
+        flow: ReplicationFlow,
+        rules: ReplicationRules,
+        state: BucketComparison,
+        *,
+        is_resync: bool = False,
+        before_s: float = math.inf,
+    ) -> None:
+        self.state = state
+        self._sender, self._rules, self._is_resync, self._before_s = sender, rules, is_resync, before_s
+        prefix, target = os.path.commonprefix([rule.prefix or "" for rule in rules.enabled]), sender.target()[1]
+        self._facts = target.check()
+        own = ((each, True) for each in listed_versions(client, flow, prefix, state.marker))
+        held = ((each, False) for each in target.listing(prefix, state.marker))
+        self._keys = groupby(merge(own, held, key=_key_of), _key_of)
+
+    def next_page(self, now_s: float) -> list[Nomination]:
+        """Compares the next keys, updates `state`, and returns what is missing."""
+        state, candidates, key_count, checked, extra, key = self.state, [], 0, 0, 0, self.state.marker
+        for key, group in islice(self._keys, PAGE_KEYS):
+            listed = list(group)
+            own = [each for each, is_own in listed if is_own]
+            key_count, checked, extra = key_count + 1, checked + len(own), extra + (not own)
+            if wanted := list(filter(self._may_be_wanted, own)):
+                lacking = missing_from([each for each, is_own in listed if not is_own], wanted, self._facts)
+                candidates += [Nomination(key, each.id, each.size_bytes, is_new=self._is_resync) for each in lacking]
+        ended_s = now_s if key_count < PAGE_KEYS else None
+        checked, extra = state.checked_count + checked, state.extra_count + extra
+        self.state = replace(state, marker=key, checked_count=checked, extra_count=extra, ended_s=ended_s)
+        return candidates
+
+    def confirmed(self, candidates: list[Nomination]) -> list[Nomination]:
+        """Returns the candidates that the rules want. Only a read shows the tags, and whether a version is a replica."""
+        are_wanted = bounded_map(_READS_AT_ONCE, lambda each: self._sender.is_wanted(self._rules, each), candidates)
+        return [each for each, is_wanted in zip(candidates, are_wanted, strict=True) if is_wanted]
+
+    def count_missing(self, missing: list[Nomination]) -> None:
+        state = self.state
+        self.state = replace(
+            state,
+            missing_count=state.missing_count + len(missing),
+            missing_bytes=state.missing_bytes + sum(each.size_bytes for each in missing),
+            missing=(*state.missing, *((each.key, each.version_id) for each in missing))[:MISSING_SHOWN],
+        )
+
+    def _may_be_wanted(self, version: ListedObject) -> bool:
+        at_s, kind = version.ticks / TICKS_PER_SECOND, ChangeKind.MARKER if version.is_marker else ChangeKind.VERSION
+        change = BucketChange(kind, version.key, math.inf if self._is_resync else at_s)
+        return at_s < self._before_s and any(
+            rule.matches(change._replace(tags=dict(rule.tags))) and rule.copies(change) for rule in self._rules.enabled
+        )
+
+
+def listed_versions(client: InternalClient, flow: ReplicationFlow, prefix: str, after: str) -> Iterator[ListedObject]:
+    """Yields the versions of the keys after `after` as S3 lists them, without the markers of lifecycle rules."""
+    path, position = f"/v1/{flow.account}/{flow.bucket}", ""
+    facts = {S3_REQUEST: S3Request("s3:ListBucketVersions", (), flow.bucket, None, {}, {}, "", False, {})}
+    while True:
+        query = {"format": "json", "prefix": prefix, "marker": after, "version_marker": position, WRITE_TIMES: "true"}
+        rows = rows_of(client.request("GET", path, query=f"versions&{urlencode(query)}", facts=facts), path)
+        if not rows:
+            return
+        for row in rows:
+            after, position = row["name"], row.get("position", row["version_id"])
+            if EXPIRED_PARAMETER not in row["content_type"]:
+                etag = MARKER if is_deleted(row["content_type"]) else etag_of_row(row)
+                ticks = listed_ticks(row.get("written", position), row["last_modified"])
+                yield ListedObject(after, row["version_id"] or NULL, etag, row["bytes"], ticks, row["is_latest"])
+
+
+def _key_of(item: tuple[ListedObject, bool]) -> str:
+    return item[0].key

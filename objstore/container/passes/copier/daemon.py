@@ -1,0 +1,153 @@
+"""The Pass of the container-copier daemon. A pass only looks for flows and reports on them; node.py does the work."""
+
+from __future__ import annotations
+
+import logging
+import math
+import os
+import socket
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+
+from objstore.config.settings import reads
+from objstore.container.passes.copier.node import CopierNode, FlowWorker
+from objstore.container.passes.copier.settings import ContainerCopierSettings
+from objstore.copying.stores import KeyLedger, Target
+from objstore.copying.targets import open_target
+from objstore.core.bucket_replication.progress import ReplicationFlow
+from objstore.core.bucket_replication.status import DestinationStatus
+from objstore.core.bucket_replication.targets import ReplicationTarget
+from objstore.core.hashing import HashSecrets
+from objstore.daemon.context import DaemonContext
+from objstore.daemon.node_share import member, members_of, own_member
+from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
+from objstore.daemon.replication_lags import REPLICATED_BUCKETS, ReplicationLag
+from objstore.db.location import CONTAINERS, Location
+from objstore.http.wsgi.internal_client import InternalClient
+from objstore.object_layer.replicas.source import SOURCE_FILTERS
+from objstore.replication.buckets.state import ReplicationUnavailable
+from objstore.ring.model import Ring
+from objstore.ring.reload import ReloadingRing
+from objstore.runtime import green
+from objstore.runtime.clock import Clock
+from objstore.runtime.net.interfaces import local_addresses
+
+COORDINATE_S = 2.0
+"""The time between two readings of the registry, while there are flows."""
+_log = logging.getLogger("objstore.container-copier")
+
+
+def connect(target: ReplicationTarget, flow: ReplicationFlow, ledger: KeyLedger) -> Target:
+    return open_target(target, flow.target_bucket, ledger)
+
+
+@dataclass(frozen=True, slots=True)
+class RingPlaces:
+    """The BucketPlaces of the node with this name, whose drives are under `root`."""
+
+    name: str
+    root: str
+    ring: Callable[[], Ring]
+    secrets: HashSecrets
+
+    def nodes(self, flow: ReplicationFlow) -> Collection[str]:
+        return self._replicas(flow)
+
+    def signature(self, flow: ReplicationFlow) -> object:
+        found, location = [], self._replicas(flow).get(self.name)
+        for path in (location.new_path, location.pending_path) if location else ():
+            with suppress(OSError):
+                found.append(os.stat(path).st_mtime_ns)
+        return found
+
+    def _replicas(self, flow: ReplicationFlow) -> dict[str, Location]:
+        ring, digest = self.ring(), self.secrets.digest(flow.account, flow.bucket)
+        partition = ring.partition(digest)
+        return {
+            member(*node.replication_address): Location(f"{self.root}/{node.name}", CONTAINERS, str(partition), digest.hex())
+            for node in ring.primaries(partition)
+        }
+
+
+@dataclass(slots=True)
+class ContainerCopier:
+    """The Pass of objstore-container-copier. `build` creates the node, on the event loop."""
+
+    settings: ContainerCopierSettings
+    build: Callable[[], CopierNode]
+    clock: Clock
+    name: str = "container-copier"
+    _node: CopierNode | None = field(default=None, init=False)
+    _coordinating: green.Task | None = field(default=None, init=False)
+    _lags: list[ReplicationLag] = field(default_factory=list, init=False)
+    _has_reported: bool = field(default=True, init=False)
+
+    def jobs(self, scope: PassScope) -> Iterator[PassJob]:
+        yield PassJob("buckets", "")
+
+    def run(self, job: PassJob) -> Counts:
+        # A pass that counts only failures would be retried with a growing delay.
+        counts = Counter({"checks": 1})
+        node = self._node = self._node or self.build()
+        try:
+            if (self._coordinating is None or self._coordinating.is_done) and node.coordinate():
+                self._coordinating = green.spawn(self._coordinate, node)
+                self._await_rest(node)
+            leading = [worker for worker in node.workers.values() if worker.upkeep and not worker.is_replaced]
+            self._lags = [self._lag(each) for each in leading if each.copier.rules and each.copier.rules.rules]
+        except ReplicationUnavailable as error:
+            _log.warning("problem=%r: the state of replication cannot be read; will retry", str(error))
+            counts[FAILURES] += 1
+        counts.update(node.context.counts)
+        node.context.counts.clear()
+        return +counts
+
+    def finished(self, report: PassReport) -> Mapping[str, object]:
+        """Returns the lags of this node's flows, for metrics and `objstore status`."""
+        is_needed, self._has_reported = bool(self._lags) or self._has_reported, bool(self._lags)
+        return {REPLICATED_BUCKETS: [each._asdict() for each in self._lags]} if is_needed else {}
+
+    def _coordinate(self, node: CopierNode) -> None:
+        """Runs while there are flows. After a failure, the next pass starts it again."""
+        with suppress(ReplicationUnavailable):
+            while True:
+                green.sleep(min(COORDINATE_S, self.settings.takeover_time / 5))
+                if not node.coordinate():
+                    return
+
+    def _await_rest(self, node: CopierNode) -> None:
+        """With --once there is no later pass, so new flows get one interval to catch up."""
+        until_s = self.clock.monotonic() + self.settings.interval
+        while self.clock.monotonic() < until_s and not all(each.is_at_rest for each in node.workers.values()):
+            green.sleep(0.1)
+
+    def _lag(self, worker: FlowWorker) -> ReplicationLag:
+        flow = worker.copier.flow
+        status = DestinationStatus(flow.destination) if worker.is_at_rest else worker.copier.replication.status_of(flow)
+        return ReplicationLag(
+            f"{flow.account}/{flow.bucket}",
+            str(flow.destination),
+            status.pending_count,
+            status.pending_bytes,
+            status.failed_count,
+            0.0 if status.is_paused else status.behind_s,
+            status.error or next((each.reason for each in status.failures), ""),
+            self.clock.now().seconds,
+        )
+
+
+@reads(ContainerCopierSettings)
+def factory(context: DaemonContext[ContainerCopierSettings]) -> ContainerCopier:
+    """Creates the pass. Raises ConfigError."""
+    settings, cluster, (ip, port) = context.settings, context.cluster, context.address
+    ring = ReloadingRing(cluster.swift_dir / "container.ring.gz")
+    pipeline = context.pipeline(settings.internal_client_conf_path, SOURCE_FILTERS, decrypts=True)
+
+    def build() -> CopierNode:
+        name = own_member(members_of(ring.current), local_addresses(ip), port) or f"{socket.gethostname()}:{port}"
+        places = RingPlaces(name, context.devices.root, lambda: ring.current, cluster.secrets)
+        return CopierNode(name, settings, InternalClient(pipeline, "objstore container-copier"), connect, places)
+
+    return ContainerCopier(settings, build, context.clock)

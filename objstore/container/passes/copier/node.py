@@ -1,0 +1,220 @@
+"""Divides the flows among the nodes, and runs this node's share.
+
+Each node keeps a heartbeat in the registry, with the lanes on which it works. A node is alive while its heartbeat
+changes, which needs no agreement between clocks. One node has all lanes of a flow, so that a quiet bucket is polled
+only once. If that node falls behind, it calls the flow busy, and all nodes take a share. A lane is taken only when no
+living node has it. If two nodes have one nevertheless, the destination only receives duplicates.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import replace
+from functools import partial, reduce
+from operator import or_
+from typing import Protocol
+
+from objstore.container.passes.copier.flow import HINT_S, OUTAGE_RETRY_MAX_S, OUTAGES, FlowCopier
+from objstore.container.passes.copier.sender import Connect, CopierContext
+from objstore.container.passes.copier.settings import ContainerCopierSettings
+from objstore.container.passes.copier.upkeep import FlowUpkeep
+from objstore.core.bucket_replication.progress import CopierHeartbeat, ReplicationFlow
+from objstore.core.bucket_replication.targets import ReplicationTarget
+from objstore.daemon.node_share import rendezvous_order
+from objstore.daemon.pace import Pacer
+from objstore.daemon.pass_ import FAILURES
+from objstore.http.wsgi.internal_client import InternalClient
+from objstore.replication.buckets.service import replication_of
+from objstore.runtime import green
+from objstore.wire.row_feed import ALL_LANES, LANES
+
+SHARE_AFTER_S = 5.0
+"""A node that has been behind for this long calls its flow busy. A handover takes a few seconds."""
+_log = logging.getLogger("objstore.container-copier")
+
+
+class BucketPlaces(Protocol):
+    """Where the databases of buckets are. A node that has a replica notices a change without a request."""
+
+    def nodes(self, flow: ReplicationFlow) -> Collection[str]:
+        """Returns the nodes that have a replica."""
+
+    def signature(self, flow: ReplicationFlow) -> object:
+        """Returns a value that changes with this node's replica. It does not wait."""
+
+
+def lanes_of(node: str, order: Sequence[str], *, is_shared: bool) -> int:
+    """Returns the lanes that a node should have."""
+    index, count = order.index(node), len(order) if is_shared else 1
+    return sum(1 << lane for lane in range(LANES) if lane * count // LANES == index)
+
+
+class FlowWorker:
+    """The steps of one flow on this node. Each of them returns the seconds to pause."""
+
+    def __init__(self, copier: FlowCopier) -> None:
+        self.copier = copier
+        self.is_replaced = False
+        self.upkeep: FlowUpkeep | None = None
+        self.tasks: list[green.Task] = []
+        self._has_upkeep = True
+
+    @property
+    def is_at_rest(self) -> bool:
+        """Whether this node has all lanes, and has found nothing that is left to do."""
+        copier, progress = self.copier, self.copier.progress
+        if progress is None or progress.lanes != ALL_LANES or progress.error or progress.point_s is None:
+            return False
+        return not (self._has_upkeep or copier.has_backlog or copier.sender.keys or copier.behind_s < math.inf)
+
+    def follow(self) -> float:
+        if self.is_replaced:
+            self.copier.retire()
+            return HINT_S
+        return self.copier.follow()
+
+    def look_after(self) -> float:
+        """Works off the backlog, and does the upkeep if this node has the first lane."""
+        copier = self.copier
+        try:
+            copier.work_off()
+            self.upkeep = (self.upkeep or FlowUpkeep(copier)) if copier.sender.lanes & 1 else None
+            has_more = self.upkeep is not None and self.upkeep.step(is_replaced=self.is_replaced)
+        except OUTAGES as error:
+            if self.upkeep is not None:
+                self.upkeep.interrupt()
+            copier.background_error = str(error)
+            return min(OUTAGE_RETRY_MAX_S, copier.context.settings.takeover_time / 10)
+        copier.background_error, self._has_upkeep = "", has_more or copier.rules is None
+        return 0.0 if has_more else HINT_S
+
+
+class CopierNode:
+    """coordinate() starts and ends the green threads of the flows. They also end if it fails for takeover_time.
+
+    name: This node's name, as `places` gives it.
+    client: A pipeline with the filters of LocalSource.
+    spawn: Starts a green thread. Without it, the caller runs the steps of `workers` itself.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        settings: ContainerCopierSettings,
+        client: InternalClient,
+        connect: Connect,
+        places: BucketPlaces,
+        spawn: Callable[[Callable[[], None]], green.Task] | None = green.spawn,
+    ) -> None:
+        self.name = name
+        self.context = CopierContext(settings, client, client.services(), connect, self._meter)
+        self.workers: dict[str, FlowWorker] = {}
+        self._places, self._spawn = places, spawn
+        self._state = replication_of(self.context.environ).state
+        self._clock = self._state.clock
+        self._others: dict[str, tuple[CopierHeartbeat, float]] = {}
+        """The last heartbeat of each living node, and the monotonic time at which it was first seen."""
+        self._beat, self._beat_s = CopierHeartbeat(0), -math.inf
+        self._pacers: dict[str, Pacer] = {}
+        self._sent_s: dict[str, float] = {}
+
+    def coordinate(self) -> bool:
+        """Takes and gives up lanes, and returns whether there are any flows. Raises ReplicationUnavailable."""
+        now_s, takeover_s = self._clock.monotonic(), self.context.settings.takeover_time
+        flows, heartbeats = self._state.registry()
+        stored = heartbeats.pop(self.name, None)
+        self._note_heartbeats(heartbeats, now_s)
+        latest = {(flow.account, flow.bucket, flow.destination): flow for flow in flows}
+        busy = [name for name, worker in self.workers.items() if self._is_busy(worker, now_s)]
+        shared = {*busy, *(name for beat, _ in self._others.values() for name in beat.busy)}
+        wanted = {flow.id: self._lanes(flow, is_shared=flow.id in shared) for flow in flows}
+        for name, worker in list(self.workers.items()):
+            worker.copier.sender.lanes &= wanted.get(name, 0)
+            if name not in wanted or not (wanted[name] or worker.copier.held_lanes):
+                self._end(name)
+        held = {name: lanes | (self.workers[name].copier.held_lanes if name in self.workers else 0) for name, lanes in wanted.items()}
+        sending = sorted(name for name, sent_s in self._sent_s.items() if now_s - sent_s < SHARE_AFTER_S)
+        beat = CopierHeartbeat(self._beat.serial, {name: lanes for name, lanes in held.items() if lanes}, busy, sending)
+        if not flows and stored is not None:
+            self._state.forget_node(self.name, stored)
+        elif flows and (stored is None or beat != self._beat or now_s - self._beat_s >= takeover_s / 3):
+            beat = replace(beat, serial=self._state.serial_after(max(beat.serial, stored.serial if stored else 0)))
+            self._state.beat(self.name, beat)
+            self._beat, self._beat_s = beat, now_s
+        for flow in flows:
+            if wanted[flow.id] or flow.id in self.workers:
+                worker = self._worker(flow)
+                worker.copier.flow, worker.copier.sender.lanes = flow, wanted[flow.id]
+                worker.is_replaced = latest[flow.account, flow.bucket, flow.destination] != flow
+        return bool(flows)
+
+    def close(self) -> None:
+        for name in list(self.workers):
+            self._end(name)
+
+    def _note_heartbeats(self, heartbeats: Mapping[str, CopierHeartbeat], now_s: float) -> None:
+        known, self._others = self._others, {}
+        for name, beat in heartbeats.items():
+            seen_s = known[name][1] if name in known and known[name][0].serial == beat.serial else now_s
+            self._others[name] = beat, seen_s
+        for name, (beat, seen_s) in list(self._others.items()):
+            if now_s - seen_s > self.context.settings.takeover_time:
+                _log.warning("node=%s: its container-copier is silent; the other nodes take over", name)
+                self._state.forget_node(name, beat)
+                del self._others[name]
+
+    def _lanes(self, flow: ReplicationFlow, *, is_shared: bool) -> int:
+        """Returns the lanes of a flow that this node should have and that are free."""
+        nodes, near, key = [self.name, *self._others], self._places.nodes(flow), f"{flow.account}/{flow.bucket}"
+        order = sorted(rendezvous_order(key, nodes), key=lambda node: node not in near)
+        taken = reduce(or_, (beat.lanes.get(flow.id, 0) for beat, _ in self._others.values()), 0)
+        return lanes_of(self.name, order, is_shared=is_shared) & ~taken
+
+    def _is_busy(self, worker: FlowWorker, now_s: float) -> bool:
+        """A flow stays shared until it has been idle for a while, so that its lanes do not move back and forth."""
+        copier = worker.copier
+        behind_s = min(copier.behind_s, copier.working_off_s, worker.upkeep.repairing_s if worker.upkeep else math.inf)
+        is_active = now_s - copier.changed_s < self.context.settings.takeover_time
+        return now_s - behind_s >= SHARE_AFTER_S or (is_active and copier.flow.id in self._beat.busy)
+
+    def _worker(self, flow: ReplicationFlow) -> FlowWorker:
+        if flow.id not in self.workers:
+            copier = FlowCopier(self.context, flow, partial(self._places.signature, flow))
+            worker = self.workers[flow.id] = FlowWorker(copier)
+            if self._spawn is not None:
+                steps = worker.follow, worker.look_after
+                worker.tasks = [self._spawn(partial(self._repeat, worker, step)) for step in steps]
+        return self.workers[flow.id]
+
+    def _end(self, name: str) -> None:
+        worker = self.workers.pop(name)
+        for task in worker.tasks:
+            task.kill()
+        worker.copier.sender.close()
+
+    def _repeat(self, worker: FlowWorker, step: Callable[[], float]) -> None:
+        while True:
+            if self._clock.monotonic() - self._beat_s > self.context.settings.takeover_time:
+                worker.copier.sender.lanes = 0  # Other nodes may have taken over.
+            try:
+                pause_s = step()
+            except Exception:  # The job boundary.
+                _log.exception("bucket=%r: unexpected error in its replication", worker.copier.flow.bucket)
+                self.context.counts[FAILURES] += 1
+                worker.upkeep, pause_s = None, OUTAGE_RETRY_MAX_S
+            green.sleep(pause_s)
+
+    def _meter(self, target: ReplicationTarget, size_bytes: int) -> None:
+        """Waits for this node's share of a target's limit, which is divided among the nodes that are sending."""
+        if not target.bytes_per_s:
+            return
+        now_s, pacer = self._clock.monotonic(), self._pacers.setdefault(target.name, Pacer(1.0))
+        # Until the other nodes can know that this one sends, it assumes that all of them do.
+        is_known = target.name in self._beat.sending
+        others = sum(not is_known or target.name in beat.sending for beat, _ in self._others.values())
+        pacer.charge(now_s, size_bytes * (others + 1) / target.bytes_per_s)
+        wait_s = pacer.wait_s(now_s)
+        self._sent_s[target.name] = now_s + wait_s
+        green.sleep(wait_s)

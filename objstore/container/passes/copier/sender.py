@@ -1,0 +1,180 @@
+"""Reads nominated versions by quorum and sends them to one destination."""
+
+from __future__ import annotations
+
+import logging
+from collections import Counter
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Protocol
+
+from objstore.client.errors import ClientError
+from objstore.container.passes.copier.nominations import deletion_of, is_behind_row, wanted_form
+from objstore.container.passes.copier.settings import ContainerCopierSettings
+from objstore.copying.stores import (
+    PRESENT,
+    ChangeResult,
+    KeyLedger,
+    MeteredSource,
+    Outcome,
+    Source,
+    SourceUnavailable,
+    Target,
+)
+from objstore.copying.ledger import StoredLedger
+from objstore.copying.version import ObjectVersion
+from objstore.core.bucket_replication.progress import Nomination, ReplicationFlow
+from objstore.core.bucket_replication.rules import ReplicationRules
+from objstore.core.bucket_replication.targets import ReplicationTarget
+from objstore.core.timestamp import Timestamp
+from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi.environ import INFO, Environ
+from objstore.http.wsgi.internal_client import InternalClient
+from objstore.http.wsgi.replication_targets import REPLICATION_TARGETS, ReplicationTargetService
+from objstore.object_layer.replicas.source import LocalSource
+from objstore.replication.buckets.state import ACCOUNT
+from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.object_read import CHANGED
+from objstore.wire.row_feed import LARGE_BYTES, lane_of
+
+BATCH_KEYS = 64
+UNSEEN = ChangeResult(Outcome.UNAVAILABLE, "the object's replicas do not have the change of its row")
+POSTPONED = ChangeResult(Outcome.UNAVAILABLE, "")
+"""The key belongs to another node, or is being sent at present."""
+_READS_AT_ONCE = 8
+_TARGETS_CACHED_S = 2.0
+_log = logging.getLogger("objstore.container-copier")
+
+
+class Connect(Protocol):
+    def __call__(self, target: ReplicationTarget, flow: ReplicationFlow, ledger: KeyLedger) -> Target: ...
+
+
+@dataclass(slots=True)
+class CopierContext:
+    """What the flows of a node share.
+
+    client: A pipeline with the filters of LocalSource.
+    environ: The result of its services().
+    connect: Opens the Target of a flow. It raises ClientError.
+    meter: Is called with a target and a number of bytes, and waits for the target's bandwidth limit.
+    counts: The counters since the daemon last collected them.
+    """
+
+    settings: ContainerCopierSettings
+    client: InternalClient
+    environ: Environ
+    connect: Connect
+    meter: Callable[[ReplicationTarget, int], None]
+    counts: Counter[str] = field(default_factory=Counter)
+
+
+class FlowSender:
+    """The methods raise ClientError or TargetsUnavailable if the destination as a whole cannot be used.
+
+    lanes: The lanes whose keys this node may send.
+    keys: The keys that are being sent. A store with its own ids must get the versions of a key from one caller.
+    """
+
+    def __init__(self, context: CopierContext, flow: ReplicationFlow) -> None:
+        self.lanes = 0
+        self.keys: set[str] = set()
+        self.ledger = StoredLedger(context.client, f"/v1/{ACCOUNT}/ids-{flow.id}")
+        self._context = context
+        self._flow = flow
+        self._opened: tuple[ReplicationTarget, Target] | None = None
+
+    def definition(self) -> ReplicationTarget | None:
+        targets: ReplicationTargetService = self._context.environ[REPLICATION_TARGETS]
+        return targets.all(_TARGETS_CACHED_S).get(self._flow.target)
+
+    def target(self) -> tuple[ReplicationTarget, Target]:
+        flow, defined = self._flow, self.definition()
+        if defined is None or not defined.serves(flow.account, flow.bucket, flow.destination):
+            raise ClientError(f"the target {flow.target} has been removed, or is not offered to this bucket")
+        if self._opened is None or self._opened[0] != defined:
+            self.close()
+            self._opened = defined, self._context.connect(defined, flow, self.ledger)
+        return self._opened
+
+    def close(self) -> None:
+        if (opened := self._opened) is not None:
+            self._opened = None
+            opened[1].close()
+
+    def send(self, rules: ReplicationRules, nominations: Sequence[Nomination]) -> dict[Nomination, ChangeResult]:
+        """Returns the result of each nomination that is not done. One that the rules do not want is done."""
+        by_key: dict[str, list[Nomination]] = {}
+        for nomination in nominations:
+            by_key.setdefault(nomination.key, []).append(nomination)
+        batches: list[list[Nomination]] = [[]]
+        for own in by_key.values():
+            if len(batches[-1]) >= BATCH_KEYS or sum(each.size_bytes for each in batches[-1]) > LARGE_BYTES:
+                batches.append([])
+            batches[-1] += own
+        results = bounded_map(self._context.settings.concurrency, partial(self._send_batch, rules), batches)
+        return {nomination: result for some in results for nomination, result in some.items() if not result.is_done}
+
+    def is_wanted(self, rules: ReplicationRules, nomination: Nomination) -> bool:
+        """Reads a version, and returns whether send() would send it."""
+        source = LocalSource(self._context.client, self._flow.account, self._flow.bucket)
+        return self._read(source, rules, nomination) != PRESENT
+
+    def _send_batch(self, rules: ReplicationRules, batch: Sequence[Nomination]) -> dict[Nomination, ChangeResult]:
+        keys = {each.key for each in batch if self.lanes >> lane_of(each.key) & 1} - self.keys
+        self.keys |= keys
+        try:
+            own = [each for each in batch if each.key in keys]
+            return dict.fromkeys(batch, POSTPONED) | (self._apply(rules, own) if own else {})
+        finally:
+            self.keys -= keys
+
+    def _apply(self, rules: ReplicationRules, batch: Sequence[Nomination]) -> dict[Nomination, ChangeResult]:
+        context, flow, (defined, target) = self._context, self._flow, self.target()
+        source = LocalSource(context.client, flow.account, flow.bucket, with_bodies=True)
+        read = bounded_map(_READS_AT_ONCE, partial(self._read, source, rules), batch)
+        # Several rows can lead to the same state of a version.
+        changes = {_identity(each): each for each in read if isinstance(each, ObjectVersion)}
+        metered = MeteredSource(source, partial(context.meter, defined))
+        applied = dict(zip(changes, target.apply(list(changes.values()), metered) if changes else (), strict=True))
+        for identity, result in applied.items():
+            context.counts[result.outcome.value] += 1
+            context.counts["bytes"] += changes[identity].size_bytes * (result.outcome is Outcome.APPLIED)
+        if applied and not any(result.is_done for result in applied.values()):
+            target.check()  # If this raises, the destination has failed and not the objects.
+        results = [applied[_identity(each)] if isinstance(each, ObjectVersion) else each for each in read]
+        return dict(zip(batch, results, strict=True))
+
+    def _read(self, source: Source, rules: ReplicationRules, nomination: Nomination) -> ObjectVersion | ChangeResult:
+        """Returns what to send, or the result if there is nothing."""
+        try:
+            version = source.version(nomination.key, nomination.version_id)
+            if is_behind_row(version, nomination):
+                stored = self._last_change(nomination)
+                if stored.ticks >= Timestamp.parse(nomination.changed).ticks:
+                    version = source.version(nomination.key, nomination.version_id)
+                elif nomination.is_deleted and not stored.is_set():
+                    version = deletion_of(nomination)
+                else:
+                    return UNSEEN
+        except SourceUnavailable as error:
+            return ChangeResult(Outcome.UNAVAILABLE, str(error))
+        except Exception:  # The job boundary: one object that cannot be interpreted must not hold up the others.
+            _log.exception("bucket=%r key=%r: unexpected error in reading", self._flow.bucket, nomination.key)
+            return ChangeResult(Outcome.REFUSED, "the version cannot be read; see the log of container-copier")
+        return (version and wanted_form(version, nomination, rules)) or PRESENT
+
+    def _last_change(self, nomination: Nomination) -> Timestamp:
+        """Returns the timestamp of the last write or deletion under the row's name, or ZERO."""
+        environ, flow = self._context.environ, self._flow
+        found = environ[INFO].stored_object(environ, flow.account, *nomination.stored_in(flow.bucket))
+        if not is_success(found.status) and found.status != HTTPStatus.NOT_FOUND:
+            raise SourceUnavailable(f"too few object servers have responded (status {found.status})")
+        return timestamp_in(found.headers, CHANGED)
+
+
+def _identity(version: ObjectVersion) -> tuple[object, ...]:
+    stamps = (each.changed for each in (version.tags, version.acl, version.retention, version.hold))
+    return version.key, version.id, version.kind, version.time, version.is_update, *stamps

@@ -1,0 +1,139 @@
+"""The work on a flow that only one node does: comparisons, the rows that databases keep, and the removal of the flow."""
+
+from __future__ import annotations
+
+import logging
+import math
+from collections.abc import Sequence
+from dataclasses import replace
+
+from objstore.container.passes.copier.comparison import ComparisonRun
+from objstore.container.passes.copier.flow import FlowCopier
+from objstore.core.bucket_replication.progress import RepairState, selection_of, uncompared
+from objstore.core.bucket_replication.rules import ReplicationRules
+from objstore.core.bucket_replication.status import BucketComparison
+from objstore.wire.row_feed import Cursors, RowQuery
+
+_log = logging.getLogger("objstore.container-copier")
+
+
+class FlowUpkeep:
+    """Belongs to the node that has the first lane. step() raises one of OUTAGES, and interrupt() must then be called.
+
+    repairing_s: The monotonic time since which a comparison has been finding work, or infinity.
+    """
+
+    def __init__(self, copier: FlowCopier) -> None:
+        self.repairing_s = math.inf
+        self._copier = copier
+        self._settings, self._state = copier.context.settings, copier.replication.state
+        snapshot = self._state.snapshot(copier.flow)
+        self._repair, self._verification = snapshot.repair, snapshot.verification
+        self._runs: dict[bool, tuple[ReplicationRules, ComparisonRun]] = {}
+        self._kept: tuple[Sequence[str], Cursors | None] = (), {}
+        self._tidy_s = -math.inf
+        self._unused_s = math.inf
+
+    def step(self, *, is_replaced: bool) -> bool:
+        """Does the next piece of work, and returns whether there is more. `is_replaced`: A later flow has its place."""
+        copier, now_s, rules = self._copier, self._state.clock.monotonic(), self._copier.rules
+        if rules is None:
+            return False
+        is_gone = is_replaced or not rules.rules
+        if is_gone or now_s >= self._tidy_s or (self._kept[1] is not None and copier.databases != self._kept[0]):
+            self._tidy(rules, now_s, is_gone=is_gone)
+        if is_gone or not rules.enabled or self._unused_s < math.inf:
+            return False
+        return self._verify(rules) | self._compare(rules)
+
+    def interrupt(self) -> None:
+        """Makes the comparisons continue from their stored state."""
+        self._runs, self.repairing_s, self._tidy_s = {}, math.inf, -math.inf
+
+    # Comparisons
+
+    def _verify(self, rules: ReplicationRules) -> bool:
+        flow, last, now_s = self._copier.flow, self._verification, self._state.clock.now().seconds
+        if flow.verification != (last.id if last else ""):
+            last = BucketComparison(flow.verification, now_s)
+        if last is None or last.ended_s is not None:
+            return False
+        run = self._run(rules, last, is_repair=False)
+        run.count_missing(run.confirmed(run.next_page(now_s)))
+        self._state.save_verification(flow, run.state)
+        self._verification = run.state
+        return run.state.ended_s is None
+
+    def _compare(self, rules: ReplicationRules) -> bool:
+        copier, flow, clock = self._copier, self._copier.flow, self._state.clock
+        repair, now_s, started_s = self._due_repair(rules), clock.now().seconds, clock.monotonic()
+        if repair is None:
+            return False
+        run = self._run(rules, repair.comparison, is_repair=True, goal=repair.goal)
+        missing = run.next_page(now_s)
+        if not repair.goal:
+            missing = run.confirmed(missing)  # Otherwise a version that no rule wants would spoil the recovery point.
+        copier.deliver(rules, missing, None)
+        run.count_missing(missing)
+        repair = replace(repair, comparison=run.state)
+        if has_ended := run.state.ended_s is not None:
+            current = {*map(selection_of, rules.rules), flow.resync}
+            repair = replace(repair, done=sorted(current.intersection([*repair.done, *repair.goal])))
+            counts = run.state.checked_count, run.state.missing_count
+            where = flow.bucket, str(flow.destination)
+            _log.info("bucket=%r destination=%r checked=%d missing=%d: comparison ended", *where, *counts)
+        self._state.save_repair(flow, repair)
+        self._repair, self.repairing_s = repair, math.inf if has_ended or not missing else min(self.repairing_s, started_s)
+        return not has_ended
+
+    def _due_repair(self, rules: ReplicationRules) -> RepairState | None:
+        flow, last, now_s = self._copier.flow, self._repair, self._state.clock.now().seconds
+        goal, ended_s = uncompared(flow, rules, last), last.comparison.ended_s if last else flow.since_s
+        if last is not None and ended_s is None and goal == set(last.goal):
+            return last
+        if goal or ended_s is None or 0 < self._settings.compare_interval <= abs(now_s - ended_s):
+            # The id stays, so that a client which waits for its resync cannot miss the end.
+            return RepairState(BucketComparison(flow.resync, now_s), sorted(goal), last.done if last else flow.settled)
+        return None
+
+    def _run(
+        self, rules: ReplicationRules, state: BucketComparison, *, is_repair: bool, goal: Sequence[str] = ()
+    ) -> ComparisonRun:
+        """Returns the run that continues a comparison. It keeps its listings between the pages."""
+        copier, known = self._copier, self._runs.get(is_repair)
+        if known is None or known[0] != rules or known[1].state != state:
+            point_s = copier.progress and copier.progress.point_s
+            before_s = (point_s or 0.0) if is_repair and not goal else math.inf
+            options = copier.context.client, copier.sender, copier.flow, rules, state
+            run = ComparisonRun(*options, is_resync=copier.flow.resync in goal, before_s=before_s)
+            known = self._runs[is_repair] = rules, run
+        return known[1]
+
+    # Rows
+
+    def _tidy(self, rules: ReplicationRules, now_s: float, *, is_gone: bool) -> None:
+        copier, flow, state = self._copier, self._copier.flow, self._state
+        # A flow is registered before its rules are stored, and other nodes need time to notice its end.
+        grace_s = 2 * self._settings.takeover_time
+        self._tidy_s = now_s + grace_s
+        if not is_gone and copier.sender.definition() is not None:
+            self._unused_s, snapshot = math.inf, state.snapshot(flow)
+            used = {each.serial for each in snapshot.parts(rules)}
+            state.drop_progress(flow, [each for each in snapshot.progress if each.serial not in used])
+            self._keep(snapshot.joined(rules).needed)
+            return
+        self._unused_s = min(self._unused_s, now_s)
+        if now_s - self._unused_s >= grace_s and (is_gone or self._kept[1] is not None):
+            self._keep(None)
+            copier.sender.ledger.clear()
+            state.clear(flow)
+            copier.progress = self._repair = self._verification = None
+            if is_gone:
+                state.unregister(flow)
+
+    def _keep(self, cursors: Cursors | None) -> None:
+        copier = self._copier
+        if self._kept != (copier.databases, cursors):
+            paths = [each.path for each in copier.replication.feed.ask(copier.databases, RowQuery())]
+            copier.replication.keep_deletions(copier.flow, paths, cursors)
+            self._kept = copier.databases, cursors
