@@ -74,7 +74,7 @@ WITHOUT_EFFECT = [
     ("GetBucket*Configuration ListBucket*Configurations", "?id ?continuation-token"),  # There are no such settings.
     ("PutBucketNotificationConfiguration", "skip-destination-validation"),  # No test event is ever sent.
     ("PutBucketPolicy", "confirm-remove-self-bucket-access"),  # No confirmation is required.
-    ("PutObjectLockConfiguration", "bucket-object-lock-token"),  # No token is required.
+    ("PutObjectLockConfiguration PutBucketReplication", "bucket-object-lock-token"),  # No token is required.
 ]
 NOT_SERVED = {
     *("GetBucketLifecycle", "PutBucketLifecycle", "GetBucketNotification", "PutBucketNotification"),  # Older names.

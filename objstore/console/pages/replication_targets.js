@@ -28,7 +28,7 @@ export function targetsView({ session }) {
         columns: ["Target", "Bandwidth", "Accounts", ""],
         cells,
         more: async (last) => (last ? [] : request("")),
-        empty: () => element("div", { class: "nothing" }, icon("copy"), element("p", {}, "There are no targets. A bucket can be replicated only to a store that is listed here.")),
+        empty: () => element("div", { class: "nothing" }, icon("upload"), element("p", {}, "There are no targets. A bucket can be replicated only to a store that is listed here.")),
     });
 
     /** @type {(action: string, fields?: object) => Promise<Target[]>} */
@@ -97,7 +97,7 @@ export function targetsView({ session }) {
         confirmRemoval({ title: "Remove this target?", name, explanation, holdsSomething: false, action: "Remove", command: `objstore replicate target remove ${quoted(name)}`, run: () => change("remove", { name }) });
     }
 
-    const add = element("button", { type: "button", class: "main", click: () => edit(null) }, icon("plus"), "New target");
+    const add = element("button", { type: "button", class: "main", click: () => edit(null) }, icon("add"), "New target");
     void list.load();
     return administrationView("Replication", element("div", { class: "bar tools" }, add), list.node);
 }

@@ -37,7 +37,7 @@ const PAGES = /** @type {const} */ ([
     { href: "#/cluster/usage", text: "Usage", picture: "gauge", view: usageView },
     { href: "#/cluster/activity", text: "Activity", picture: "search", view: recordsView },
     { href: "#/cluster/rings", text: "Rings", picture: "ring", view: ringsView },
-    { href: "#/cluster/replication", text: "Replication", picture: "copy", view: targetsView },
+    { href: "#/cluster/replication", text: "Replication", picture: "upload", view: targetsView },
     { href: "#/cluster/configuration", text: "Configuration", picture: "sliders", view: configurationView },
 ]);
 

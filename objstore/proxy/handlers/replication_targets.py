@@ -128,7 +128,8 @@ def _new_target(request: Request, fields: dict[str, Any], account: str) -> Repli
     target = replace(ReplicationTarget("", S3, "", accounts=(account,)), **fields)
     if bool(target.source_bucket) != bool(target.bucket) or bool(target.bucket) == bool(target.name):
         raise DestinationRefused("A target needs either a name, or source_bucket and bucket.")
-    target = recognized(checked_target(target))
+    options = {name: value for name, value in target.options.items() if value}
+    target = recognized(checked_target(replace(target, options=options)))
     if target.bucket:
         source = request.environ[INFO].container(request.environ, account, target.source_bucket, fresh=True)
         check_destination(target, target.bucket, source)

@@ -21,6 +21,7 @@ from typing import Any
 from objstore.authz.operation import Permission
 from objstore.core.bucket_replication.rules import BucketChange, ChangeKind, ReplicationRules, own_replication
 from objstore.core.bucket_replication.status import DestinationStatus
+from objstore.core.errors import NotFound
 from objstore.core.replicas import REPLICA
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import RESELLER, Environ
@@ -90,8 +91,11 @@ def start_comparison(call: S3Call) -> Response:
         raise S3Error("InvalidRequest", "The rules for the destination are disabled. Enable one first.")
     start = replication.verify if "replication-verify" in call.query else replication.resync
     now, arns = _time(time.time()), {rule.destination: rule.arn or rule.destination.arn for rule in rules.enabled}
-    with unavailable_as_503():
-        ids = {arn: start(call.account, call.bucket, destination) for destination, arn in arns.items()}
+    try:
+        with unavailable_as_503():
+            ids = {arn: start(call.account, call.bucket, destination) for destination, arn in arns.items()}
+    except NotFound:
+        raise S3Error("OperationAborted", "The rules have changed meanwhile. Try again.") from None
     return _json({"target": [{"arn": arn, "resetid": each, "startTime": now} for arn, each in ids.items()]})
 
 
