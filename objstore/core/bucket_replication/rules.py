@@ -77,7 +77,7 @@ class ReplicationRule:
     copies_replica_changes: ReplicaModifications.
     copies_kms_objects: SseKmsEncryptedObjects. It has no effect, because every object is copied.
     since_s: Without copies_existing, the rule ignores versions before this time.
-    is_site: The rule belongs to a pair of sites. The S3 API neither shows nor changes it.
+    is_site: The rule belongs to a pair of sites, and copies every change. The S3 API neither shows nor changes it.
     """
 
     id: str
@@ -113,6 +113,8 @@ class ReplicationRule:
 
     def copies(self, change: BucketChange) -> bool:
         """Returns whether the rule copies this kind of change. As in S3, replicas are not passed on."""
+        if self.is_site:
+            return True
         if change.is_replica:
             return change.kind is ChangeKind.METADATA and bool(self.copies_replica_changes)
         if change.kind is ChangeKind.MARKER:

@@ -51,7 +51,7 @@ def respond_about_targets(request: Request, path: ClientPath) -> Response:
     action = request.query[TARGET_REQUESTS]
     try:
         if request.method == "GET" and not action:
-            targets = list(service.all().values())
+            targets = [each for each in service.all().values() if not each.is_site]
         elif request.method == "POST" and action in _FIELDS:
             targets = [_change(request, service, action, _fields(request, action), path.account)]
         else:

@@ -41,8 +41,8 @@ def other(site):
         server = Server(listener, app, logger=logging.getLogger("test"))
         task, authority = green.spawn(server.serve), f"127.0.0.1:{listener.getsockname()[1]}"
         yield SimpleNamespace(authority=authority, requests=requests)
-        server.stop()
-        task.wait()
+        server.drain(0)
+        task.kill()
 
 
 def remote_bucket(site, **headers):

@@ -121,8 +121,8 @@ def test_nothing_is_asked_of_the_pipeline_before_the_signature_holds(change, sta
 @pytest.mark.parametrize(
     ("method", "target"),
     [
-        ("PUT", "/photos?replication"),
-        ("DELETE", "/photos?replication"),
+        ("PUT", "/photos?accelerate"),
+        ("DELETE", "/photos?inventory"),
         ("DELETE", "/photos/a?retention"),
         ("DELETE", "/photos/a?legal-hold"),
         ("POST", "/photos/a?select&select-type=2"),

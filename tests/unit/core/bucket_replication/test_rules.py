@@ -46,6 +46,7 @@ def rule(name="r", bucket="b", **fields):
         ({"copies_replica_changes": True}, (VERSION, "k", 5, {}, True), False),
         ({"copies_replica_changes": True}, (METADATA, "k", 5, {}, True), True),
         ({}, (METADATA, "k", 5, {}, True), False),
+        ({"is_site": True}, (DELETION, "k", 5, {}, True), True),
     ],
 )
 def test_a_rule_wants_only_what_it_names(fields, change, is_wanted):
