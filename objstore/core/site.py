@@ -9,12 +9,13 @@ written after it (doc/decisions/0064-second-site.md).
 from __future__ import annotations
 
 import hashlib
+import hmac
 import json
 import re
 
 from objstore.core.info import AccountInfo, ContainerInfo
 
-SITE_MARK = "objstore-site"
+SITE_MARK, SIGNATURE_HEADER = "objstore-site", "X-Objstore-Site"
 BUCKET_ID = "objstore-bucket-id"
 """A random value that tells a bucket from an earlier or an unrelated one of the same name."""
 _OF_ONE_SITE = re.compile(
@@ -43,6 +44,12 @@ def followed_headers(info: AccountInfo | ContainerInfo) -> dict[str, str]:
 def site_mark(pairing: str, info: ContainerInfo) -> str:
     """Returns the mark of a bucket whose settings the other site has."""
     return f"{pairing} {json_digest(followed_headers(info))}"
+
+
+def site_signature(secret: str, at_s: int, recipient: str, method: str, path: str, query: str) -> str:
+    """Returns the header that authenticates a request for objects. recipient: The ID of the cluster that gets it."""
+    text = json.dumps(["request", at_s, recipient, method, path, query])
+    return f"{at_s} {hmac.digest(secret.encode(), text.encode(), 'sha256').hex()}"
 
 
 def json_digest(value: object) -> str:

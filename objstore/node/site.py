@@ -5,7 +5,9 @@ The code in admin/site/ is imported only when the cluster has a pairing.
 
 from __future__ import annotations
 
+import hmac
 import logging
+import time
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace
@@ -16,8 +18,11 @@ from xml.sax.saxutils import escape
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config.site import ACTIVE, LEAVING, SITE_PATH, STANDBY, SiteFile, SitePairing
 from objstore.core.errors import DomainError
+from objstore.core.http.headers import environ_key
+from objstore.core.replicas import SITE_PEER
+from objstore.core.site import SIGNATURE_HEADER, site_signature
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
+from objstore.http.wsgi.environ import AUTHORIZE_OVERRIDE, Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import call
 from objstore.runtime import green
@@ -28,7 +33,9 @@ if TYPE_CHECKING:
 
 _READS = frozenset({"GET", "HEAD", "OPTIONS"})
 _FIRST_CHECK_S, _IDLE_S = 2.0, 1.0
-_THREADS = 3
+_THREADS, _SKEW_S = 3, 900
+_SIGNATURE, _XML = environ_key(SIGNATURE_HEADER), "application/xml"
+_UNSIGNED = b"<Error><Code>AccessDenied</Code><Message>The pairing is unknown, or the clocks differ.</Message></Error>"
 _log = logging.getLogger("objstore.site")
 
 
@@ -44,6 +51,11 @@ class SiteGuard:
         self._superseded_epoch = -1
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        if _SIGNATURE in environ:
+            if not _is_signed(environ, self._file.current()):
+                return Response(HTTPStatus.FORBIDDEN, {"content-type": _XML}, _UNSIGNED)(environ, start_response)
+            environ[SITE_PEER] = environ[AUTHORIZE_OVERRIDE] = True
+            return self._app(environ, start_response)
         if environ["REQUEST_METHOD"] in _READS:
             return self._app(environ, start_response)
         pairing = self._file.current()
@@ -97,6 +109,18 @@ class SiteGuard:
         return channel.seal(pairing.secret, request["nonce"], reply)
 
 
+def _is_signed(environ: Environ, pairing: SitePairing) -> bool:
+    """Returns whether the other site has signed a request."""
+    given: str = environ.pop(_SIGNATURE)
+    at = given.partition(" ")[0]
+    if not (pairing.is_paired and given.isascii() and at.isdigit() and len(at) < 12):
+        return False
+    path = environ["PATH_INFO"].encode("latin-1").decode("utf-8", "replace")
+    request = pairing.cluster, environ["REQUEST_METHOD"], path, environ.get("QUERY_STRING", "")
+    is_recent = abs(time.time() - int(at)) < _SKEW_S
+    return is_recent and hmac.compare_digest(given, site_signature(pairing.secret, int(at), *request))
+
+
 def _is_for_iam(environ: Environ) -> bool:
     """Returns whether a request is one of IAM or STS, which use POST for everything. Both sites accept them."""
     path, query = environ["PATH_INFO"], environ.get("QUERY_STRING", "")
@@ -115,7 +139,7 @@ def _refusal(environ: Environ, pairing: SitePairing) -> Response:
     if environ["PATH_INFO"].startswith("/v1/"):
         return Response(status, {"content-type": "text/plain; charset=UTF-8", **headers}, text.encode())
     body = f"<Error><Code>{code}</Code><Message>{escape(text)}</Message></Error>"
-    return Response(status, {"content-type": "application/xml", **headers}, body.encode())
+    return Response(status, {"content-type": _XML, **headers}, body.encode())
 
 
 def with_site_follower(program: Program, directory: ClusterDirectory) -> Program:

@@ -1,0 +1,71 @@
+"""The other site of a pair as the Target of a bucket (doc/formats/site.md)."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Mapping, Sequence
+from urllib.parse import quote
+
+from objstore.client.account import Account
+from objstore.client.errors import ClientError
+from objstore.client.s3 import S3Client, S3Credentials
+from objstore.config.site import STANDBY, SiteFile
+from objstore.copying.connection import s3_client
+from objstore.copying.peer import PeerTarget
+from objstore.copying.stores import PRESENT, ChangeResult, Source
+from objstore.copying.version import ObjectVersion
+from objstore.core.bucket_replication.targets import ReplicationTarget
+from objstore.core.info import ContainerInfo
+from objstore.core.site import SIGNATURE_HEADER, SITE_MARK, site_mark, site_signature
+from objstore.runtime import green
+
+_WAITS, _WAIT_S = 120, 0.25
+
+
+class SiteTarget(PeerTarget):
+    """info: Returns the current info of the source bucket."""
+
+    def __init__(
+        self, target: ReplicationTarget, account: str, bucket: str, info: Callable[[], ContainerInfo], site: SiteFile
+    ) -> None:
+        super().__init__(_SiteClient(s3_client(target).account, target, account), bucket)
+        self._info, self._site = info, site
+
+    def apply(self, changes: Sequence[ObjectVersion], source: Source) -> list[ChangeResult]:
+        """Raises ClientError if the other site does not get the bucket's settings in time."""
+        pairing = self._site.current()
+        # A standby has its replicas from the active site. A comparison still sends those that are missing there.
+        is_sent = [pairing.role != STANDBY or not each.is_replica or each.is_modified for each in changes]
+        sent = [each for each, is_new in zip(changes, is_sent, strict=True) if is_new]
+        if sent:
+            self._await_settings(pairing.id)
+        results = iter(super().apply(sent, source))
+        return [next(results) if is_new else PRESENT for is_new in is_sent]
+
+    def _await_settings(self, pairing: str) -> None:
+        """The changes have been read already, so the bucket's current settings include all that preceded them."""
+        for _ in range(_WAITS):
+            info = self._info()
+            if info.sysmeta.get(SITE_MARK) == site_mark(pairing, info):
+                return
+            green.sleep(_WAIT_S)
+        raise ClientError("the objects are waiting until the other site has the bucket's settings")
+
+
+class _SiteClient(S3Client):
+    """Addresses the containers of any account, and signs with the pairing's secret."""
+
+    def __init__(self, connection: Account, target: ReplicationTarget, account: str) -> None:
+        super().__init__(connection, [S3Credentials(target.access_key, target.secret)])
+        self._root = f"/v1/{account}"
+
+    def _prepared(
+        self, credentials: S3Credentials, method: str, path: str, query: Mapping[str, str], headers: Mapping[str, str]
+    ) -> tuple[str, Callable[[str], dict[str, str]]]:
+        path, parameters = f"{self._root}/{path}", "&".join(f"{name}={quote(query[name], '')}" for name in query)
+
+        def sign(host: str) -> dict[str, str]:
+            request = credentials.key_id, method, path, parameters
+            return {"Host": host, SIGNATURE_HEADER: site_signature(credentials.secret, int(time.time()), *request)}
+
+        return f"{quote(path)}?{parameters}", sign
