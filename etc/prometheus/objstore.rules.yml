@@ -132,6 +132,14 @@ groups:
           summary: "Events for the target {{ $labels.target }} are not delivered"
           description: By default, writes that have events for this target are refused once its backlog is full.
           page: doc/operations/health.md
+      - alert: ObjstoreBucketReplicationLags
+        expr: objstore_bucket_replication_behind_seconds > 900 or objstore_bucket_replication_failed_operations > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Changes of {{ $labels.bucket }} do not reach {{ $labels.destination }}"
+          description: The command `objstore replicate status` shows the recovery point and the failed objects.
+          page: doc/operations/health.md
       - alert: ObjstoreQuarantine
         expr: delta(objstore_quarantined_items[1d]) > 0
         labels: {severity: warning}

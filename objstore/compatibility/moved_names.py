@@ -1612,6 +1612,7 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "objstore.s3.protocol.control_characters": {"meant": "restore", "stand_in": "substitute"},
     "objstore.s3.protocol.errors": {"unserved": "not_implemented"},
+    "objstore.s3.protocol.etags": {"etag_of_row": "objstore.core.row_etag:etag_of_row"},
     "objstore.s3.protocol.metadata": {"shown_headers": "s3_response_headers"},
     "objstore.s3.protocol.rows": {"Objects": "ObjectColumns", "shown_names": "escaped_names"},
     "objstore.s3.protocol.tags": {"OF_OBJECT": "objstore.core.object_tags:TAGS_HEADER", "shown": "render_tags"},

@@ -8,9 +8,12 @@ A filter passes on the parameters that it does not know. See doc/formats/databas
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from typing import Any
 
 STORAGE_CLASS = "storage_class"
 """The parameter with the S3 storage class of an object. It is absent for STANDARD."""
+NOT_MD5_SUFFIX = "-N"
+"""Ends the ETag that S3 shows for a large object of the Swift API."""
 
 
 def split(text: str) -> tuple[str, dict[str, str]]:
@@ -29,3 +32,18 @@ def joined(etag: str, parameters: Mapping[str, str] | Iterable[tuple[str, str]])
     """Returns the column's text. Values contain no semicolons, because the names in them are percent-encoded."""
     items = parameters.items() if isinstance(parameters, Mapping) else parameters
     return "; ".join([etag, *(f"{name}={value}" for name, value in items)])
+
+
+def etag_of_row(row: Mapping[str, Any]) -> str:
+    """Returns the unquoted ETag that S3 shows for an object, given its row in a listing."""
+    text: str = row["hash"]
+    if ";" in text:
+        text, _, rest = text.partition(";")
+        for item in rest.split(";"):
+            name, _, value = item.strip().partition("=")
+            if name == "s3_etag":
+                return value.strip('"')
+        text = text.strip()
+    if "s3_etag" in row:
+        return str(row["s3_etag"]).strip('"')
+    return str(row["slo_etag"]).strip('"') + NOT_MD5_SUFFIX if "slo_etag" in row else text

@@ -23,8 +23,6 @@ DELETED_TYPE = "application/x-deleted"
 DELETED_PARAMETER = ";swift_versions_deleted=1"
 EXPIRED_PARAMETER = ";expired=1"
 """Ends the content type of a delete marker that a lifecycle rule has stored in a replicated bucket."""
-EXPIRY_OFFSET = 1 << 30
-"""A bit in the offset of a tombstone that a lifecycle rule has left in a replicated bucket."""
 CHOSEN_ID = "objstore.chosen_version_id"
 """The environ key of a list with the Timestamp of the version that a PUT creates. Whoever needs it first adds it."""
 LINK_TARGET = "x-object-sysmeta-symlink-target"
@@ -61,10 +59,6 @@ def quoted_versions(container: str, obj: str) -> str:
 def follow_up_timestamp(at: Timestamp) -> Timestamp:
     """Returns the timestamp for a follow-up to a write at `at`. It sorts after that write and before any other."""
     return Timestamp(at.ticks, at.offset + 1)
-
-
-def is_expiry(tombstone: Timestamp) -> bool:
-    return bool(tombstone.offset & EXPIRY_OFFSET)
 
 
 def backdated_timestamp(earliest: Timestamp, now: Timestamp, most_s: float = BACKDATE_MAX_S) -> Timestamp:

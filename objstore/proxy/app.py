@@ -192,7 +192,7 @@ class ProxyApp:
         readiness = ClusterReadiness(self._services)
         events = EventQueues(self._services, self)
         replication_targets = StoredReplicationTargets(self._services, self)
-        replication = replication_services(self._services, self, infos)
+        replication = replication_services(self._services, self, infos, replication_targets)
         for_accounts = ContainerCorsRules.of(self._cors, {})
         is_strong = all(each.is_strong for each in (self._settings, *self._services.policy_settings.values()))
 

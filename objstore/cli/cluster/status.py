@@ -247,6 +247,17 @@ def _move_line(move: Mapping[str, Any]) -> str:
     return text if text.isprintable() else repr(text)[1:-1]
 
 
+def _replication_line(lags: Sequence[Mapping[str, Any]]) -> list[str]:
+    if not lags:
+        return []
+    count, size, failed = (
+        sum(each[key] for each in lags) for key in ("pending_count", "pending_bytes", "failed_count")
+    )
+    text = f"Replication: {len({each['bucket'] for each in lags})} bucket(s), {count} changes pending"
+    text += f" ({describe_size(size)}, {max(each['behind_s'] for each in lags):.0f} s behind)" if count else ""
+    return [text + (f", {failed} failed" if failed else "")]
+
+
 def _summary_lines(found: Mapping[str, Any], is_verbose: bool) -> list[str]:
     problems = reasons_of(found)
     verdict = (
@@ -264,6 +275,7 @@ def _summary_lines(found: Mapping[str, Any], is_verbose: bool) -> list[str]:
         *policy_lines(found),
         *engine_lines(found.get("engines", ())),
         *events,
+        *_replication_line(found.get("replicated_buckets", ())),
         *map(_move_line, found.get("bucket_moves", ())),
         *_consistency_lines(found),
     ]

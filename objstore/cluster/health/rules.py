@@ -18,9 +18,11 @@ from typing import NamedTuple
 
 from objstore.cluster.state.config_summary import UNCONFIRMED, ConfigSummary
 from objstore.consistency.quorum import required_replicas
+from objstore.core.names import quoted
 from objstore.core.policy import ErasureScheme
 from objstore.daemon.event_backlogs import EventBacklog
 from objstore.daemon.reconstruction_report import ReconstructionReport
+from objstore.daemon.replication_lags import ReplicationLag
 from objstore.ring.model import Ring
 from objstore.runtime.net.listen import Address
 
@@ -35,6 +37,7 @@ EMPTY_BESIDE = 32
 """An empty drive is reported if another drive has this many partitions. With fewer, it may be empty by chance."""
 EVENT_AGE_MAX_S = 300.0
 """A restart of a target, or the recovery of an interrupted write, takes less time than this."""
+BUCKET_LAG_MAX_S = 900.0
 REPLICATION_AGE_MAX_S = 86_400.0
 RECLAIM_AGE_S = 7 * 86_400.0
 """The default age at which tombstones are reclaimed. A node that has not replicated for longer puts data at risk."""
@@ -279,6 +282,14 @@ def event_problem(node: str, queue: EventBacklog, now_s: float) -> HealthProblem
     text = f"the event target {queue.target} has a {'full ' if is_full else ''}backlog of {queue.backlog}"
     text += f"; the oldest event has waited {duration(age_s)}" + (f" ({queue.error})" if queue.error else "")
     return _degraded("events", node, text)
+
+
+def lag_problem(node: str, lag: ReplicationLag) -> HealthProblem | None:
+    """Returns the problem with a destination of a replicated bucket, about which this node reports."""
+    found = [f"is {duration(lag.behind_s)} behind"] if lag.behind_s > BUCKET_LAG_MAX_S else []
+    found += [f"has failed for {lag.failed_count} of its changes"] if lag.failed_count else []
+    text = f"the replication of {quoted(lag.bucket)} to {quoted(lag.destination)} {' and '.join(found)}"
+    return _degraded("replicated-bucket", node, text + (f" ({lag.error})" if lag.error else "")) if found else None
 
 
 def copies_missing(ring: Ring, gone: Collection[int]) -> Counter[int]:

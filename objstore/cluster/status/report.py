@@ -6,9 +6,11 @@ It combines the reports of the supervisor, the daemons and the drives with the r
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field
-from typing import Any
+from functools import partial
+from typing import Any, TypeVar
 
 from objstore.cluster.configuration.agreement import config_problems, local_summary
 from objstore.cluster.directory import ClusterDirectory
@@ -21,6 +23,7 @@ from objstore.cluster.health.rules import (
     config_problem,
     event_problem,
     health_problems,
+    lag_problem,
     overall_health,
 )
 from objstore.cluster.local.servers import recon_directories
@@ -32,7 +35,10 @@ from objstore.cluster.status.progress import FillProgress, drive_progress, progr
 from objstore.daemon import recon
 from objstore.daemon.event_backlogs import EventBacklog, event_backlogs
 from objstore.daemon.move_reports import MoveReport, move_reports
+from objstore.daemon.replication_lags import ReplicationLag, replication_lags
 from objstore.runtime.process import control
+
+_R = TypeVar("_R", EventBacklog, ReplicationLag)
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +49,7 @@ class Status:
     daemons: A row for each daemon of each node.
     reasons: The health problems, the most severe first.
     events: The backlogs of the event targets to which this machine delivers, each with its node.
+    lags: The same for the destinations of replicated buckets.
     moves: The containers that this machine is moving to another storage policy.
     progress: The progress of this machine's drives that receive data, by node and drive.
     """
@@ -54,6 +61,7 @@ class Status:
     events: list[tuple[str, EventBacklog]] = field(default_factory=list)
     moves: list[MoveReport] = field(default_factory=list)
     progress: dict[tuple[str, str], FillProgress] = field(default_factory=dict)
+    lags: list[tuple[str, ReplicationLag]] = field(default_factory=list)
 
     @property
     def verdict(self) -> ClusterHealth:
@@ -112,6 +120,7 @@ class Status:
             "totals": self.totals,
             "releases": self.releases,
             "event_targets": [{**queue._asdict(), "node": node} for node, queue in self.events],
+            "replicated_buckets": [{**lag._asdict(), "node": node} for node, lag in self.lags],
             "bucket_moves": [move._asdict() for move in self.moves],
             "progress": progress_rows(self.progress),
         }
@@ -134,7 +143,10 @@ def cluster_status(directory: ClusterDirectory, supervisor: control.Message) -> 
     daemons = daemon_rows(directory)
     facts = gather(directory, supervisor["processes"], daemons)
     now_s = time.time()
-    events = _event_backlogs(directory, now_s)
+    events = _latest_reports(directory, partial(event_backlogs, now_s=now_s), lambda queue: queue.target)
+    lags = _latest_reports(
+        directory, partial(replication_lags, now_s=now_s), lambda lag: lag.bucket + " " + lag.destination
+    )
     late = [problem for node, queue in events if (problem := event_problem(node, queue, now_s)) is not None]
     own_name = "".join(directory.node_names()[:1]) if directory.members_file.exists() else ""
     configs = dict(sorted({**facts.others.configs, own_name: local_summary(directory)}.items()))
@@ -142,13 +154,14 @@ def cluster_status(directory: ClusterDirectory, supervisor: control.Message) -> 
         *health_problems(facts, now_s),
         *fragment_problems(configured_policies(directory), facts.reconstruction),
         *late,
+        *filter(None, (lag_problem(node, lag) for node, lag in lags)),
         *(config_problem(node, text) for node, text in config_problems(configs)),
     ]
     reasons.sort(key=lambda reason: reason.severity is not ClusterHealth.DATA_AT_RISK)
     running = {process.node for process in facts.processes if process.state == "ready"}
     caches = {node: path for node, path in recon_directories(directory).items() if node in running}
     progress = drive_progress(caches, facts.disks, now_s)
-    return Status(supervisor, daemons, facts, reasons, events, _moves(directory, now_s), progress)
+    return Status(supervisor, daemons, facts, reasons, events, _moves(directory, now_s), progress, lags)
 
 
 def _moves(directory: ClusterDirectory, now_s: float) -> list[MoveReport]:
@@ -161,14 +174,16 @@ def _moves(directory: ClusterDirectory, now_s: float) -> list[MoveReport]:
     return list({(move.account, move.container): move for move in found}.values())
 
 
-def _event_backlogs(directory: ClusterDirectory, now_s: float) -> list[tuple[str, EventBacklog]]:
-    """Returns the latest report about each target. A node that was stopped leaves an older one behind."""
+def _latest_reports(
+    directory: ClusterDirectory, parse: Callable[[dict[str, Any]], list[_R]], subject: Callable[[_R], str]
+) -> list[tuple[str, _R]]:
+    """Returns the latest report about each subject, with its node. A node that was stopped leaves an older one."""
     found = []
     for node, path in recon_directories(directory).items():
         with suppress(OSError):
-            found += [(node, each) for each in event_backlogs(recon.read(recon.recon_file(path, "container")), now_s)]
-    found.sort(key=lambda pair: (pair[1].target, pair[1].reported_s))
-    return list({queue.target: (node, queue) for node, queue in found}.values())
+            found += [(node, each) for each in parse(recon.read(recon.recon_file(path, "container")))]
+    found.sort(key=lambda pair: (subject(pair[1]), pair[1].reported_s))
+    return list({subject(each): (node, each) for node, each in found}.values())
 
 
 def status_json(directory: ClusterDirectory, supervisor: control.Message) -> dict[str, Any]:

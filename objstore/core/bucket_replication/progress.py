@@ -21,6 +21,7 @@ class ReplicationFlow:
     """The registration of a flow.
 
     id: It differs each time that the bucket gets the destination, and a later one sorts after an earlier one.
+    endpoint: That of the target, or "" while there is no such target. Progress says nothing about another endpoint.
     floor: The cursors of the rows that existed then.
     since_s: The latest since_s of the first rules.
     settled: The selections of those rules that want no existing objects, and so need no first copy.
@@ -32,6 +33,7 @@ class ReplicationFlow:
     bucket: str
     target: str
     target_bucket: str
+    endpoint: str
     floor: Mapping[str, int]
     since_s: float
     settled: Sequence[str] = ()
@@ -57,6 +59,7 @@ class LaneProgress:
     disabled: The ids of the rules that were disabled while rows were passed.
     paused, paused_point_s: The cursors and the time at which the first of them was disabled.
     error: The reason why the cursors cannot advance, or "".
+    sent_count, sent_bytes: What the destination has accepted. They are estimates once lanes have changed hands.
     """
 
     lanes: int
@@ -66,6 +69,8 @@ class LaneProgress:
     paused: Mapping[str, int] = field(default_factory=dict)
     paused_point_s: float | None = None
     error: str = ""
+    sent_count: int = 0
+    sent_bytes: int = 0
     serial: int = 0
 
     @property
@@ -76,6 +81,11 @@ class LaneProgress:
     @property
     def needed_point_s(self) -> float | None:
         return self.paused_point_s if self.disabled else self.point_s
+
+    def reduced(self, lanes: int) -> LaneProgress:
+        share = (self.lanes & lanes).bit_count() / self.lanes.bit_count()
+        sent_count, sent_bytes = round(self.sent_count * share), round(self.sent_bytes * share)
+        return replace(self, lanes=self.lanes & lanes, sent_count=sent_count, sent_bytes=sent_bytes)
 
     def under(self, rules: ReplicationRules) -> LaneProgress:
         """Returns the progress for the current rules. A rule that is enabled again gets the rows that it has missed."""

@@ -50,6 +50,7 @@ class DestinationStatus:
     others_point_s: The same without the failed changes.
     behind_s: The time for which changes other than failed ones have been pending at most.
     pending_count, pending_bytes: The changes that have not been examined or sent yet. Large counts are estimates.
+    sent_count, sent_bytes: An estimate of the changes that the destination has accepted.
     failures: The first of the failed changes, which are being retried.
     copying: FIRST_COPY or RESYNC while existing objects are being copied, and otherwise "".
     is_paused: All rules for the destination are disabled.
@@ -65,6 +66,8 @@ class DestinationStatus:
     behind_s: float = 0.0
     pending_count: int = 0
     pending_bytes: int = 0
+    sent_count: int = 0
+    sent_bytes: int = 0
     failed_count: int = 0
     failed_bytes: int = 0
     failures: tuple[FailedChange, ...] = ()

@@ -25,6 +25,7 @@ from objstore.config.errors import ConfigError
 from objstore.daemon import recon
 from objstore.daemon.event_backlogs import event_backlogs
 from objstore.daemon.reconstruction_report import ReconstructionReport
+from objstore.daemon.replication_lags import replication_lags
 from objstore.daemon.settings import kind_of
 from objstore.middleware.monitoring.recon_drives import ReconDrives
 from objstore.ring.formats.ring_file import RingFileError, load_header
@@ -103,6 +104,15 @@ EVENT_METRICS = tuple(
         ("target_failing", "1 if the last delivery to a target failed, and otherwise 0."),
     )
 )
+BUCKET_REPLICATION_METRICS = tuple(
+    MetricDefinition(f"objstore_bucket_replication_{name}", "gauge", text, ("bucket", "destination"))
+    for name, text in (
+        ("pending_operations", "Number of changes that are not at a destination yet. One node reports it."),
+        ("pending_bytes", "Size of those changes."),
+        ("failed_operations", "Number of changes that have failed and are being retried."),
+        ("behind_seconds", "Time for which changes have been pending, or 0."),
+    )
+)
 FRAGMENT_METRICS = tuple(
     MetricDefinition(f"objstore_erasure_{name}", "gauge", text, ("policy",))
     for name, text in (
@@ -121,6 +131,7 @@ COMMON_METRICS = (LAST_SEEN, BUILD, RING, CERTIFICATE)
 STORAGE_METRICS = (
     DRIVE_SIZE, DRIVE_AVAILABLE, DRIVE_MOUNTED, DRIVE_ERRORS, QUARANTINED, PENDINGS, OLDEST_PENDING, REPLICATED,
     PASS_STARTED, PASS_TOOK, PASS_FAILURES, DONE, *EVENT_METRICS, *FRAGMENT_METRICS, RECONSTRUCTION,
+    *BUCKET_REPLICATION_METRICS,
 )  # fmt: skip
 DEFINITIONS = (*COMMON_METRICS, *STORAGE_METRICS)
 
@@ -229,6 +240,7 @@ def _storage_families(storage: StorageMetricSources) -> Iterator[MetricFamily]:
         stats = known.get("object_updater_stats")
         yield _one(OLDEST_PENDING, stats.get("failures_oldest_timestamp") if isinstance(stats, dict) else None)
     yield from _event_families(known)
+    yield from _bucket_replication_families(known)
     yield from _daemon_families(storage.kind, _recon(storage, recon.DAEMONS))
 
 
@@ -238,6 +250,15 @@ def _event_families(known: Mapping[str, Any]) -> list[MetricFamily]:
         age_s = 0.0 if queue.oldest_s is None else max(queue.reported_s - queue.oldest_s, 0.0)
         for family, value in zip(families, (queue.backlog, queue.limit, age_s, bool(queue.error)), strict=True):
             family.add(value, queue.target)
+    return families
+
+
+def _bucket_replication_families(known: Mapping[str, Any]) -> list[MetricFamily]:
+    families = [MetricFamily(each) for each in BUCKET_REPLICATION_METRICS]
+    for lag in replication_lags(known, time.time()):
+        values = lag.pending_count, lag.pending_bytes, lag.failed_count, lag.behind_s
+        for family, value in zip(families, values, strict=True):
+            family.add(value, lag.bucket, lag.destination)
     return families
 
 

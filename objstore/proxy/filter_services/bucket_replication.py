@@ -8,6 +8,7 @@ from functools import cache, partial
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, InfoService, WSGIApp
 from objstore.http.wsgi.internal_client import InternalClient
+from objstore.http.wsgi.replication_targets import ReplicationTargetService
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.recent_timeouts import RecentTimeouts
 from objstore.proxy.filter_services.system_rows import store_rows
@@ -21,7 +22,7 @@ _RESPONSE_S = 3.0
 
 
 def replication_services(
-    services: Services, proxy: WSGIApp, infos: InfoService
+    services: Services, proxy: WSGIApp, infos: InfoService, targets: ReplicationTargetService
 ) -> Callable[[Environ], BucketReplication]:
     """Returns the value of BUCKET_REPLICATION. `proxy` is the bare proxy application."""
 
@@ -43,6 +44,6 @@ def replication_services(
             use_replication=use_replication,
         )
         feed = BucketFeed(peers, lambda: services.rings.container.current, cluster.secrets)
-        return BucketReplication(state, feed, partial(infos.container, environ))
+        return BucketReplication(state, feed, partial(infos.container, environ), targets)
 
     return lambda environ: on_network(uses_replication(environ))

@@ -33,6 +33,7 @@ from objstore.core.names import quoted
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp, decode
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.replication_targets import ReplicationTargetService, TargetsUnavailable
 from objstore.replication.buckets.feed import BucketFeed, databases_of
 from objstore.replication.buckets.state import FlowSnapshot, ReplicationState, ReplicationUnavailable
 from objstore.wire.container_change import OF_METADATA
@@ -45,6 +46,7 @@ _BACKLOG_COUNTED = 10_000
 _SILENT_S = 120.0
 """The age of the last heartbeat at which the status says that no daemon runs."""
 _CACHED_S, _CACHED_MAX = 0.5, 1000
+_OTHER_TARGET = "The target has been removed, or has just got another endpoint."
 _NOT_REGISTERED = "The rules were stored without being registered. Set them again."
 
 
@@ -63,6 +65,7 @@ class BucketReplication:
     state: ReplicationState
     feed: BucketFeed
     info_of: Callable[[str, str], ContainerInfo]
+    targets: ReplicationTargetService
     _cached: dict[tuple[str, str], tuple[float, list[FlowSnapshot]]] = field(default_factory=dict, init=False)
 
     def prepare(self, account: str, bucket: str, rules: ReplicationRules) -> None:
@@ -75,10 +78,9 @@ class BucketReplication:
         for destination in [each for each in rules.destinations if each not in kept]:
             own = [rule for rule in rules.rules if rule.destination == destination]
             settled = [selection_of(rule) for rule in own if not rule.copies_existing]
-            serial = self.state.serial_after(max((int(flow.id[:13], 16) for flow in flows), default=0))
-            since_s = max(rule.since_s for rule in own)
+            since_s, endpoint = max(rule.since_s for rule in own), self.endpoint_of(destination.target, 0.0)
             flow = ReplicationFlow(
-                f"{serial:013x}{os.urandom(3).hex()}", account, bucket, *destination, floor, since_s, settled
+                self.state.new_flow_id(flows), account, bucket, *destination, endpoint, floor, since_s, settled
             )
             self.state.register(flow)
             self.keep_deletions(flow, [each.path for each in found], floor)
@@ -111,6 +113,8 @@ class BucketReplication:
 
     def status_of(self, flow: ReplicationFlow) -> DestinationStatus:
         now_s = self.state.clock.now().seconds
+        if not self._is_current(flow):
+            return DestinationStatus(flow.destination, behind_s=max(now_s - flow.since_s, 0.0), error=_OTHER_TARGET)
         stored, databases = self.read_bucket(flow.account, flow.bucket)
         rules, snapshot = flow.rules_in(stored), self.state.snapshot(flow, _BACKLOG_COUNTED)
         points, count, size_bytes = [], 0, 0
@@ -128,7 +132,7 @@ class BucketReplication:
         waiting = [each for each in snapshot.backlog if not each.reason]
         points += [each.point_s for each in waiting]
         oldest_s = min((each for each in points if each is not None), default=flow.since_s)
-        open_goals = uncompared(flow, rules, snapshot.repair)
+        whole, open_goals = snapshot.joined(rules), uncompared(flow, rules, snapshot.repair)
         others_point_s = earliest_point_s(points) if snapshot.has_all and not open_goals else None
         return DestinationStatus(
             flow.destination,
@@ -137,12 +141,14 @@ class BucketReplication:
             behind_s=max(now_s - oldest_s, 0.0) if count or waiting else 0.0,
             pending_count=count + len(waiting),
             pending_bytes=size_bytes + sum(each.nomination.size_bytes for each in waiting),
+            sent_count=whole.sent_count,
+            sent_bytes=whole.sent_bytes,
             failed_count=len(failed),
             failed_bytes=sum(each.nomination.size_bytes for each in failed),
             failures=tuple(FailedChange(*each.nomination[:2], each.reason) for each in failed[:FAILURES_SHOWN]),
             copying=RESYNC if flow.resync in open_goals else FIRST_COPY if open_goals else "",
             is_paused=not rules.enabled,
-            error=snapshot.joined(rules).error,
+            error=whole.error,
             repair=snapshot.repair.comparison if snapshot.repair else None,
             verification=snapshot.verification,
         )
@@ -183,6 +189,14 @@ class BucketReplication:
         except ValueError as error:
             raise ReplicationUnavailable(f"The replication rules cannot be read: {error}.") from None
 
+    def endpoint_of(self, target: str, age_s_max: float = _CACHED_S) -> str:
+        """Returns the endpoint of a target, or "" if there is no such target."""
+        try:
+            found = self.targets.all(age_s_max).get(target)
+        except TargetsUnavailable as error:
+            raise ReplicationUnavailable(str(error)) from None
+        return found.endpoint if found else ""
+
     def keep_deletions(self, flow: ReplicationFlow, databases: Sequence[str], cursors: Cursors | None) -> None:
         """Makes databases keep the rows of deletions that follow the cursors. None ends that."""
         value = "" if cursors is None else json.dumps(cursors, separators=(",", ":"))
@@ -192,6 +206,9 @@ class BucketReplication:
             response.discard()
             if not response.is_success and response.status != HTTPStatus.NOT_FOUND:
                 raise ReplicationUnavailable(f"The database {quoted(path)} cannot be changed ({response.status}).")
+
+    def _is_current(self, flow: ReplicationFlow) -> bool:
+        return bool(flow.endpoint) and flow.endpoint == self.endpoint_of(flow.target)
 
     def _flow(self, account: str, bucket: str, destination: Destination) -> ReplicationFlow:
         rules, _ = self.read_bucket(account, bucket)
@@ -204,7 +221,7 @@ class BucketReplication:
         now_s = self.state.clock.monotonic()
         until_s, found = self._cached.get((account, bucket), (-math.inf, []))
         if now_s >= until_s:
-            found = [self.state.snapshot(flow) for flow in self.state.flows(account, bucket)]
+            found = [self.state.snapshot(flow) for flow in self.state.flows(account, bucket) if self._is_current(flow)]
             if len(self._cached) >= _CACHED_MAX:
                 self._cached.clear()
             self._cached[account, bucket] = now_s + _CACHED_S, found

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, fields, replace
 from typing import Any, TypeVar
@@ -57,7 +58,7 @@ class FlowSnapshot:
         found = []
         for each in (*sorted(self.progress, key=lambda each: -each.serial), LaneProgress(lanes, self.flow.floor)):
             if each.lanes & lanes:
-                found.append(replace(each.under(rules), lanes=each.lanes & lanes))
+                found.append(each.under(rules).reduced(lanes))
                 lanes &= ~each.lanes
         return found
 
@@ -72,6 +73,8 @@ class FlowSnapshot:
             paused=earliest([each.paused for each in parts]),
             paused_point_s=earliest_point_s([each.paused_point_s for each in parts]),
             error=max(each.error for each in parts),
+            sent_count=sum(each.sent_count for each in parts),
+            sent_bytes=sum(each.sent_bytes for each in parts),
         )
 
 
@@ -176,6 +179,10 @@ class ReplicationState:
 
     def clear(self, flow: ReplicationFlow) -> None:
         self._clear(_container(flow), f"{flow.id}/")
+
+    def new_flow_id(self, others: Iterable[ReplicationFlow]) -> str:
+        serial = self.serial_after(max((int(flow.id[:13], 16) for flow in others), default=0))
+        return f"{serial:013x}{os.urandom(3).hex()}"
 
     def serial_after(self, serial: int) -> int:
         """Returns a timestamp that supersedes a row, and also its removal, whatever the clock says."""

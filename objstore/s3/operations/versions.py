@@ -9,6 +9,7 @@ from __future__ import annotations
 from objstore.core.errors import BadRequest, BodyTooLarge
 from objstore.core.listing import WRITE_TIMES
 from objstore.core.names import quoted
+from objstore.core.row_etag import etag_of_row
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.core.version_names import parse_id
 from objstore.http.status import HTTPStatus
@@ -20,7 +21,6 @@ from objstore.s3.operations.listings import common_prefix, is_url_encoded, limit
 from objstore.s3.protocol import storage_classes
 from objstore.s3.protocol.documents import HEAD, NAMESPACE, Content, document, element, escaped, parsed, text_in
 from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implemented
-from objstore.s3.protocol.etags import etag_of_row
 from objstore.s3.protocol.times import document_time
 
 _ENABLED = "X-Versions-Enabled"

@@ -8,15 +8,14 @@ that is not the MD5 of its body. Clients would mistake it for one, so `-N` is ap
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from objstore.core.http.headers import environ_key
+from objstore.core.row_etag import NOT_MD5_SUFFIX
 from objstore.http.wsgi.environ import Environ
 from objstore.wire.object_read import ETAG_IS_AT
 
 STORED = "x-object-sysmeta-s3api-etag"
 _OLD = "x-object-sysmeta-swift3-etag"
-_NOT_MD5_SUFFIX = "-N"
 _IS_AT = environ_key(ETAG_IS_AT)
 _CONDITIONS = ("HTTP_IF_MATCH", "HTTP_IF_NONE_MATCH", "HTTP_IF_RANGE")
 
@@ -27,22 +26,7 @@ def etag_of(headers: Mapping[str, str]) -> str:
     if own:
         return own.strip('"')
     etag = headers.get("etag", "").strip('"')
-    return etag + _NOT_MD5_SUFFIX if "x-static-large-object" in headers or "x-object-manifest" in headers else etag
-
-
-def etag_of_row(row: Mapping[str, Any]) -> str:
-    """Returns an object's unquoted ETag, given its row in a listing."""
-    text: str = row["hash"]
-    if ";" in text:
-        text, _, rest = text.partition(";")
-        for item in rest.split(";"):
-            name, _, value = item.strip().partition("=")
-            if name == "s3_etag":
-                return value.strip('"')
-        text = text.strip()
-    if "s3_etag" in row:
-        return str(row["s3_etag"]).strip('"')
-    return str(row["slo_etag"]).strip('"') + _NOT_MD5_SUFFIX if "slo_etag" in row else text
+    return etag + NOT_MD5_SUFFIX if "x-static-large-object" in headers or "x-object-manifest" in headers else etag
 
 
 def part_count(etag: str) -> int:
@@ -63,6 +47,6 @@ def conditions(environ: Environ) -> dict[str, str]:
     for key in _CONDITIONS:
         if key in environ:
             found[_IS_AT] = f"{STORED},{_OLD}"
-            if _NOT_MD5_SUFFIX in environ[key]:
-                found[key] = environ[key].replace(_NOT_MD5_SUFFIX, "")
+            if NOT_MD5_SUFFIX in environ[key]:
+                found[key] = environ[key].replace(NOT_MD5_SUFFIX, "")
     return found

@@ -15,6 +15,7 @@ from itertools import groupby, islice
 from urllib.parse import urlencode
 
 from objstore.authz.operation import S3Request
+from objstore.container.passes.copier.nominations import is_for_site
 from objstore.container.passes.copier.sender import FlowSender
 from objstore.copying.comparison import missing_from
 from objstore.copying.version import MARKER, ListedObject, listed_ticks
@@ -24,7 +25,7 @@ from objstore.core.bucket_replication.status import BucketComparison
 from objstore.core.listing import WRITE_TIMES
 from objstore.core.row_etag import etag_of_row
 from objstore.core.timestamp import TICKS_PER_SECOND
-from objstore.core.version_names import EXPIRED_PARAMETER, NULL, is_deleted
+from objstore.core.version_names import EXPIRED_PARAMETER, is_deleted
 from objstore.http.wsgi.environ import S3_REQUEST
 from objstore.http.wsgi.internal_client import InternalClient, rows_of
 from objstore.runtime.concurrency.bounded_map import bounded_map
@@ -56,7 +57,7 @@ class ComparisonRun:
         self._sender, self._rules, self._is_resync, self._before_s = sender, rules, is_resync, before_s
         prefix, target = os.path.commonprefix([rule.prefix or "" for rule in rules.enabled]), sender.target()[1]
         self._facts = target.check()
-        own = ((each, True) for each in listed_versions(client, flow, prefix, state.marker))
+        own = ((each, True) for each in listed_versions(client, flow, prefix, state.marker, is_for_site(rules)))
         held = ((each, False) for each in target.listing(prefix, state.marker))
         self._keys = groupby(merge(own, held, key=_key_of), _key_of)
 
@@ -97,8 +98,10 @@ class ComparisonRun:
         )
 
 
-def listed_versions(client: InternalClient, flow: ReplicationFlow, prefix: str, after: str) -> Iterator[ListedObject]:
-    """Yields the versions of the keys after `after` as S3 lists them, without the markers of lifecycle rules."""
+def listed_versions(
+    client: InternalClient, flow: ReplicationFlow, prefix: str, after: str, with_expired: bool
+) -> Iterator[ListedObject]:
+    """Yields the versions of the keys after `after` as S3 lists them. `with_expired` adds the markers of lifecycle."""
     path, position = f"/v1/{flow.account}/{flow.bucket}", ""
     facts = {S3_REQUEST: S3Request("s3:ListBucketVersions", (), flow.bucket, None, {}, {}, "", False, {})}
     while True:
@@ -108,10 +111,10 @@ def listed_versions(client: InternalClient, flow: ReplicationFlow, prefix: str, 
             return
         for row in rows:
             after, position = row["name"], row.get("position", row["version_id"])
-            if EXPIRED_PARAMETER not in row["content_type"]:
+            if with_expired or EXPIRED_PARAMETER not in row["content_type"]:
                 etag = MARKER if is_deleted(row["content_type"]) else etag_of_row(row)
                 ticks = listed_ticks(row.get("written", position), row["last_modified"])
-                yield ListedObject(after, row["version_id"] or NULL, etag, row["bytes"], ticks, row["is_latest"])
+                yield ListedObject(after, row["version_id"], etag, row["bytes"], ticks, row["is_latest"])
 
 
 def _key_of(item: tuple[ListedObject, bool]) -> str:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import math
 import os
 import socket
 from collections import Counter
@@ -66,7 +65,9 @@ class RingPlaces:
         ring, digest = self.ring(), self.secrets.digest(flow.account, flow.bucket)
         partition = ring.partition(digest)
         return {
-            member(*node.replication_address): Location(f"{self.root}/{node.name}", CONTAINERS, str(partition), digest.hex())
+            member(*node.replication_address): Location(
+                f"{self.root}/{node.name}", CONTAINERS, str(partition), digest.hex()
+            )
             for node in ring.primaries(partition)
         }
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import logging
 import math
+from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -87,7 +88,9 @@ class FlowCopier:
     def retire(self) -> None:
         """Takes the place of follow() for a flow that a later one has replaced."""
         self.rules, self.progress = ReplicationRules(()), None
-        self.databases = self.databases or [f"{self.flow.account}/{name}" for name in (self.flow.bucket, versions_container(self.flow.bucket))]
+        self.databases = self.databases or [
+            f"{self.flow.account}/{name}" for name in (self.flow.bucket, versions_container(self.flow.bucket))
+        ]
 
     # Following the rows
 
@@ -113,7 +116,7 @@ class FlowCopier:
         bucket = self.replication.read_bucket(flow.account, flow.bucket)
         self.rules, self.databases = flow.rules_in(bucket[0]), bucket[1]
         progress, rules = self._adopt(self.rules), self.rules
-        if progress is None or not rules.enabled:
+        if progress is None or not (rules.enabled and flow.endpoint):
             return min(self.context.settings.poll_interval, 2.0)
         page = self.replication.feed.page(self.databases, progress.cursors, progress.lanes, PAGE_ROWS)
         # A rule or a database that was added meanwhile may concern these rows.
@@ -123,7 +126,11 @@ class FlowCopier:
         self.deliver(rules, nominations, progress.point_s)
         # Only the end counts: a row that is overwritten before it is read moves there.
         point_s = min(now_s, page.now_s) if page.is_complete else progress.point_s
-        self.progress = replace(progress, cursors=page.cursors, point_s=point_s)
+        sent, self.sender.sent = self.sender.sent, Counter()
+        count, size_bytes = progress.sent_count + sent["count"], progress.sent_bytes + sent["bytes"]
+        self.progress = replace(
+            progress, cursors=page.cursors, point_s=point_s, sent_count=count, sent_bytes=size_bytes
+        )
         self._note_error(self.background_error)
         self._save(is_urgent=not page.rows)
         self.changed_s = self._clock.monotonic() if page.rows else self.changed_s
@@ -138,7 +145,7 @@ class FlowCopier:
         """Returns the progress of the lanes that this node has now."""
         lanes = self.sender.lanes
         if self.progress is not None and self.progress.lanes != lanes:
-            if rules.rules:
+            if rules.rules and self.flow.endpoint:
                 self._save(is_urgent=True)
             self.progress = None
         if self.progress is None and lanes:
@@ -207,7 +214,9 @@ class FlowCopier:
         disabled = tuple(rule.prefix or "" for rule in rules.rules if not rule.is_enabled)
         due = [each for each in entries if not self._wait_s(each)]
         # An entry must not be dropped merely because its rule is disabled at present.
-        due = [each for each in due if rules.for_key(each.nomination.key) or not each.nomination.key.startswith(disabled)]
+        due = [
+            each for each in due if rules.for_key(each.nomination.key) or not each.nomination.key.startswith(disabled)
+        ]
         remaining = [each for each in entries if self._wait_s(each)]
         while due:
             count = self._batch_length(due)

@@ -65,7 +65,13 @@ class FlowWorker:
     def is_at_rest(self) -> bool:
         """Whether this node has all lanes, and has found nothing that is left to do."""
         copier, progress = self.copier, self.copier.progress
-        if progress is None or progress.lanes != ALL_LANES or progress.error or progress.point_s is None:
+        if (
+            progress is None
+            or progress.lanes != ALL_LANES
+            or progress.error
+            or progress.point_s is None
+            or not copier.flow.endpoint
+        ):
             return False
         return not (self._has_upkeep or copier.has_backlog or copier.sender.keys or copier.behind_s < math.inf)
 
@@ -134,7 +140,10 @@ class CopierNode:
             worker.copier.sender.lanes &= wanted.get(name, 0)
             if name not in wanted or not (wanted[name] or worker.copier.held_lanes):
                 self._end(name)
-        held = {name: lanes | (self.workers[name].copier.held_lanes if name in self.workers else 0) for name, lanes in wanted.items()}
+        held = {
+            name: lanes | (self.workers[name].copier.held_lanes if name in self.workers else 0)
+            for name, lanes in wanted.items()
+        }
         sending = sorted(name for name, sent_s in self._sent_s.items() if now_s - sent_s < SHARE_AFTER_S)
         beat = CopierHeartbeat(self._beat.serial, {name: lanes for name, lanes in held.items() if lanes}, busy, sending)
         if not flows and stored is not None:

@@ -11,21 +11,24 @@ from objstore.consistency.object_forms import original_timestamp
 from objstore.copying.version import ObjectVersion, VersionKind
 from objstore.core.bucket_replication.progress import Nomination
 from objstore.core.bucket_replication.rules import BucketChange, ChangeKind, ReplicationRules
+from objstore.core.replicas import NULL_DELETION, deletion_time, is_expiry, is_follow_up
 from objstore.core.timestamp import Timestamp, decode
-from objstore.core.version_names import EXPIRED_PARAMETER, NULL, is_expiry, parse_version_name
+from objstore.core.version_names import EXPIRED_PARAMETER, NULL, parse_version_name
 from objstore.wire.row_feed import FeedRow
 
 
 def nominations_of(rows: Iterable[FeedRow], rules: ReplicationRules, *, has_versions: bool) -> Iterator[Nomination]:
-    """Yields the nominations of the rows that a rule may want. What lifecycle rules have done is left out."""
+    """Yields the nominations of the rows that a rule may want. Only a site gets what lifecycle rules have done."""
+    is_site = is_for_site(rules)
     for row in rows:
         key, version_id = parse_version_name(row.name) or (row.name, NULL)
         written, _, changed = decode(row.created_at)
-        if not rules.for_key(key) or EXPIRED_PARAMETER in row.content_type:
+        is_expired = is_expiry(written) if row.is_deleted else EXPIRED_PARAMETER in row.content_type
+        if not rules.for_key(key) or (is_expired and not is_site):
             continue
         # The removal of a link has an offset. Its cause has a row among the versions.
-        is_unlinking = has_versions and version_id == NULL and original_timestamp(written).offset > 0
-        if not (row.is_deleted and (is_unlinking or is_expiry(written))):
+        is_unlinking = has_versions and version_id == NULL and (is_follow_up(written) or is_expired)
+        if not (row.is_deleted and is_unlinking):
             is_new = original_timestamp(written) == written  # A move to another policy rewrites every row.
             times = written.internal, changed.internal
             yield Nomination(key, version_id, row.size_bytes, *times, bool(row.is_deleted), is_new)
@@ -35,16 +38,17 @@ def is_behind_row(version: ObjectVersion | None, nomination: Nomination) -> bool
     """Returns whether a read may have missed the change of a row, which can arrive before its write has a quorum."""
     if not nomination.changed:
         return False
-    if version is None:
-        return True
-    stamps = version.time, *(each.changed for each in (version.tags, version.acl, version.retention, version.hold))
-    return max(stamps).ticks < Timestamp.parse(nomination.changed).ticks
+    return version is None or version.last_change.ticks < Timestamp.parse(nomination.changed).ticks
 
 
-def deletion_of(nomination: Nomination) -> ObjectVersion:
+def deletion_of(nomination: Nomination, *, has_versions: bool) -> ObjectVersion:
     """Returns the deletion that a row records, for when the object's own tombstone has been reclaimed."""
-    kind = VersionKind.MARKER if nomination.version_id == NULL else VersionKind.REMOVAL
-    return ObjectVersion(*nomination[:2], original_timestamp(Timestamp.parse(nomination.written)), kind)
+    key, version_id, tombstone = *nomination[:2], Timestamp.parse(nomination.written)
+    if version_id == NULL and not has_versions:
+        return ObjectVersion(key, NULL, deletion_time(tombstone), VersionKind.MARKER, is_versioned=False)
+    version_id = NULL if version_id == NULL_DELETION.normal else version_id
+    is_withdrawn = version_id != NULL and is_follow_up(tombstone)
+    return ObjectVersion(key, version_id, deletion_time(tombstone), VersionKind.REMOVAL, is_withdrawn=is_withdrawn)
 
 
 def wanted_form(version: ObjectVersion, nomination: Nomination, rules: ReplicationRules) -> ObjectVersion | None:
@@ -63,9 +67,13 @@ def wanted_form(version: ObjectVersion, nomination: Nomination, rules: Replicati
     tags = dict(parse_qsl(version.tags.value, keep_blank_values=True))
     at_s = math.inf if nomination.is_new else version.time.seconds
     is_resync = nomination.is_new and not nomination.changed
-    is_replica = version.is_replica and not is_resync
+    is_replica = version.is_replica and not (is_resync or is_for_site(rules))
     for rule in rules.wanting(BucketChange(kind, version.key, at_s, tags, is_replica)).values():
-        is_update = is_replica and not rule.copies(BucketChange(ChangeKind.VERSION, "", at_s, {}, True))
         storage_class = rule.storage_class or (version.storage_class if rule.is_site else "")
-        return replace(version, storage_class=storage_class, is_update=is_update)
+        return replace(version, storage_class=storage_class, is_update=is_replica)
     return None
+
+
+def is_for_site(rules: ReplicationRules) -> bool:
+    """Returns whether the destination is the paired site, which gets every change, whatever has made it."""
+    return any(rule.is_site for rule in rules.rules)

@@ -12,6 +12,7 @@ from typing import Protocol
 from objstore.client.errors import ClientError
 from objstore.container.passes.copier.nominations import deletion_of, is_behind_row, wanted_form
 from objstore.container.passes.copier.settings import ContainerCopierSettings
+from objstore.copying.ledger import StoredLedger
 from objstore.copying.stores import (
     PRESENT,
     ChangeResult,
@@ -22,7 +23,6 @@ from objstore.copying.stores import (
     SourceUnavailable,
     Target,
 )
-from objstore.copying.ledger import StoredLedger
 from objstore.copying.version import ObjectVersion
 from objstore.core.bucket_replication.progress import Nomination, ReplicationFlow
 from objstore.core.bucket_replication.rules import ReplicationRules
@@ -33,7 +33,8 @@ from objstore.http.wsgi.environ import INFO, Environ
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.replication_targets import REPLICATION_TARGETS, ReplicationTargetService
 from objstore.object_layer.replicas.source import LocalSource
-from objstore.replication.buckets.state import ACCOUNT
+from objstore.replication.buckets.service import replication_of
+from objstore.replication.buckets.state import ACCOUNT, ReplicationUnavailable
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED
@@ -76,24 +77,25 @@ class FlowSender:
 
     lanes: The lanes whose keys this node may send.
     keys: The keys that are being sent. A store with its own ids must get the versions of a key from one caller.
+    sent: The `count` and the `bytes` of the changes that the destination has accepted since the caller cleared it.
     """
 
     def __init__(self, context: CopierContext, flow: ReplicationFlow) -> None:
         self.lanes = 0
         self.keys: set[str] = set()
+        self.sent: Counter[str] = Counter()
         self.ledger = StoredLedger(context.client, f"/v1/{ACCOUNT}/ids-{flow.id}")
         self._context = context
         self._flow = flow
         self._opened: tuple[ReplicationTarget, Target] | None = None
 
-    def definition(self) -> ReplicationTarget | None:
-        targets: ReplicationTargetService = self._context.environ[REPLICATION_TARGETS]
-        return targets.all(_TARGETS_CACHED_S).get(self._flow.target)
-
     def target(self) -> tuple[ReplicationTarget, Target]:
-        flow, defined = self._flow, self.definition()
-        if defined is None or not defined.serves(flow.account, flow.bucket, flow.destination):
-            raise ClientError(f"the target {flow.target} has been removed, or is not offered to this bucket")
+        targets: ReplicationTargetService = self._context.environ[REPLICATION_TARGETS]
+        flow, defined = self._flow, targets.all(_TARGETS_CACHED_S).get(self._flow.target)
+        if defined is None or defined.endpoint != flow.endpoint:
+            raise ClientError(f"the target {flow.target} has been removed, or has got another endpoint")
+        if not defined.serves(flow.account, flow.bucket, flow.destination):
+            raise ClientError(f"the target {flow.target} is not offered to this bucket")
         if self._opened is None or self._opened[0] != defined:
             self.close()
             self._opened = defined, self._context.connect(defined, flow, self.ledger)
@@ -141,7 +143,8 @@ class FlowSender:
         applied = dict(zip(changes, target.apply(list(changes.values()), metered) if changes else (), strict=True))
         for identity, result in applied.items():
             context.counts[result.outcome.value] += 1
-            context.counts["bytes"] += changes[identity].size_bytes * (result.outcome is Outcome.APPLIED)
+            if result.outcome is Outcome.APPLIED:
+                self.sent.update(count=1, bytes=changes[identity].size_bytes)
         if applied and not any(result.is_done for result in applied.values()):
             target.check()  # If this raises, the destination has failed and not the objects.
         results = [applied[_identity(each)] if isinstance(each, ObjectVersion) else each for each in read]
@@ -149,6 +152,7 @@ class FlowSender:
 
     def _read(self, source: Source, rules: ReplicationRules, nomination: Nomination) -> ObjectVersion | ChangeResult:
         """Returns what to send, or the result if there is nothing."""
+        flow = self._flow
         try:
             version = source.version(nomination.key, nomination.version_id)
             if is_behind_row(version, nomination):
@@ -156,13 +160,14 @@ class FlowSender:
                 if stored.ticks >= Timestamp.parse(nomination.changed).ticks:
                     version = source.version(nomination.key, nomination.version_id)
                 elif nomination.is_deleted and not stored.is_set():
-                    version = deletion_of(nomination)
+                    databases = replication_of(self._context.environ).read_bucket(flow.account, flow.bucket)[1]
+                    version = deletion_of(nomination, has_versions=len(databases) > 1)
                 else:
                     return UNSEEN
-        except SourceUnavailable as error:
+        except (SourceUnavailable, ReplicationUnavailable) as error:
             return ChangeResult(Outcome.UNAVAILABLE, str(error))
         except Exception:  # The job boundary: one object that cannot be interpreted must not hold up the others.
-            _log.exception("bucket=%r key=%r: unexpected error in reading", self._flow.bucket, nomination.key)
+            _log.exception("bucket=%r key=%r: unexpected error in reading", flow.bucket, nomination.key)
             return ChangeResult(Outcome.REFUSED, "the version cannot be read; see the log of container-copier")
         return (version and wanted_form(version, nomination, rules)) or PRESENT
 
@@ -176,5 +181,4 @@ class FlowSender:
 
 
 def _identity(version: ObjectVersion) -> tuple[object, ...]:
-    stamps = (each.changed for each in (version.tags, version.acl, version.retention, version.hold))
-    return version.key, version.id, version.kind, version.time, version.is_update, *stamps
+    return version.key, version.id, version.kind, version.time, version.last_change, version.is_update

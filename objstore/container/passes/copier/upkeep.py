@@ -1,4 +1,4 @@
-"""The work on a flow that only one node does: comparisons, the rows that databases keep, and the removal of the flow."""
+"""The work on a flow that only one node does: comparisons, the rows that databases keep, and the flow's end."""
 
 from __future__ import annotations
 
@@ -32,17 +32,22 @@ class FlowUpkeep:
         self._runs: dict[bool, tuple[ReplicationRules, ComparisonRun]] = {}
         self._kept: tuple[Sequence[str], Cursors | None] = (), {}
         self._tidy_s = -math.inf
-        self._unused_s = math.inf
+        self._unused_s, self._has_successor = math.inf, False
 
     def step(self, *, is_replaced: bool) -> bool:
         """Does the next piece of work, and returns whether there is more. `is_replaced`: A later flow has its place."""
         copier, now_s, rules = self._copier, self._state.clock.monotonic(), self._copier.rules
         if rules is None:
             return False
-        is_gone = is_replaced or not rules.rules
-        if is_gone or now_s >= self._tidy_s or (self._kept[1] is not None and copier.databases != self._kept[0]):
-            self._tidy(rules, now_s, is_gone=is_gone)
-        if is_gone or not rules.enabled or self._unused_s < math.inf:
+        flow, is_gone = copier.flow, is_replaced or not rules.rules
+        endpoint = "" if is_gone else copier.replication.endpoint_of(flow.target, self._settings.poll_interval)
+        if is_gone or endpoint != flow.endpoint:
+            self._end(endpoint, now_s, is_gone=is_gone)
+            return False
+        self._unused_s = math.inf
+        if endpoint and (now_s >= self._tidy_s or copier.databases != self._kept[0]):
+            self._tidy(rules, now_s)
+        if not (endpoint and rules.enabled):
             return False
         return self._verify(rules) | self._compare(rules)
 
@@ -83,7 +88,10 @@ class FlowUpkeep:
             where = flow.bucket, str(flow.destination)
             _log.info("bucket=%r destination=%r checked=%d missing=%d: comparison ended", *where, *counts)
         self._state.save_repair(flow, repair)
-        self._repair, self.repairing_s = repair, math.inf if has_ended or not missing else min(self.repairing_s, started_s)
+        self._repair, self.repairing_s = (
+            repair,
+            math.inf if has_ended or not missing else min(self.repairing_s, started_s),
+        )
         return not has_ended
 
     def _due_repair(self, rules: ReplicationRules) -> RepairState | None:
@@ -111,25 +119,29 @@ class FlowUpkeep:
 
     # Rows
 
-    def _tidy(self, rules: ReplicationRules, now_s: float, *, is_gone: bool) -> None:
+    def _tidy(self, rules: ReplicationRules, now_s: float) -> None:
+        """Removes the statements that better ones have replaced, and releases the rows that all lanes have passed."""
+        snapshot = self._state.snapshot(self._copier.flow)
+        used = {each.serial for each in snapshot.parts(rules)}
+        self._state.drop_progress(snapshot.flow, [each for each in snapshot.progress if each.serial not in used])
+        self._keep(snapshot.joined(rules).needed)
+        self._tidy_s = now_s + 2 * self._settings.takeover_time
+
+    def _end(self, endpoint: str, now_s: float, *, is_gone: bool) -> None:
+        """Removes a flow whose rules are gone, or starts again for a target that is gone or has another endpoint."""
         copier, flow, state = self._copier, self._copier.flow, self._state
-        # A flow is registered before its rules are stored, and other nodes need time to notice its end.
-        grace_s = 2 * self._settings.takeover_time
-        self._tidy_s = now_s + grace_s
-        if not is_gone and copier.sender.definition() is not None:
-            self._unused_s, snapshot = math.inf, state.snapshot(flow)
-            used = {each.serial for each in snapshot.parts(rules)}
-            state.drop_progress(flow, [each for each in snapshot.progress if each.serial not in used])
-            self._keep(snapshot.joined(rules).needed)
-            return
+        # A flow is registered before its rules are stored, and a target may be removed only to be added again.
         self._unused_s = min(self._unused_s, now_s)
-        if now_s - self._unused_s >= grace_s and (is_gone or self._kept[1] is not None):
+        if not endpoint and now_s - self._unused_s < 2 * self._settings.takeover_time:
+            return
+        if is_gone:
             self._keep(None)
             copier.sender.ledger.clear()
             state.clear(flow)
-            copier.progress = self._repair = self._verification = None
-            if is_gone:
-                state.unregister(flow)
+            state.unregister(flow)
+        elif not self._has_successor and endpoint == copier.replication.endpoint_of(flow.target, 0.0):
+            state.register(replace(flow, id=state.new_flow_id([flow]), endpoint=endpoint))
+            self._has_successor = True
 
     def _keep(self, cursors: Cursors | None) -> None:
         copier = self._copier
