@@ -51,7 +51,7 @@ class RingPlaces:
     ring: Callable[[], Ring]
     secrets: HashSecrets
 
-    def nodes(self, flow: ReplicationFlow) -> Collection[str]:
+    def nodes_with(self, flow: ReplicationFlow) -> Collection[str]:
         return self._replicas(flow)
 
     def signature(self, flow: ReplicationFlow) -> object:

@@ -38,7 +38,7 @@ _log = logging.getLogger("objstore.container-copier")
 class BucketPlaces(Protocol):
     """Where the databases of buckets are. A node that has a replica notices a change without a request."""
 
-    def nodes(self, flow: ReplicationFlow) -> Collection[str]:
+    def nodes_with(self, flow: ReplicationFlow) -> Collection[str]:
         """Returns the nodes that have a replica."""
 
     def signature(self, flow: ReplicationFlow) -> object:
@@ -176,7 +176,7 @@ class CopierNode:
 
     def _lanes(self, flow: ReplicationFlow, *, is_shared: bool) -> int:
         """Returns the lanes of a flow that this node should have and that are free."""
-        nodes, near, key = [self.name, *self._others], self._places.nodes(flow), f"{flow.account}/{flow.bucket}"
+        nodes, near, key = [self.name, *self._others], self._places.nodes_with(flow), f"{flow.account}/{flow.bucket}"
         order = sorted(rendezvous_order(key, nodes), key=lambda node: node not in near)
         taken = reduce(or_, (beat.lanes.get(flow.id, 0) for beat, _ in self._others.values()), 0)
         return lanes_of(self.name, order, is_shared=is_shared) & ~taken
