@@ -18,9 +18,18 @@ _STARTUP_S = 60.0
 
 @contextmanager
 def running_minio(
-    program: str, directory: Path, keys: tuple[str, str], domain: str, more: Mapping[str, str] | None = None
+    program: str,
+    directory: Path,
+    keys: tuple[str, str],
+    domain: str,
+    more: Mapping[str, str] | None = None,
+    drive: str = "drive",
 ) -> Iterator[tuple[str, int]]:
-    """Yields the address of a new server with one drive in `directory`. keys: the root user's access key and secret."""
+    """Yields the address of a new server in `directory`.
+
+    keys: The root user's access key and secret.
+    drive: The name of its drive, or a pattern such as drive{1...4}.
+    """
     ports = PortBlock()
     address = "127.0.0.1", ports.first
     environ = {
@@ -35,7 +44,7 @@ def running_minio(
         **(more or {}),
     }
     log = directory / "minio.log"
-    command = [program, "server", "--quiet", "--address", "{}:{}".format(*address), str(directory / "drive")]
+    command = [program, "server", "--quiet", "--address", "{}:{}".format(*address), str(directory / drive)]
     with log.open("wb") as output, subprocess.Popen(command, env=environ, stdout=output, stderr=output) as server:
         try:
             until(lambda: server.poll() is not None or _is_ready(address), f"MinIO is ready; see {log}", _STARTUP_S)

@@ -93,6 +93,8 @@ class CopierWorld(LifecycleWorld):
         self.replication = replace(own, state=replace(own.state, clock=self.clock))
         self.environ[BUCKET_REPLICATION] = lambda environ: self.replication
         self.client.services = lambda: self.environ
+        for daemon in self.daemons:
+            daemon.remover = replace(self.remover, client=self.client)
         self.defined = ReplicationTarget(f"t{next(_numbers)}", OBJSTORE, "http://a", accounts=(ACCOUNT,), **target)
         self.define(self.defined)
         state = self.replication.state

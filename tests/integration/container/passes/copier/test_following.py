@@ -332,6 +332,7 @@ def test_lifecycle_waits_for_a_version_and_its_removals_stay_here(world, version
     assert world.keys(world.name) == ["k"]
     assert world.copy() == objects("k")
     for days in (4, 8):
+        world.clock.passed_s += 1
         world.run(world.name, days)
     assert [each for each in world.versions(world.name) if each != "marker"] == []
     world.replication.resync(ACCOUNT, world.name, world.rules.destinations[0])
