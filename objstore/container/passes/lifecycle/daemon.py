@@ -26,7 +26,7 @@ from objstore.container.passes.lifecycle.discovery import (
     LifecycleJob,
     UnreadableContainerJob,
 )
-from objstore.container.passes.lifecycle.removal import CHANGED_SINCE, PROTECTED, LifecycleRemover
+from objstore.container.passes.lifecycle.removal import CHANGED_SINCE, PROTECTED, UNREPLICATED, LifecycleRemover
 from objstore.container.passes.lifecycle.scan import BucketScan
 from objstore.container.passes.lifecycle.settings import ContainerLifecycleSettings
 from objstore.core.lifecycle.plan import LifecycleAction, LifecyclePlanner
@@ -174,7 +174,7 @@ class ContainerLifecycle:
         has_left_work = counts[LifecycleAction.REMOVE_VERSION.value] > 0
         # A listing row can arrive late, so the next scan reads the tags of the last day's changes again.
         checked_s = started_s - self.settings.day_seconds
-        if counts[CHANGED_SINCE] or counts[PROTECTED] or has_left_work:
+        if counts[CHANGED_SINCE] or counts[PROTECTED] or counts[UNREPLICATED] or has_left_work:
             checked_s = last.tags_checked_s if last is not None else 0.0
         all_checked_s = last.all_tags_checked_s if last is not None else started_s
         self._last[job] = _LastScan(scan.bucket, started_s, has_left_work, checked_s, all_checked_s)

@@ -5,7 +5,8 @@ The condition reads from quorums, and requires that
 
 - the bucket still has the rules and the versioning state that the scan used,
 - the object or version has exactly the timestamp of its listing row, so it was neither replaced nor retagged,
-- its tags match a rule that is due, and
+- its tags match a rule that is due,
+- it is not waiting to be replicated, and
 - a noncurrent version is still noncurrent, and the newer versions that make it due still exist.
 
 The tombstone of a current object is backdated. An upload has the timestamp of its start, so one that is still in
@@ -26,6 +27,11 @@ from objstore.authz.removal import REMOVAL_HEADER
 from objstore.authz.request_parser import VERSION_PARAMETER
 from objstore.container.passes.lifecycle.bucket import BucketReader, LifecycleBucket, RulesNotApplied
 from objstore.container.passes.lifecycle.listing import linked_version, listed_versions
+from objstore.core.bucket_replication.rules import BucketChange, ChangeKind, ReplicationRules
+from objstore.core.bucket_replication.status import FAILED, PENDING
+from objstore.core.replicas import REPLICA
+from objstore.replication.buckets.service import replication_of
+from objstore.replication.buckets.state import ReplicationUnavailable
 from objstore.core.lifecycle.plan import DueRemoval, LifecycleAction, ListedCurrent, ListedVersion
 from objstore.core.lifecycle.rules import LifecycleRule
 from objstore.core.names import RESERVED
@@ -33,7 +39,9 @@ from objstore.core.object_tags import stored_tags
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import (
     BACKDATE_MAX_S,
+    EXPIRED_PARAMETER,
     LINK_TARGET,
+    NULL,
     version_name,
     versions_container,
 )
@@ -50,7 +58,7 @@ from objstore.runtime.clock import Clock
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED, WRITTEN
 
-CHANGED_SINCE, OTHER_TAGS, PROTECTED = "changed", "other_tags", "protected"
+CHANGED_SINCE, OTHER_TAGS, PROTECTED, UNREPLICATED = "changed", "other_tags", "protected", "unreplicated"
 """The counters of the candidates that were kept."""
 _ENCRYPTED = "x-object-sysmeta-crypto-body-meta"
 _log = logging.getLogger("objstore.container-lifecycle")
@@ -114,12 +122,15 @@ class LifecycleRemover:
         # Verify before the DELETE too, because the object service stores a delete marker before the condition runs.
         rule = verification.rule()
         version_id = due.version.id if due.version is not None else ""
-        order = None
+        # Replication recognizes these removals by a mark in their tombstones.
+        is_marked = verification.replication() is not None
+        order = Expiring(Timestamp(due.version.changed + 1), 0.0, self.clock, True) if is_marked and due.version else None
         if due.action is LifecycleAction.EXPIRE:
             if bucket.has_versions:
                 verification.check_bucket()
                 self._check_keys(verification)
-            order, version_id = Expiring(timestamp_in(verification.entry, CHANGED), self.backdate_s, self.clock), ""
+            order = Expiring(timestamp_in(verification.entry, CHANGED), self.backdate_s, self.clock, is_marked)
+            version_id = ""
         facts = {
             keys.OBJECT_CALL: partial(ObjectService.expire, order=order),
             keys.CONDITION: verification.refusal,
@@ -190,6 +201,7 @@ class _Verification:
         rule = due.deciding_rule(dict(stored_tags(stored.get)))
         if rule is None:
             raise _Kept(OTHER_TAGS)
+        self._check_replicated(stored)
         if due.action is LifecycleAction.REMOVE_VERSION:
             self._check_noncurrent(current, rule)
         elif due.action is LifecycleAction.REMOVE_MARKER:
@@ -197,6 +209,26 @@ class _Verification:
             if [version for _, version in islice(listed, 2)] != [due.version]:
                 raise _Kept
         return rule
+
+    def replication(self) -> ReplicationRules | None:
+        """Returns the bucket's replication rules. Raises RulesNotApplied."""
+        try:
+            return replication_of(self.environ).read_bucket(self.bucket.account, self.bucket.name)[0]
+        except ReplicationUnavailable as error:
+            raise RulesNotApplied(str(error)) from None
+
+    def _check_replicated(self, stored: Headers) -> None:
+        """Raises _Kept while a destination still needs the candidate, which has these headers."""
+        bucket, due, rules = self.bucket, self.due, self.replication()
+        if rules is None or EXPIRED_PARAMETER in stored.get("content-type", ""):
+            return
+        version_id = due.version.id if due.version is not None else NULL
+        kind = ChangeKind.MARKER if due.version is not None and due.version.is_marker else ChangeKind.VERSION
+        at_s, tags = timestamp_in(stored, WRITTEN).seconds, dict(stored_tags(stored.get))
+        change, changed = BucketChange(kind, due.key, at_s, tags, REPLICA in stored), timestamp_in(stored, CHANGED)
+        status = replication_of(self.environ).version_status(bucket.account, bucket.name, rules, change, version_id, changed)
+        if status in (PENDING, FAILED):
+            raise _Kept(UNREPLICATED)
 
     def _current(self) -> ListedCurrent | None:
         """Returns the entry under the key as a listing would show it, without its size."""
