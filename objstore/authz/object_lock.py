@@ -16,6 +16,8 @@ BYPASS_ACTION = "s3:BypassGovernanceRetention"
 
 LOCK_CHANGE = "objstore.lock_change"
 """The LockChange that this POST applies to a version."""
+MERGED_LOCK = "objstore.merged_lock"
+"""The VersionLock that this POST stores for another cluster. Its condition requires the lock that was merged."""
 BYPASSES = "objstore.bypasses_governance"
 """Present if the client has asked to bypass governance mode and is permitted to."""
 ROLLS_BACK = "objstore.rolls_back"

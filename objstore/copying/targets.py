@@ -5,10 +5,11 @@ from __future__ import annotations
 from objstore.client.errors import ClientError
 from objstore.copying.connection import s3_client, swift_account
 from objstore.copying.ordered import OrderedStore, OrderedTarget
+from objstore.copying.peer import PeerTarget
 from objstore.copying.s3.store import S3Store
 from objstore.copying.stores import KeyLedger, Target
 from objstore.copying.swift.store import SwiftStore
-from objstore.core.bucket_replication.targets import SWIFT, ReplicationTarget
+from objstore.core.bucket_replication.targets import OBJSTORE, SWIFT, ReplicationTarget
 
 PLAINTEXT = "plaintext"
 """The option that lets a target of another vendor store encrypted objects without encryption."""
@@ -21,6 +22,8 @@ def open_target(target: ReplicationTarget, bucket: str, ledger: KeyLedger | None
     """
     if bucket in ("", ".", "..") or "/" in bucket:
         raise ClientError(f"{bucket!r} is not the name of a bucket")
+    if target.kind == OBJSTORE:
+        return PeerTarget(s3_client(target), bucket)
     store: OrderedStore
     store = SwiftStore(swift_account(target), bucket) if target.kind == SWIFT else S3Store(s3_client(target), bucket)
     return OrderedTarget(store, ledger, allows_plaintext=bool(target.options.get(PLAINTEXT)))

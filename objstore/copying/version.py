@@ -39,6 +39,23 @@ class Stamped(Generic[_T]):
 
 
 @dataclass(frozen=True, slots=True)
+class VersionPart:
+    """A body that an objstore cluster stores under one name.
+
+    etag: The MD5 of its plaintext.
+    sealed: What describes its ciphertext if it needs a customer's key. It does not decrypt without that key.
+    place: Its container and name in the source.
+    """
+
+    number: int
+    size_bytes: int
+    etag: str
+    checksum: Checksum | None = None
+    sealed: str = field(default="", repr=False)
+    place: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class ObjectVersion:
     """The state of one version. Names and values are text, not WSGI strings.
 
@@ -54,6 +71,12 @@ class ObjectVersion:
     hold: The legal hold: ON, OFF, or '' if it was never set.
     is_replica: Replication has written this version to the source.
     native: Further stored headers, which only another objstore cluster understands.
+    metadata_changed: When `headers`, `metadata` or `native` were last changed, or ZERO.
+    whole, parts: The stored body of an object in an objstore cluster, or those of a multipart object.
+    body: A small body that was read together with the version.
+    is_versioned: The source bucket has versions, so that the id `null` does not mean an unversioned bucket.
+    is_withdrawn: This removal undoes a write that was refused or repeated with a later id. No client has asked for it.
+    is_update: Only the attributes are to be merged, and only if the target has the version.
     """
 
     key: str
@@ -74,6 +97,28 @@ class ObjectVersion:
     encryption: ObjectEncryption | None = None
     is_replica: bool = False
     native: Mapping[str, str] = field(default_factory=dict)
+    metadata_changed: Timestamp = ZERO
+    whole: VersionPart | None = None
+    parts: tuple[VersionPart, ...] = ()
+    body: bytes | None = field(default=None, repr=False, compare=False)
+    is_versioned: bool = True
+    is_withdrawn: bool = False
+    is_update: bool = False
+
+    @property
+    def last_change(self) -> Timestamp:
+        attributes = (self.tags, self.acl, self.retention, self.hold)
+        return max(self.time, self.metadata_changed, *(each.changed for each in attributes))
+
+    @property
+    def is_modified(self) -> bool:
+        """Whether an attribute has been changed since the write."""
+        return self.last_change > self.time
+
+    @property
+    def is_reference(self) -> bool:
+        """Whether this is a symlink or a dynamic manifest, whose content is in other objects."""
+        return "symlink" in self.native or "manifest" in self.native
 
     @property
     def listed(self) -> ListedObject:

@@ -8,14 +8,16 @@ from __future__ import annotations
 from dataclasses import dataclass
 from random import randrange
 
+from objstore.core.replicas import JITTER_OFFSETS, postponed_tombstone
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import backdated_timestamp, follow_up_timestamp
+from objstore.core.version_names import BACKDATE_MAX_S, backdated_timestamp, follow_up_timestamp
 from objstore.runtime.clock import Clock
 
 _JITTER_TICKS = 2000
 """The most by which an id exceeds its predecessor when the clock is behind: 20 ms. On average that is about the time of
 a write, so the ids of a busy object do not run ahead of the clock."""
-_JITTER_OFFSETS = 1 << 24
+REPLICA_BACKDATE_S = 900.0
+"""The greatest age of a tombstone for another cluster's deletion. It must reach every drive before it is reclaimed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,9 +52,28 @@ class Committing:
 
 @dataclass(frozen=True, slots=True)
 class Correcting:
-    """The change of a link directly follows the change `after`, so that an upload that ends in the meantime wins."""
+    """The change of a link directly follows the change `after`, so that an upload that ends in the meantime wins.
+
+    most_s: The most by which a tombstone may be backdated.
+    """
 
     after: Timestamp
+    most_s: float = BACKDATE_MAX_S
+
+
+@dataclass(frozen=True, slots=True)
+class Replicating:
+    """The write has the `time` that another cluster gave it, unless it must be later to follow the change `after`."""
+
+    time: Timestamp
+    after: Timestamp
+
+    def earliest(self, clock: Clock, *, is_deletion: bool) -> Timestamp:
+        following = Timestamp(self.after.ticks + 1)
+        return backdated_timestamp(following, clock.now(), REPLICA_BACKDATE_S) if is_deletion else following
+
+    def keeps_time(self, clock: Clock, *, is_deletion: bool) -> bool:
+        return self.time >= self.earliest(clock, is_deletion=is_deletion)
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +89,7 @@ class Expiring:
     clock: Clock
 
 
-Order = Exactly | AsNewVersion | Committing | Correcting | Expiring | None
+Order = Exactly | AsNewVersion | Committing | Correcting | Replicating | Expiring | None
 """With None, the write follows all writes that have ended. The proxy finds its timestamp."""
 
 
@@ -76,12 +97,20 @@ def timestamp_for(order: Order, clock: Clock, *, is_deletion: bool) -> Timestamp
     """Returns the timestamp of a write, or None if that is left to the proxy."""
     if isinstance(order, Expiring):
         return backdated_timestamp(follow_up_timestamp(order.changed), order.clock.now(), order.most_s)
+    if isinstance(order, Replicating):
+        earliest = order.earliest(clock, is_deletion=is_deletion)
+        if is_deletion:
+            return postponed_tombstone(order.time, earliest)
+        # Two transfers of one version get different offsets, because they are encrypted with different keys.
+        return Timestamp(max(order.time, earliest).ticks, randrange(2, JITTER_OFFSETS))
     if not isinstance(order, Correcting):
         return None if order is None else order.stamp
     # Concurrent callers get different offsets, because replicas would keep different links with one timestamp. The
     # offset does not accumulate, because its upper half belongs to moves (consistency/object_forms.py).
-    stamp = Timestamp(order.after.ticks + 1, randrange(2, _JITTER_OFFSETS))
-    return backdated_timestamp(stamp, clock.now()) if is_deletion else stamp
+    stamp = Timestamp(order.after.ticks + 1, randrange(2, JITTER_OFFSETS))
+    if not is_deletion:
+        return stamp
+    return Timestamp(backdated_timestamp(stamp, clock.now(), order.most_s).ticks, stamp.offset)
 
 
 def next_version_id(last_change: Timestamp, now: Timestamp) -> Timestamp:

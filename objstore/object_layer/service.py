@@ -7,6 +7,7 @@ A container's settings select the rules that a change passes, from the outside i
     conditions.py   evaluates its conditions
     locks.py        gives a new version its lock
     versions/       keeps the old object as a version; so does legacy.py in a container with an archive
+    replicas/       merges the versions of another cluster instead
     store.py        executes the steps
 """
 
@@ -38,6 +39,7 @@ from objstore.object_layer.conditions import conditional
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.order import Order
 from objstore.object_layer.parts import PartCleanup, UploadedObject, uploaded_object
+from objstore.object_layer.replicas.merge import IncomingReplica, ReplicaMerge
 from objstore.object_layer.request import ObjectRequest, is_enabled
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.subrequests import internal_environ, path_of
@@ -61,41 +63,45 @@ class ObjectService:
     """
 
     def __init__(self, app: WSGIApp, clock: Clock, page_rows: int = 0, own_policies: Container[int] = ()) -> None:
-        self._store = ObjectStore(app, clock, page_rows)
-        self._parts = PartCleanup(self._store)
+        self.store = ObjectStore(app, clock, page_rows)
+        self._parts = PartCleanup(self.store)
         self._own_policies = own_policies
 
     def get(self, request: ObjectRequest) -> SubResponse:
         """Executes a GET or a HEAD."""
         sysmeta = request.info.sysmeta
         if NOTIFICATIONS in sysmeta or WATCHED in sysmeta:
-            return optional_events.accessed(request, partial(self._read, request), self._store.clock)
+            return optional_events.accessed(request, partial(self._read, request), self.store.clock)
         return self._run(request, locks.get, reads.get, _without_versions)
 
     def put(self, request: ObjectRequest) -> SubResponse:
-        return self._change(request, lambda: self._run(request, locks.put, writes.put, legacy.put))
+        return self.change(request, lambda: self._run(request, locks.put, writes.put, legacy.put))
 
     def post(self, request: ObjectRequest) -> SubResponse:
         return self._run(request, locks.post, writes.post, _without_versions)
 
     def delete(self, request: ObjectRequest) -> SubResponse:
-        return self._change(request, lambda: self._run(request, locks.delete, deletions.delete, legacy.delete))
+        return self.change(request, lambda: self._run(request, locks.delete, deletions.delete, legacy.delete))
 
     def expire(self, request: ObjectRequest, order: Order) -> SubResponse:
         """Executes a lifecycle rule's DELETE. `order` is the tombstone's, unless a delete marker determines that."""
-        self._store.apply_order(request.environ, order)
+        self.store.apply_order(request.environ, order)
         return self.delete(request._replace(is_expiry=True))
+
+    def merge(self, request: ObjectRequest, replica: IncomingReplica) -> SubResponse:
+        """Merges a version from another cluster. The caller has checked the sender's main permission."""
+        return responding(lambda _, request: ReplicaMerge(self, request, replica).run(), self.store, request)
 
     def note_bucket_change(self, environ: Environ, bucket: ClientPath) -> None:
         """Reports that a PUT has created a bucket, or that a DELETE has removed it."""
-        optional_events.note_bucket_change(environ, bucket, self._store.clock)
+        optional_events.note_bucket_change(environ, bucket, self.store.clock)
 
     def list_objects(self, request: ObjectRequest) -> SubResponse:
         """Executes the GET of a bucket."""
-        return responding(listings.of_objects, self._store, request)
+        return responding(listings.of_objects, self.store, request)
 
     def list_versions(self, request: ObjectRequest) -> SubResponse:
-        return responding(listings.of_versions, self._store, request)
+        return responding(listings.of_versions, self.store, request)
 
     # Multipart uploads. These operations raise OperationRefused, and are requested with OBJECT_CALL.
 
@@ -109,7 +115,7 @@ class ObjectService:
 
     def create_upload(self, request: ObjectRequest) -> SubResponse:
         """Stores the request's metadata as a new upload. The header UPLOAD_ID of the response has its id."""
-        upload = self._upload(request, self._store.new_upload_id())
+        upload = self._upload(request, self.store.new_upload_id())
         response = upload.create()
         response.header_list.append((UPLOAD_ID, upload.id))
         return response
@@ -156,16 +162,16 @@ class ObjectService:
         elif request.version_id:
             operation = _without_versions
         else:
-            return self._store.forward(request.environ)
-        return responding(operation, self._store, request)
+            return self.store.forward(request.environ)
+        return responding(operation, self.store, request)
 
-    def _change(self, request: ObjectRequest, execute: Callable[[], SubResponse]) -> SubResponse:
+    def change(self, request: ObjectRequest, execute: Callable[[], SubResponse]) -> SubResponse:
         """Executes a PUT or DELETE with its event, and then releases the parts of the object that it has replaced."""
         environ, path, info = request.environ, request.path, request.info
         if WATCHED in info.sysmeta or optional_events.is_long_upload(environ):
-            execute = partial(optional_events.watched, request, execute, self._read, self._store.clock)
+            execute = partial(optional_events.watched, request, execute, self._read, self.store.clock)
         if NOTIFICATIONS in info.sysmeta:
-            execute = partial(events.notified, request, execute, self._read, self._store.clock)
+            execute = partial(events.notified, request, execute, self._read, self.store.clock)
         if not info.sysmeta.get(BUCKET_FLAG) or (is_enabled(info) and not request.version_id):
             return execute()  # The bucket has had no uploads, or the old object remains as a version.
         # With versions or during a move, the write itself does not meet the object that it removes.

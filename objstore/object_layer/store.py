@@ -8,13 +8,14 @@ passes the filters behind versioned_writes, so that encryption, the access log a
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from objstore.authz.object_lock import ROLLS_BACK
 from objstore.authz.original_time import take_original_time
 from objstore.core import uploads
+from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import CHOSEN_ID, ID_TAKEN
@@ -30,7 +31,7 @@ from objstore.object_layer.contents import WriteContent
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.order import AsNewVersion, Committing, Order, next_version_id, timestamp_for
 from objstore.object_layer.request import version_of
-from objstore.object_layer.subrequests import internal_environ, list_rows, path_of, read_current
+from objstore.object_layer.subrequests import internal_environ, list_rows, path_of
 from objstore.runtime.clock import Clock
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED
@@ -134,9 +135,11 @@ class ObjectStore:
         response.discard()
         return _state_of(response)
 
-    def open(self, environ: Environ, name: ClientPath) -> NameState:
-        """Works like head(), but the response has the body, and the caller must close it."""
-        return _state_of(read_current(self.app, environ, path_of(name)))
+    def open(self, environ: Environ, name: ClientPath, span: range | None = None) -> NameState:
+        """Works like head(), but the response has the body or a range of it, and the caller must close it."""
+        ranged = {} if span is None else {"range": f"bytes={span.start}-{span.stop - 1}"}
+        get = internal_environ(environ, "GET", path_of(name), "symlink=get", x_newest="true", **ranged)
+        return _state_of(call(self.app, get))
 
     def rows(
         self,
@@ -178,6 +181,15 @@ class ObjectStore:
             check_before_commit(put, before_commit, refusals.append)
         result = self._send(put, order)
         return Refused(result.response) if refusals else result
+
+    def post(
+        self, environ: Environ, name: ClientPath, headers: Mapping[str, str], order: Order, facts: Environ
+    ) -> WriteResult:
+        """Replaces the metadata of an object or of a symlink itself. `facts` are further environ entries."""
+        post = internal_environ(environ, "POST", path_of(name)) | facts
+        result = self._send(post | {environ_key(header): value for header, value in headers.items()}, order)
+        is_applied = result.response.status in (HTTPStatus.ACCEPTED, HTTPStatus.TEMPORARY_REDIRECT)
+        return Applied(result.response) if is_applied else result
 
     def add_version(
         self, environ: Environ, key: ClientPath, content: WriteContent, at: Timestamp
@@ -299,8 +311,9 @@ def check_before_commit(
 
 
 def _state_of(response: SubResponse) -> NameState:
-    if response.status != HTTPStatus.OK:
+    is_there = response.status in (HTTPStatus.OK, HTTPStatus.PARTIAL_CONTENT)
+    if not is_there:
         response.discard()
         if response.status != HTTPStatus.NOT_FOUND:
             raise StoreUnavailable("The object or one of its versions could not be read.")
-    return NameState(response.status == HTTPStatus.OK, response.headers, response)
+    return NameState(is_there, response.headers, response)

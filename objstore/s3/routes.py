@@ -27,6 +27,7 @@ from objstore.s3.operations import (
     notifications,
     object_lock,
     objects,
+    replicas,
     tagging,
     unconfigured,
     versions,
@@ -63,6 +64,7 @@ TABLES: tuple[Mapping[Route, Operation], ...] = (
     parts.OPERATIONS,
     completion.OPERATIONS,
     tagging.OPERATIONS,
+    replicas.OPERATIONS,
     unconfigured.OPERATIONS,
     website.OPERATIONS,
 )

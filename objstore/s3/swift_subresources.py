@@ -16,6 +16,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from objstore.authz.iam.principal import PRINCIPAL
+from objstore.copying.peer_messages import SUBRESOURCE
+from objstore.core.replicas import SITE_PEER
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.wsgi.request import Request
@@ -50,6 +52,8 @@ class SwiftSubresources:
         self._settings = settings
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        if SITE_PEER in environ and (response := self._of_site(environ)) is not None:
+            return response(environ, start_response)
         if _MARK not in environ.get("QUERY_STRING", "") or environ["REQUEST_METHOD"] not in ("GET", "POST"):
             return self._app(environ, start_response)
         query, path = Request(environ).query, client_path_of(environ)
@@ -60,6 +64,18 @@ class SwiftSubresources:
         except Exception as error:  # This is the request boundary, as in the filter.
             response = failure_response(environ, error)
         return response(environ, start_response)
+
+    def _of_site(self, environ: Environ) -> Response | None:
+        """Runs a request of the paired site for the replicas of a container. Returns None for any other request."""
+        query, path = Request(environ).query, client_path_of(environ)
+        if SUBRESOURCE not in query or path is None or not (path.account and path.container) or path.obj is not None:
+            return None
+        target = S3Target(path.container, None)
+        try:
+            operation = operation_of(environ["REQUEST_METHOD"], target, query)
+            return operation(S3Call(self._app, environ, target, query, None, None, self._settings, path.account))
+        except Exception as error:  # This is the request boundary, as in the filter.
+            return failure_response(environ, error)
 
     def _execute(self, environ: Environ, account: str, target: S3Target, query: Mapping[str, str]) -> Response:
         """Runs the S3 operation. Raises S3Error."""

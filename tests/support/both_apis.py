@@ -57,13 +57,14 @@ class _Body(io.BytesIO):
 class Site(ProxyClient):
     """A client of the pipeline. The `who` argument of its methods is account:user, or None for an anonymous client.
 
+    inside: Wraps the proxy in further filters.
     address: The client's address.
     iam_keys: The Signer of each account:user who is an IAM user.
     system: A client below the auth filter and the gatekeeper. It bypasses all rules and sees system metadata.
     """
 
-    def __init__(self, proxy, users=USERS, **settings):
-        app = VersionedWrites(Symlink(proxy.app, SymlinkSettings()), VersionedWritesSettings(), Limits())
+    def __init__(self, proxy, users=USERS, inside=lambda app: app, **settings):
+        app = VersionedWrites(Symlink(inside(proxy.app), SymlinkSettings()), VersionedWritesSettings(), Limits())
         app = CopyFilter(ContainerQuotas(Slo(Dlo(app, DloSettings(), 10_000), SloSettings())), Limits())
         auth = Tempauth(
             Staticweb(app, StaticwebSettings()), parsed(TempauthSettings, **users), default_key=lambda: bytes(32)

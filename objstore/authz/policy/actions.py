@@ -85,11 +85,12 @@ SWIFT_ACL_ACTIONS = frozenset(
 POLICY_ACTIONS = frozenset({"s3:GetBucketPolicy", "s3:PutBucketPolicy", "s3:DeleteBucketPolicy"})
 """Actions that a policy cannot deny to the account's administrators, so that they cannot lock themselves out."""
 LOCK_ACTIONS = frozenset({"s3:BypassGovernanceRetention", "s3:PutObjectLegalHold", "s3:PutObjectRetention"})
+REPLICA_ACTIONS = frozenset({"s3:ReplicateDelete", "s3:ReplicateObject", "s3:ReplicateTags"})
 OWNER_ONLY_ACTIONS = BUCKET_ACTIONS - SWIFT_ACL_ACTIONS - {
     "s3:CreateBucket",
     "s3:DeleteBucket",
     "s3:GetBucketVersioning",
     "s3:PutBucketVersioning",
-} | {"s3:PutObjectAcl", "s3:PutObjectVersionAcl", *LOCK_ACTIONS}
-"""Actions on bucket settings, on other users' access and on locks. Read or write access by an account ACL does not
-grant them."""
+} | {"s3:PutObjectAcl", "s3:PutObjectVersionAcl", *LOCK_ACTIONS, *REPLICA_ACTIONS}
+"""Actions on bucket settings, on other users' access, on locks and on replicas. Read or write access by an account ACL
+does not grant them."""

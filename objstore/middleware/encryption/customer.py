@@ -4,7 +4,7 @@ Only the body depends on the customer's key. The metadata is encrypted with the 
 conditions, tags and deletions work without the key. The manifest of a multipart object is metadata in this sense.
 
 Versioning has to copy an object when no client has supplied its key. Such a GET returns the ciphertext, and the header
-SEALED_BODY tells the following PUT how to store it under the new name. That header never leaves the proxy's process.
+SEALED_BODY tells the following PUT how to store it under the new name. Only replication sends it elsewhere.
 """
 
 from __future__ import annotations
@@ -12,13 +12,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from objstore.core.encryption import ENCRYPTION, SSE_C, CustomerKey, ObjectEncryption
+from objstore.core.encryption import ENCRYPTION, SEALED_BODY, SSE_C, CustomerKey, ObjectEncryption
 from objstore.core.http.headers import environ_key
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.query import parameter
 
-SEALED_BODY = "X-Object-Sysmeta-Objstore-Sealed-Body"
 SEALED_BODY_KEY = environ_key(SEALED_BODY)
 _MANIFEST = "x-static-large-object"
 

@@ -24,6 +24,7 @@ from objstore.core.encryption import (
     ENCRYPTION,
     ENCRYPTION_KEY,
     ENCRYPTS_ALL,
+    SEALED_BODY,
     SSE_C,
     SSE_S3,
     BucketEncryption,
@@ -46,7 +47,6 @@ from objstore.http.wsgi.subrequest import SubResponse, call
 from objstore.middleware.encryption.conditions import is_conditional, range_tag, with_macs, without_range
 from objstore.middleware.encryption.crypto_meta import DecryptionError
 from objstore.middleware.encryption.customer import (
-    SEALED_BODY,
     SEALED_BODY_KEY,
     SealedBody,
     key_for_reading,
@@ -258,10 +258,10 @@ class Encryption:
         if not is_encrypted(headers):
             return headers, response.body
         decrypted = DecryptedResponse(response, keyring, path)
-        if is_head:
-            return decrypted.header_list, response.body
         if is_exact_copy and (sealed := decrypted.sealed) is not None:
             return [*decrypted.header_list, (SEALED_BODY, sealed.dump())], response.body
+        if is_head:
+            return decrypted.header_list, response.body
         if is_exact_copy and BODY_META.lower() not in response.headers:
             return [*decrypted.header_list, (SEALED_METADATA, "true")], decrypted.body()
         return decrypted.header_list, decrypted.body(customer)

@@ -99,6 +99,8 @@ def _delete_s3_version(key: KeyVersions, request: ObjectRequest) -> SubResponse:
     if not is_gone(removed):
         raise StoreUnavailable("The version could not be removed.")
     promotion.after_removal(key, at, revives=revives, has_moved=has_moved)
+    if request.version_id == NULL:
+        key.note_null_deletion(at)
     is_marker = version is not None and version.is_marker
     return with_version(request.respond(Response(HTTPStatus.NO_CONTENT)), request.version_id, is_marker=is_marker)
 

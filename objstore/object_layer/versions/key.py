@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -10,14 +10,16 @@ from typing import NamedTuple
 from objstore.authz.check import denial
 from objstore.core.http.headers import is_true
 from objstore.core.names import ClientPath
+from objstore.core.replicas import METADATA_CHANGED, NULL_DELETION, deletion_time
 from objstore.core.row_etag import split
-from objstore.core.timestamp import InvalidTimestamp, Timestamp
+from objstore.core.timestamp import ZERO, InvalidTimestamp, Timestamp
 from objstore.core.version_names import (
     NULL,
     NULL_PARAMETER,
     NULL_WRITTEN,
     VERSION_ID,
     is_deleted,
+    is_plain_time,
     parse_id,
     parse_version_name,
     versions_container,
@@ -32,8 +34,8 @@ from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_layer.contents import DeleteMarker, ExactCopy, StoredVersion, VersionLink
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
-from objstore.object_layer.links import VERSIONS_SYMLINK, SymlinkTarget, as_stored, row_etags_of
-from objstore.object_layer.order import Committing, Correcting, Exactly, Order
+from objstore.object_layer.links import TARGET_ETAG, VERSIONS_SYMLINK, SymlinkTarget, as_stored, row_etags_of
+from objstore.object_layer.order import Committing, Correcting, Exactly, Order, Replicating
 from objstore.object_layer.request import version_of
 from objstore.object_layer.store import (
     Applied,
@@ -46,6 +48,8 @@ from objstore.object_layer.store import (
     Written,
     is_gone,
 )
+from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.object_read import WRITTEN
 
 _FIRST_ROWS = 10
 """The page size for listing an object's versions when only the newest is needed."""
@@ -57,11 +61,15 @@ class CurrentObject:
 
     version: The version that its link points to, or None if it is not such a link.
     stamp: The timestamp of the link, the object or its deletion, if known.
+    etag: The ETag that the link expects of its version.
+    written: The original time of an object that is not a link, or ZERO.
     """
 
     is_there: bool
     version: Timestamp | None
     stamp: Timestamp
+    etag: str = ""
+    written: Timestamp = ZERO
 
     @property
     def is_plain(self) -> bool:
@@ -75,11 +83,12 @@ class CurrentObject:
 
 
 class VersionRow(NamedTuple):
-    """A version or delete marker, as it appears in the listing."""
+    """A version or delete marker, as it appears in the listing. `written` differs from `at` only for a null version."""
 
     at: Timestamp
     is_null: bool
     is_marker: bool
+    written: Timestamp = ZERO
 
     @property
     def id(self) -> str:
@@ -102,7 +111,10 @@ class KeyVersions:
         found = self.store.head(self.environ, self.path)
         link = SymlinkTarget.of(as_stored(found.headers), self.path)
         version_id = link.version_id(self.path) if link is not None else ""
-        return CurrentObject(found.is_there, Timestamp.parse(version_id) if version_id else None, found.changed)
+        if version_id:
+            return CurrentObject(True, Timestamp.parse(version_id), found.changed, found.headers.get(TARGET_ETAG, ""))
+        written = written_time(found.headers) if found.is_there else ZERO
+        return CurrentObject(found.is_there, None, found.changed, written=written)
 
     def stored(self, at: Timestamp) -> StoredVersion | None:
         """Returns a stored version or delete marker, or None."""
@@ -129,7 +141,9 @@ class KeyVersions:
             self.environ, hidden, f"\0{self.path.obj}\0", expected=_FIRST_ROWS if is_brief else 0
         ):
             if (found := parse_version_name(row["name"])) is not None:
-                yield VersionRow(Timestamp.parse(found[1]), is_null(row), is_deleted(row.get("content_type", "")))
+                at, null = Timestamp.parse(found[1]), split(row.get("hash", ""))[1].get(NULL_PARAMETER)
+                written = Timestamp.parse(null) if null and is_plain_time(null) else at
+                yield VersionRow(at, null is not None, is_deleted(row.get("content_type", "")), written)
 
     def newest(self) -> VersionRow | None:
         return next(self.listed(is_brief=True), None)
@@ -152,16 +166,21 @@ class KeyVersions:
 
     # Changing versions
 
-    def keep_current(self) -> None:
-        """Copies the current object to a version unless it is one, and leaves it in place."""
+    def keep_current(self, *, as_written: bool = False) -> None:
+        """Copies the current object to a version unless it is one, and leaves it in place.
+
+        as_written: The id is the time of the object's write, and not that of its last POST.
+        """
         is_there, headers, response = self.store.open(self.environ, self.path)
         try:
             if not is_there or is_true(headers.get(VERSIONS_SYMLINK)):
                 response.discard()
                 return
-            at = Timestamp.parse(headers.get("x-timestamp", ""))
+            at, changed = Timestamp.parse(headers.get("x-timestamp", "")), {}
+            if as_written:
+                at, changed = written_time(headers), {METADATA_CHANGED: headers.get(METADATA_CHANGED, at.normal)}
             # Expiry applies only to the current object. Like a DELETE, it leaves the versions in place.
-            copy = ExactCopy(response, expires=False, is_null=keys.S3_REQUEST in self.environ)
+            copy = ExactCopy(response, expires=False, is_null=keys.S3_REQUEST in self.environ, headers=changed)
             name = version_of(self.path, at)
             result = self.store.write(self.environ, name, copy, Exactly(at))
         except InvalidTimestamp:
@@ -182,7 +201,20 @@ class KeyVersions:
 
     def remove(self, at: Timestamp, *, condition: BeforeCommit | None = None, rolls_back: bool = False) -> WriteResult:
         """Deletes a version with the system's permissions. The options are those of ObjectStore.delete()."""
-        return self.store.delete(self.environ, version_of(self.path, at), condition=condition, rolls_back=rolls_back)
+        name = version_of(self.path, at)
+        # Replication recognizes a rollback by the offset of its tombstone (core/replicas.py).
+        if rolls_back and is_gone(result := self.store.delete(self.environ, name, Correcting(at), rolls_back=True)):
+            return result
+        return self.store.delete(self.environ, name, condition=condition, rolls_back=rolls_back)
+
+    def note_null_deletion(self, written: Timestamp) -> None:
+        """Records that the null version with this time has been deleted. Its own tombstone does not show that id."""
+        name = version_of(self.path, NULL_DELETION)
+        last = self.store.head(self.environ, name).changed
+        if deletion_time(last) < written and not is_gone(
+            self.store.delete(self.environ, name, Replicating(written, last))
+        ):
+            raise StoreUnavailable("The deletion of the null version could not be recorded.")
 
     def remove_null(self, successor: Timestamp) -> None:
         """Deletes the null versions that precede a new one. If that fails, the newer one counts."""
@@ -213,6 +245,11 @@ class KeyVersions:
         if not (isinstance(result, Overtaken) or is_gone(result)):
             raise StoreUnavailable("The current version could not be unlinked.")
         return not isinstance(result, Overtaken)
+
+
+def written_time(headers: Mapping[str, str]) -> Timestamp:
+    """Returns the original time of a stored object."""
+    return Timestamp(timestamp_in(headers, NULL_WRITTEN if NULL_WRITTEN in headers else WRITTEN).ticks)
 
 
 def is_null(row: Row) -> bool:

@@ -10,13 +10,15 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from objstore.authz.bucket_access import OBJECT_ACL, OBJECT_ACLS
-from objstore.authz.object_lock import BYPASSES, LOCK_CHANGE, lock_refusal
+from objstore.authz.object_lock import BYPASSES, LOCK_CHANGE, MERGED_LOCK, lock_refusal
 from objstore.authz.request_parser import visible_container
 from objstore.core.errors import ClocksUnavailable
 from objstore.core.http.headers import environ_key
 from objstore.core.info import ContainerInfo
 from objstore.core.object_lock import LOCK, LOCK_KEY, OFF, LockChange, LockRefused, check_lockable, lock_of
 from objstore.core.object_tags import CHANGED_TAGS, TAGS_HEADER
+from objstore.core.replicas import ACL_CHANGED, HOLD_CHANGED, RETENTION_CHANGED, TAGS_CHANGED
+from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import CONDITION, INFO, S3_REQUEST, Environ
 from objstore.http.wsgi.hooks import BeforeCommit
@@ -68,6 +70,15 @@ def guard_post(services: Services, change: ObjectChange) -> Response | None:
     return None
 
 
+def stamp_attributes(environ: Environ, stamp: Timestamp) -> None:
+    """Makes a client's POST record its time for each attribute that it sets. Replication orders them separately."""
+    for name, changed in ((TAGS_HEADER, TAGS_CHANGED), (OBJECT_ACL, ACL_CHANGED)):
+        if type(environ.get(environ_key(name))) is str:
+            environ[environ_key(changed)] = stamp.normal
+    if LOCK_CHANGE in environ:
+        environ[environ_key(HOLD_CHANGED if environ[LOCK_CHANGE].hold else RETENTION_CHANGED)] = stamp.normal
+
+
 class _Carried(str):
     """A header value that the proxy has read and not the client has sent. Each further read replaces it."""
 
@@ -105,6 +116,8 @@ class _PostCondition:
     def _new_lock(self, stored: dict[str, str]) -> str:
         """Returns the value of LOCK after this POST. Raises LockRefused or ClocksUnavailable."""
         environ, lock = self.change.request.environ, lock_of(stored)
+        if MERGED_LOCK in environ:
+            return str(environ[MERGED_LOCK].dump())
         wanted: LockChange | None = environ.get(LOCK_CHANGE)
         if wanted is not None:
             if wanted.retention is not None or wanted.hold not in ("", OFF):

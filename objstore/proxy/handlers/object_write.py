@@ -21,7 +21,7 @@ from objstore.proxy.consistency.conditional_write import WriteAttempt
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
 from objstore.proxy.handlers.expiry import delete_at
-from objstore.proxy.handlers.locked_writes import guard_post, is_post_guarded, put_refusal
+from objstore.proxy.handlers.locked_writes import guard_post, is_post_guarded, put_refusal, stamp_attributes
 from objstore.proxy.handlers.object_acls import mark_container
 from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectChanges
 from objstore.proxy.handlers.object_put import ObjectPuts
@@ -124,6 +124,8 @@ class ObjectWrites:
         sent: dict[Timestamp, ReplicatedWrite] = {}
 
         def describe(attempt: WriteAttempt) -> ReplicatedWrite:
+            if change.own_timestamp is None:
+                stamp_attributes(request.environ, attempt.stamp)
             plan = self._changes.plan(change, [*self._changes.headers(change, attempt), NO_BODY, *opened])
             write, earlier = self._changes.writer(change).post(plan, attempt.order), sent.get(attempt.stamp)
             sent[attempt.stamp] = write

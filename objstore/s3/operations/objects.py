@@ -11,6 +11,7 @@ from objstore.core.http import ranges
 from objstore.core.http.conditional import range_applies
 from objstore.core.object_lock import LOCK
 from objstore.core.object_tags import TAGS_HEADER
+from objstore.core.replicas import REPLICA
 from objstore.core.uploads import UPLOAD_ID
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import READ_KEY
@@ -83,6 +84,8 @@ def read(call: S3Call) -> Response:
         headers["x-amz-restore"] = 'ongoing-request="false"'
     if "x-parts-count" in inner:
         headers["x-amz-mp-parts-count"] = inner["x-parts-count"]
+    if REPLICA in inner:
+        headers["x-amz-replication-status"] = "REPLICA"
     if LOCK in inner:
         headers.update(lock_headers(inner))
     if inner.get(TAGS_HEADER) and may_read_tags(call):

@@ -25,7 +25,7 @@ SUBRESOURCES = frozenset(
         "metadataJournalTable", "metadataTable", "metrics", "notification", "object-lock", "ownershipControls", "part",
         "policy", "policyStatus", "publicAccessBlock", "renameObject", "replication", "requestPayment", "restore",
         "retention", "select", "session", "tagging", "torrent", "uploadId", "uploads", "versioning", "versions",
-        "website", "notification-targets", "events",
+        "website", "notification-targets", "events", "objstore-replicas",
     }
 )  # fmt: skip
 """The parameters that select a subresource instead of the object or bucket. Tests compare them with AWS's model."""

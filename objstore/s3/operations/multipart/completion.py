@@ -231,25 +231,13 @@ def _store_object(
     condition = WriteCondition.of(call)
     if condition is not None:
         condition.check()
-    segments = [
-        KnownSegment(f"/{upload.container}/{upload.part_name(part.number)}", part.etag, part.size, part.modified)
-        for part in parts
-        if part.size
-    ]
-    headers = _object_headers(upload_headers)
-    headers[environ_key(_ROW_SIZE)] = "0"
-    headers[environ_key(UPLOAD_ID)] = upload.id
+    segments, of_manifest = manifest_of(call, upload, parts, result.encryption)
+    headers = _object_headers(upload_headers) | of_manifest
     headers[environ_key(S3_ETAG)] = result.etag
     listed_class = storage_classes.row_parameters(storage_classes.of_object(upload_headers))
     headers[environ_key(ROW_ETAG)] = joined("", {"s3_etag": result.etag, **listed_class})
     if result.checksum is not None:
         headers[checksums.STORED_KEY] = result.checksum.stored + ("" if result.is_chosen else checksums.NOT_CHOSEN)
-    if len(segments) > PARTS_PER_MANIFEST:
-        headers[environ_key(PARTS)] = f"{len(segments)}/{PARTS_PER_MANIFEST}"
-        firsts = range(0, len(segments), PARTS_PER_MANIFEST)
-        segments = bounded_map(
-            _CONCURRENCY, lambda first: _store_nested_manifest(call, upload, segments, first, result.encryption), firsts
-        )
     stored_checksum = result.checksum.stored if result.checksum is not None else ""
     known = {S3_ETAG: result.etag, POLICY_VALUES: stored_values(call), ENCRYPTION: result.encryption}
     record = {name: value for name, value in {**known, checksums.STORED: stored_checksum}.items() if value}
@@ -262,8 +250,30 @@ def _store_object(
     return response.headers.get(VERSION_ID, "")
 
 
+def manifest_of(
+    call: S3Call, upload: StoredUpload, parts: Sequence[UploadedPart], encrypted: str, *, is_authorized: bool = False
+) -> tuple[list[KnownSegment], dict[str, str]]:
+    """Stores any nested manifests. Returns the segments and the environ entries of the object. Raises S3Error."""
+    segments = [
+        KnownSegment(f"/{upload.container}/{upload.part_name(part.number)}", part.etag, part.size, part.modified)
+        for part in parts
+        if part.size
+    ]
+    headers = {environ_key(_ROW_SIZE): "0", environ_key(UPLOAD_ID): upload.id}
+    if len(segments) > PARTS_PER_MANIFEST:
+        headers[environ_key(PARTS)] = f"{len(segments)}/{PARTS_PER_MANIFEST}"
+        store = partial(_store_nested_manifest, call, upload, segments, encrypted, is_authorized)
+        segments = bounded_map(_CONCURRENCY, store, range(0, len(segments), PARTS_PER_MANIFEST))
+    return segments, headers
+
+
 def _store_nested_manifest(
-    call: S3Call, upload: StoredUpload, segments: Sequence[KnownSegment], first: int, encrypted: str
+    call: S3Call,
+    upload: StoredUpload,
+    segments: Sequence[KnownSegment],
+    encrypted: str,
+    is_authorized: bool,
+    first: int,
 ) -> KnownSegment:
     """Stores a nested manifest of some parts, and returns it as a segment for the object's manifest. Raises S3Error."""
     some = segments[first : first + PARTS_PER_MANIFEST]
@@ -271,7 +281,9 @@ def _store_nested_manifest(
     store = partial(ObjectService.put_nested_manifest, upload=upload.id, first=first + 1)
     facts = {keys.OBJECT_CALL: store, keys.SEGMENTS: some}
     headers = {KEY: quoted(call.key), _ROW_SIZE: "0", **({ENCRYPTION: encrypted} if encrypted else {})}
-    response = call.subrequest("PUT", key=call.key, query=_PUT_MANIFEST, headers=headers, facts=facts)
+    response = call.subrequest(
+        "PUT", key=call.key, query=_PUT_MANIFEST, headers=headers, is_authorized=is_authorized, facts=facts
+    )
     if not response.is_success:
         raise call.failure(response)
     response.discard()

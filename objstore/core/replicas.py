@@ -1,0 +1,53 @@
+"""How a replica from another cluster and the times of its changes are stored. Pure. See doc/formats/replicas.md.
+
+Two clusters order writes by their original times. A stored timestamp usually is that time. It is later if the name
+already had a later timestamp, or if an old tombstone would be reclaimed before it has reached every drive. The original
+time is then kept beside it: in a header of an object, and in the offset of a tombstone.
+"""
+
+from __future__ import annotations
+
+from objstore.core.timestamp import TICKS_PER_SECOND, ZERO, Timestamp
+
+REPLICA = "x-object-sysmeta-objstore-replica"
+"""Marks an object or delete marker that another cluster has sent."""
+TAGS_CHANGED, ACL_CHANGED, RETENTION_CHANGED, HOLD_CHANGED = (
+    f"x-object-transient-sysmeta-s3-changed-{name}" for name in ("tags", "acl", "retention", "hold")
+)
+"""The time at which an attribute was last changed. Object servers preserve these headers in every POST."""
+METADATA_CHANGED = "x-object-transient-sysmeta-objstore-changed-metadata"
+"""The same for all other metadata. A client's POST drops this header, and its own timestamp then applies."""
+NULL_DELETION = ZERO
+"""The version id whose tombstone has the time of the newest null version that was permanently deleted."""
+SITE_PEER = "objstore.site_peer"
+"""The environ key of a request that comes from the paired site, which needs no permissions."""
+
+JITTER_OFFSETS = 1 << 24
+"""The offsets below this one distinguish concurrent writes with the same time."""
+_POSTPONED = 1 << 31
+_OWN_OFFSETS = 1 << 32
+"""The upper half of an offset belongs to moves (consistency/object_forms.py)."""
+
+
+def postponed_tombstone(time: Timestamp, earliest: Timestamp) -> Timestamp:
+    """Returns a timestamp that is not before `earliest`, and from which deletion_time() recovers `time`."""
+    seconds = -((time.ticks - earliest.ticks) // TICKS_PER_SECOND)
+    if seconds <= 0:
+        return Timestamp(time.ticks)
+    return Timestamp(time.ticks + seconds * TICKS_PER_SECOND, _POSTPONED + min(seconds, _POSTPONED - 1))
+
+
+def deletion_time(tombstone: Timestamp) -> Timestamp:
+    """Returns the time of the deletion that a tombstone records."""
+    seconds = max(tombstone.offset % _OWN_OFFSETS - _POSTPONED, 0)
+    return Timestamp(max(tombstone.ticks - seconds * TICKS_PER_SECOND, 0))
+
+
+def is_rollback(tombstone: Timestamp) -> bool:
+    """Returns whether the tombstone of a version is from the write that had stored it."""
+    return 0 < tombstone.offset % _OWN_OFFSETS < JITTER_OFFSETS
+
+
+def is_follow_up(tombstone: Timestamp) -> bool:
+    """Returns whether a tombstone is a step of another operation, and not a deletion that was requested."""
+    return 0 < tombstone.offset % _OWN_OFFSETS < _POSTPONED

@@ -1,0 +1,287 @@
+"""The extension with which another objstore cluster sends versions. See doc/formats/replicas.md.
+
+Each entry is authorized for its key, and then passes the quota filters as one request to ObjectService.merge(). A
+multipart object arrives as an upload of this cluster, so a manifest can name only the parts that came with it.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cache, partial
+from itertools import takewhile
+from typing import Any
+
+from objstore.authz.check import denial
+from objstore.copying.peer_messages import (
+    BATCH_BYTES_MAX,
+    LIST_BYTES_MAX,
+    MISSING,
+    SUBRESOURCE,
+    ReplicaEntry,
+    decode_entries,
+    list_digest,
+)
+from objstore.copying.stores import Outcome
+from objstore.copying.version import VersionKind, VersionPart
+from objstore.core.encryption import ENCRYPTION, SEALED_BODY
+from objstore.core.errors import DomainError
+from objstore.core.http.headers import BODY_CHECKSUM
+from objstore.core.names import quoted, wsgi_of
+from objstore.core.replicas import REPLICA, SITE_PEER
+from objstore.core.row_etag import joined
+from objstore.core.uploads import CHECKSUM_PARAMETER, KEY, S3_ETAG, UPLOAD_ID, UploadState
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.errors import error_response
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
+from objstore.http.wsgi.subrequest import BytesInput, IteratorInput, SubResponse, call_with_errors
+from objstore.object_layer.replicas.headers import written_headers
+from objstore.object_layer.replicas.merge import MERGED, REPLICATE_DELETE, REPLICATE_OBJECT, IncomingReplica
+from objstore.object_layer.request import ObjectRequest
+from objstore.object_layer.service import ObjectService
+from objstore.object_layer.uploads import StoredUpload, UploadedPart
+from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.s3.call import S3Call
+from objstore.s3.operations.multipart.completion import manifest_of
+from objstore.s3.operations.multipart.upload import uploads_of
+from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.target import S3Target
+from objstore.s3.replica_checks import admitted
+from objstore.wire.container_update import ROW_ETAG
+
+_JSON = {"content-type": "application/json"}
+_CONCURRENCY = 16
+_READ_BYTES = 1 << 18
+_METADATA_BYTES = 4096
+_DIGEST = re.compile(r"([0-9]{1,9})-[0-9a-f]{64}")
+_TRANSIENT = frozenset({"OperationAborted", "RequestTimeout", "SlowDown", "BadDigest", "NoSuchUpload"})
+_PART_TYPE = {"content-type": "application/octet-stream"}
+
+
+def facts(call: S3Call) -> Response:
+    """Tells a sender that this bucket can merge replicas. It needs the permission to list the bucket."""
+    if (denied := _Sender(call).denial(None, "s3:ListBucket")) is not None:
+        raise call.failure(call_with_errors(denied, {}))
+    info = call.bucket_info
+    content = {"versions": bool(info.sysmeta.get("versions-container")), "lock": info.has_object_lock}
+    return Response(HTTPStatus.OK, _JSON, json.dumps(content).encode())
+
+
+def merge(call: S3Call) -> Response:
+    sender, body = _Sender(call), call.payload or call.environ["wsgi.input"]
+    entries = _entries(call, body)
+    if len(entries) == 1:
+        results = [_result(sender, entries[0], body)]
+    else:
+        results = _merge_batch(sender, entries, [body.read(entry.body_bytes) for entry in entries])
+    return Response(HTTPStatus.OK, _JSON, json.dumps(results).encode())
+
+
+def _entries(call: S3Call, body: Any) -> list[ReplicaEntry]:
+    """Reads the list at the start of the body. Raises S3Error."""
+    stated = _DIGEST.fullmatch(call.query[SUBRESOURCE])
+    if stated is None or int(stated[1]) > LIST_BYTES_MAX:
+        raise S3Error("InvalidArgument", f"{SUBRESOURCE} must describe a list of at most {LIST_BYTES_MAX} bytes.")
+    text = body.read(int(stated[1]))
+    if list_digest(text) != stated[0]:
+        raise S3Error("BadDigest", "The list of entries does not match its digest.")
+    try:
+        entries = decode_entries(text)
+    except ValueError as error:
+        raise S3Error("InvalidRequest", f"The list of entries is not valid: {str(error)[:100]}.") from None
+    body_bytes = sum(entry.body_bytes for entry in entries)
+    if Request(call.environ).content_length != len(text) + body_bytes:
+        raise S3Error("InvalidRequest", "Content-Length differs from the size of the entries and their bodies.")
+    if len(entries) > 1 and body_bytes > BATCH_BYTES_MAX:
+        raise S3Error("InvalidRequest", f"The bodies of several entries must not exceed {BATCH_BYTES_MAX} bytes.")
+    return entries
+
+
+def _merge_batch(sender: _Sender, entries: Sequence[ReplicaEntry], bodies: Sequence[bytes]) -> list[Mapping[str, Any]]:
+    """Merges different keys concurrently, and the versions of one key from the oldest to the newest."""
+    by_key: dict[str, list[int]] = {}
+    for index in sorted(range(len(entries)), key=lambda index: entries[index].version.time):
+        by_key.setdefault(entries[index].version.key, []).append(index)
+    results: dict[int, Mapping[str, Any]] = {}
+
+    def merge_in_turn(indexes: Sequence[int]) -> None:
+        for index in indexes:
+            results[index] = _result(sender, entries[index], BytesInput(bodies[index]))
+
+    bounded_map(_CONCURRENCY, merge_in_turn, list(by_key.values()))
+    return [results[index] for index in range(len(entries))]
+
+
+def _result(sender: _Sender, entry: ReplicaEntry, body: Any) -> Mapping[str, Any]:
+    try:
+        try:
+            return _EntryMerge(sender, entry, body).run()
+        except DomainError as error:
+            if isinstance(error, S3Error) or (response := error_response(error)) is None:
+                raise
+            raise sender.call.failure(call_with_errors(response, {})) from None
+    except S3Error as error:
+        is_fault = error.status >= HTTPStatus.INTERNAL_SERVER_ERROR and error.status != HTTPStatus.NOT_IMPLEMENTED
+        outcome = Outcome.UNAVAILABLE if is_fault or error.code in _TRANSIENT else Outcome.REFUSED
+        return {"outcome": outcome.value, "reason": f"{error.message} ({error.code})"}
+
+
+class _Sender:
+    """The permissions of the client, which are evaluated for each key. Raises S3Error."""
+
+    def __init__(self, call: S3Call) -> None:
+        self.call, self.is_site = call, bool(call.environ.get(SITE_PEER))
+        if call.signed is None and not self.is_site:
+            raise S3Error("AccessDenied", "Replicas are accepted only in a signed request.")
+        self.info = call.bucket_info
+        if not self.info.exists:
+            raise S3Error("NoSuchBucket", fields={"BucketName": call.bucket})
+        self._environ: Environ = {}
+        if not self.is_site:
+            response = call.subrequest("HEAD", facts={keys.OBJECT_CALL: self._identify})
+            if not (response.is_success and self._environ):
+                raise call.failure(response)
+
+    def _identify(self, objects: ObjectService, request: ObjectRequest) -> SubResponse:
+        self._environ = request.environ  # The auth filters have identified the client in it.
+        return request.respond(Response(HTTPStatus.NO_CONTENT))
+
+    def denial(self, key: str | None, action: str) -> Response | None:
+        if self.is_site:
+            return None
+        call = self.call
+        asked = call.environ[keys.S3_REQUEST]._replace(action=action, further=(), container=call.bucket, obj=key)
+        path, method = wsgi_of(call.path(call.account, call.bucket, key)), "HEAD" if key is None else "POST"
+        probe = {**self._environ, keys.S3_REQUEST: asked, "REQUEST_METHOD": method, "PATH_INFO": path}
+        probe.pop(keys.OPERATION, None)
+        return denial(Request(probe), self.info.read_acl if key is None else None, self.info)
+
+
+class _EntryMerge:
+    """The requests for one entry. The methods raise S3Error."""
+
+    def __init__(self, sender: _Sender, entry: ReplicaEntry, body: Any) -> None:
+        call, version = sender.call, entry.version
+        self._version = admitted(call, sender.info, version, is_site=sender.is_site)
+        self._offset, self._body = entry.offset, body
+        self._replica = IncomingReplica(self._version, cache(partial(sender.denial, version.key)))
+        environ = {key: value for key, value in call.environ.items() if not key.startswith("HTTP_X_AMZ_")}
+        self._call = call.repeated(environ, S3Target(call.bucket, version.key), call.signed, call.account)
+
+    def run(self) -> Mapping[str, Any]:
+        version = self._version
+        is_deletion = version.kind is not VersionKind.OBJECT
+        self._require(REPLICATE_DELETE if is_deletion and not version.is_withdrawn else REPLICATE_OBJECT)
+        if "delete-at" in version.native:
+            self._require(REPLICATE_DELETE)
+        if version.whole is not None and self._offset is not None:
+            outcome = self._merge_body(version.whole)
+        else:
+            outcome = self._merge("DELETE" if is_deletion else "POST")
+        if outcome == MISSING and version.parts:
+            return self._merge_parts()
+        return {"outcome": outcome, "offset": 0} if outcome == MISSING else {"outcome": outcome}
+
+    def _require(self, action: str) -> None:
+        if (denied := self._replica.denial(action)) is not None:
+            error = self._call.failure(call_with_errors(denied, {}))
+            raise S3Error(error.code, f"The sender needs {action}.") if error.code == "AccessDenied" else error
+
+    def _merge(self, method: str, headers: Mapping[str, str] | None = None, **entries: Any) -> str:
+        merging = {keys.OBJECT_CALL: partial(ObjectService.merge, replica=self._replica)}
+        return self._send(method, headers, merging | entries)[MERGED]
+
+    def _merge_body(self, whole: VersionPart) -> str:
+        try:
+            return self._merge("PUT", written_headers(self._version) | _body_headers(whole), **self._input(whole))
+        except S3Error as error:
+            # A quota refuses the PUT before the merge can find that the bucket has the version.
+            if error.code != "EntityTooLarge" or (outcome := self._merge("POST")) == MISSING:
+                raise
+            return outcome
+
+    def _input(self, part: VersionPart) -> dict[str, Any]:
+        def pieces() -> Iterator[bytes]:
+            left = part.size_bytes
+            while left and (piece := self._body.read(min(left, _READ_BYTES))):
+                left -= len(piece)
+                yield piece
+
+        return {"wsgi.input": IteratorInput(pieces(), part.size_bytes), "CONTENT_LENGTH": str(part.size_bytes)}
+
+    def _send(
+        self, method: str, headers: Mapping[str, str] | None, entries: Mapping[str, Any], query: str = ""
+    ) -> Mapping[str, str]:
+        call, entries = self._call, {keys.META_VALUE_LENGTH: _METADATA_BYTES, **entries}
+        response = call.subrequest(
+            method, key=call.key, query=query, headers=headers, is_authorized=True, facts=entries
+        )
+        if not response.is_success:
+            raise call.failure(response)
+        response.discard()
+        return response.headers
+
+    # Multipart objects
+
+    def _merge_parts(self) -> Mapping[str, Any]:
+        version = self._version
+        with uploads_of(self._call, "HEAD", is_authorized=True) as uploads:
+            found = (uploads.upload(key, each) for key, each, _ in uploads.listed(UploadState.OPEN, f"{version.key}\0"))
+            upload = next((each for each in found if (each.open_record() or {}).get(REPLICA) == self._identity), None)
+            stored = {(part.number, part.etag) for part in upload.parts()} if upload is not None else set()
+            kept = takewhile(lambda part: (part.number, part.etag) in stored, version.parts)
+            kept_bytes = sum(part.size_bytes for part in kept)
+            if self._offset is None or self._offset > kept_bytes:
+                return {"outcome": MISSING, "offset": kept_bytes}
+            upload = upload or uploads.upload(version.key, self._create_upload())
+            return {"outcome": self._complete(upload, self._offset)}
+
+    @property
+    def _identity(self) -> str:
+        return f"{self._version.time.normal} {self._version.etag}"
+
+    def _create_upload(self) -> str:
+        encryption = {ENCRYPTION: self._version.encryption.dump()} if self._version.encryption else {}
+        headers = {REPLICA: self._identity, **_PART_TYPE, **encryption}
+        return self._send("PUT", headers, {keys.OBJECT_CALL: ObjectService.create_upload})[UPLOAD_ID]
+
+    def _complete(self, upload: StoredUpload, offset: int) -> str:
+        """Stores the parts from `offset` on, and then merges their manifest."""
+        call, version, start = self._call, self._version, 0
+        # The record has the bucket's default encryption if the source has none, and everything else follows it.
+        encrypted = upload.record_headers().get(ENCRYPTION, "")
+        encryption = {ENCRYPTION: encrypted} if encrypted else {}
+        call.environ[keys.S3_REQUEST] = call.environ[keys.S3_REQUEST]._replace(query={"uploadId": upload.id})
+        for part in version.parts:
+            if start < offset < start + part.size_bytes:
+                raise S3Error("InvalidRequest", "The offset must be the start of a part.")
+            if start >= offset:
+                headers = {KEY: quoted(version.key), **_PART_TYPE, **encryption, **_body_headers(part)}
+                put = partial(ObjectService.put_part, upload=upload.id, number=part.number, checksum=lambda: None)
+                self._send("PUT", headers, {keys.OBJECT_CALL: put, **self._input(part)})
+            start += part.size_bytes
+        parts = [UploadedPart(part.number, part.etag, part.size_bytes) for part in version.parts]
+        segments, manifest = manifest_of(call, upload, parts, encrypted, is_authorized=True)
+
+        def complete(objects: ObjectService, request: ObjectRequest) -> SubResponse:
+            store = partial(objects.merge, request, self._replica)
+            return objects.uploads(request).upload(version.key, upload.id).complete(store, {S3_ETAG: version.etag}, ())
+
+        entries = {keys.OBJECT_CALL: complete, keys.SEGMENTS: segments, **manifest}
+        return self._send("PUT", written_headers(version) | encryption, entries, "multipart-manifest=put")[MERGED]
+
+
+def _body_headers(part: VersionPart) -> dict[str, str]:
+    """Returns the headers with which the proxy verifies and stores a body."""
+    found = {"etag": part.etag, **({SEALED_BODY: part.sealed} if part.sealed else {})}
+    if (checksum := part.checksum) is not None:
+        row = joined("", {CHECKSUM_PARAMETER: f"{checksum.algorithm}:{checksum.value}"})
+        found |= {BODY_CHECKSUM: checksum.stored, ROW_ETAG: row}
+    return found
+
+
+OPERATIONS = {("GET", "bucket", SUBRESOURCE): facts, ("POST", "bucket", SUBRESOURCE): merge}
