@@ -9,9 +9,18 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from objstore.client.errors import ClientError
-from objstore.copying.connection import check_address
-from objstore.copying.targets import open_target, recognized_kind
-from objstore.core.bucket_replication.targets import S3, SWIFT, TARGET_KINDS, ReplicationTarget, name_for_bucket
+from objstore.client.s3 import S3Refused
+from objstore.copying.connection import check_address, s3_client
+from objstore.copying.peer import peer_facts
+from objstore.copying.targets import open_target
+from objstore.core.bucket_replication.targets import (
+    OBJSTORE,
+    S3,
+    SWIFT,
+    TARGET_KINDS,
+    ReplicationTarget,
+    name_for_bucket,
+)
 from objstore.core.errors import DomainError
 from objstore.core.events.targets import is_target_name
 from objstore.core.info import ContainerInfo
@@ -52,10 +61,16 @@ def checked_target(target: ReplicationTarget) -> ReplicationTarget:
 
 def recognized(target: ReplicationTarget) -> ReplicationTarget:
     """Contacts an S3 endpoint, and returns the target with its real kind. Raises DestinationRefused."""
+    if target.kind == SWIFT:
+        return target
     try:
-        return target if target.kind == SWIFT else replace(target, kind=recognized_kind(target))
+        s3 = s3_client(target)
+        with closing(s3.account.session):
+            return replace(target, kind=S3 if peer_facts(s3, "") is None else OBJSTORE)
     except ClientError as error:
-        raise DestinationRefused(f"{target.endpoint} cannot be used: {error}") from None
+        if isinstance(error, S3Refused) and error.code == "AccessDenied":
+            return replace(target, kind=S3)  # Another store sees a ListBuckets, which the key need not be allowed.
+        raise DestinationRefused(f"{target.endpoint} cannot be used: {str(error).removeprefix(': ')}") from None
 
 
 def check_destination(target: ReplicationTarget, bucket: str, source: ContainerInfo) -> None:

@@ -83,7 +83,7 @@ def read(call: S3Call) -> Response:
     if response.status != HTTPStatus.NOT_MODIFIED:
         headers.update(expiration_of_read(call, inner))
         if REPLICATION in call.known_sysmeta:
-            headers = status_header(call, inner) | headers
+            headers.update(status_header(call, inner))
     if headers.get(storage_classes.HEADER) in storage_classes.ARCHIVED:
         headers["x-amz-restore"] = 'ongoing-request="false"'
     if "x-parts-count" in inner:

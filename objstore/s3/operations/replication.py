@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
 from objstore.copying.destinations import DestinationRefused, check_destination
+from objstore.copying.peer_messages import SUBRESOURCE
 from objstore.core.bucket_replication.rules import (
     REPLICATION,
     REPLICATION_PIECES_MAX,
@@ -75,6 +76,13 @@ def list_targets(call: S3Call) -> Response:
     return Response(HTTPStatus.OK, dict(_XML), document("ReplicationTargets", listed))
 
 
+def announce_replicas(call: S3Call) -> Response:
+    """Tells another cluster that has a valid key, and no bucket yet, that this one can merge replicas."""
+    if call.signed is None:
+        raise S3Error("AccessDenied")
+    return Response(HTTPStatus.OK, {"content-type": "application/json"}, b'{"versions": true, "lock": true}')
+
+
 def rules_of(call: S3Call, info: ContainerInfo) -> ReplicationRules:
     """Returns the bucket's rules. Raises S3Error if it has none."""
     try:
@@ -138,4 +146,5 @@ OPERATIONS = {
     ("GET", "bucket", "replication"): get,
     ("DELETE", "bucket", "replication"): delete,
     ("GET", "bucket", "replication-targets"): list_targets,
+    ("GET", "service", SUBRESOURCE): announce_replicas,
 }
