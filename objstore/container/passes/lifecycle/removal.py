@@ -29,13 +29,11 @@ from objstore.container.passes.lifecycle.bucket import BucketReader, LifecycleBu
 from objstore.container.passes.lifecycle.listing import linked_version, listed_versions
 from objstore.core.bucket_replication.rules import BucketChange, ChangeKind, ReplicationRules
 from objstore.core.bucket_replication.status import FAILED, PENDING
-from objstore.core.replicas import REPLICA
-from objstore.replication.buckets.service import replication_of
-from objstore.replication.buckets.state import ReplicationUnavailable
 from objstore.core.lifecycle.plan import DueRemoval, LifecycleAction, ListedCurrent, ListedVersion
 from objstore.core.lifecycle.rules import LifecycleRule
 from objstore.core.names import RESERVED
 from objstore.core.object_tags import stored_tags
+from objstore.core.replicas import REPLICA
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import (
     BACKDATE_MAX_S,
@@ -54,6 +52,8 @@ from objstore.http.wsgi.response import Response
 from objstore.object_layer.errors import StoreUnavailable
 from objstore.object_layer.order import Expiring
 from objstore.object_layer.service import ObjectService, uploads_for_daemon
+from objstore.replication.buckets.service import replication_of
+from objstore.replication.buckets.state import ReplicationUnavailable
 from objstore.runtime.clock import Clock
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED, WRITTEN
@@ -124,7 +124,9 @@ class LifecycleRemover:
         version_id = due.version.id if due.version is not None else ""
         # Replication recognizes these removals by a mark in their tombstones.
         is_marked = verification.replication() is not None
-        order = Expiring(Timestamp(due.version.changed + 1), 0.0, self.clock, True) if is_marked and due.version else None
+        order = (
+            Expiring(Timestamp(due.version.changed + 1), 0.0, self.clock, True) if is_marked and due.version else None
+        )
         if due.action is LifecycleAction.EXPIRE:
             if bucket.has_versions:
                 verification.check_bucket()
@@ -226,7 +228,9 @@ class _Verification:
         kind = ChangeKind.MARKER if due.version is not None and due.version.is_marker else ChangeKind.VERSION
         at_s, tags = timestamp_in(stored, WRITTEN).seconds, dict(stored_tags(stored.get))
         change, changed = BucketChange(kind, due.key, at_s, tags, REPLICA in stored), timestamp_in(stored, CHANGED)
-        status = replication_of(self.environ).version_status(bucket.account, bucket.name, rules, change, version_id, changed)
+        status = replication_of(self.environ).version_status(
+            bucket.account, bucket.name, rules, change, version_id, changed
+        )
         if status in (PENDING, FAILED):
             raise _Kept(UNREPLICATED)
 
