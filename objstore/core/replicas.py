@@ -24,6 +24,8 @@ SITE_PEER = "objstore.site_peer"
 
 JITTER_OFFSETS = 1 << 24
 """The offsets below this one distinguish concurrent writes with the same time."""
+EXPIRY_OFFSET = 1 << 30
+"""The offset of a tombstone that a lifecycle rule has left in a replicated bucket is at least this."""
 _POSTPONED = 1 << 31
 _OWN_OFFSETS = 1 << 32
 """The upper half of an offset belongs to moves (consistency/object_forms.py)."""
@@ -46,6 +48,10 @@ def deletion_time(tombstone: Timestamp) -> Timestamp:
 def is_rollback(tombstone: Timestamp) -> bool:
     """Returns whether the tombstone of a version is from the write that had stored it."""
     return 0 < tombstone.offset % _OWN_OFFSETS < JITTER_OFFSETS
+
+
+def is_expiry(tombstone: Timestamp) -> bool:
+    return EXPIRY_OFFSET <= tombstone.offset % _OWN_OFFSETS < _POSTPONED
 
 
 def is_follow_up(tombstone: Timestamp) -> bool:

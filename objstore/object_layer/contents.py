@@ -14,6 +14,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import (
     DELETED_PARAMETER,
     DELETED_TYPE,
+    EXPIRED_PARAMETER,
     NULL_MARK,
     NULL_PARAMETER,
     NULL_WRITTEN,
@@ -143,14 +144,15 @@ class VersionLink:
 
 @dataclass(frozen=True, slots=True)
 class DeleteMarker:
-    """A delete marker. With `is_null`, it is the null version in S3."""
+    """A delete marker. With `is_null`, it is the null version in S3. With `is_expired`, it is not replicated."""
 
     is_null: bool = False
+    is_expired: bool = False
     is_repeatable = True
 
     def request(self, environ: Environ, name: ClientPath) -> Environ:
         put = internal_environ(environ, "PUT", path_of(name))
-        _set_content_type(put, DELETED_TYPE + DELETED_PARAMETER)
+        _set_content_type(put, DELETED_TYPE + DELETED_PARAMETER + (EXPIRED_PARAMETER if self.is_expired else ""))
         if self.is_null:
             mark_null(put, EMPTY_ETAG)
         return put

@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from random import randrange
 
-from objstore.core.replicas import JITTER_OFFSETS, postponed_tombstone
+from objstore.core.replicas import EXPIRY_OFFSET, JITTER_OFFSETS, postponed_tombstone
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import BACKDATE_MAX_S, backdated_timestamp, follow_up_timestamp
 from objstore.runtime.clock import Clock
@@ -82,11 +82,13 @@ class Expiring:
 
     most_s: The most by which the tombstone may be backdated.
     clock: The lifecycle daemon's clock, which is never ahead of the other nodes.
+    is_marked: The offset shows that a lifecycle rule has left the tombstone.
     """
 
     changed: Timestamp
     most_s: float
     clock: Clock
+    is_marked: bool = False
 
 
 Order = Exactly | AsNewVersion | Committing | Correcting | Replicating | Expiring | None
@@ -96,7 +98,8 @@ Order = Exactly | AsNewVersion | Committing | Correcting | Replicating | Expirin
 def timestamp_for(order: Order, clock: Clock, *, is_deletion: bool) -> Timestamp | None:
     """Returns the timestamp of a write, or None if that is left to the proxy."""
     if isinstance(order, Expiring):
-        return backdated_timestamp(follow_up_timestamp(order.changed), order.clock.now(), order.most_s)
+        stamp = backdated_timestamp(follow_up_timestamp(order.changed), order.clock.now(), order.most_s)
+        return Timestamp(stamp.ticks, stamp.offset | EXPIRY_OFFSET) if order.is_marked else stamp
     if isinstance(order, Replicating):
         earliest = order.earliest(clock, is_deletion=is_deletion)
         if is_deletion:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from objstore.authz.check import denial
 from objstore.authz.removal import REMOVAL_HEADER, expected_refusal
+from objstore.core.bucket_replication.rules import REPLICATION
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL, VERSION_ID, parse_id, versions_container
 from objstore.http.status import HTTPStatus
@@ -15,7 +16,7 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable, unavailable
-from objstore.object_layer.order import Committing
+from objstore.object_layer.order import Committing, Exactly
 from objstore.object_layer.request import ObjectRequest, at_version, is_enabled, without_id
 from objstore.object_layer.store import Applied, InDoubt, ObjectStore, WriteResult, is_gone
 from objstore.object_layer.versions import promotion
@@ -50,6 +51,7 @@ def _hide(key: KeyVersions, request: ObjectRequest, *, is_null: bool) -> tuple[T
     if current.is_plain and not is_null:
         key.keep_current()
     first, changed = new_id(key, current, is_marker=True)
+    is_expired = request.is_expiry and REPLICATION in request.info.sysmeta
 
     def unlink(at: Timestamp) -> WriteResult:
         # While versioning is suspended, uploads are not repeated, so a lifecycle rule's backdated tombstone is kept.
@@ -59,9 +61,9 @@ def _hide(key: KeyVersions, request: ObjectRequest, *, is_null: bool) -> tuple[T
     def store_again(_: Timestamp, later: Timestamp) -> Timestamp:
         if not is_null:
             key.keep_current()  # The write that came first may have been unversioned.
-        return key.add_marker(later, is_null=is_null)
+        return key.add_marker(later, is_null=is_null, is_expired=is_expired)
 
-    at, result = commit(key, key.add_marker(first, is_null=is_null), unlink, store_again)
+    at, result = commit(key, key.add_marker(first, is_null=is_null, is_expired=is_expired), unlink, store_again)
     return at, result or Applied(request.respond(Response(HTTPStatus.NO_CONTENT, {CHANGED: at.internal})))
 
 
@@ -107,7 +109,8 @@ def _delete_s3_version(key: KeyVersions, request: ObjectRequest) -> SubResponse:
 
 def _delete_noncurrent(key: KeyVersions, at: Timestamp) -> SubResponse:
     """Deletes a version under the request's condition, which verifies that readers do not see the version."""
-    removed = key.remove(at, condition=key.environ[keys.CONDITION])
+    stamp = key.environ.get("HTTP_X_TIMESTAMP")
+    removed = key.remove(at, stamp and Exactly(Timestamp.parse(stamp)), condition=key.environ[keys.CONDITION])
     if is_gone(removed):
         promotion.after_removal(key, at)  # A concurrent deletion of the next newer version may have made it current.
     return removed.response

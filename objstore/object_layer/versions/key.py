@@ -192,20 +192,22 @@ class KeyVersions:
         if not (isinstance(result, Written) or is_done_by_other):
             raise StoreUnavailable("The current object could not be kept as a version.")
 
-    def add_marker(self, at: Timestamp, *, is_null: bool) -> Timestamp:
+    def add_marker(self, at: Timestamp, *, is_null: bool, is_expired: bool = False) -> Timestamp:
         """Stores a delete marker with this id or a later one, and returns the id."""
-        at, result = self.store.add_version(self.environ, self.path, DeleteMarker(is_null), at)
+        at, result = self.store.add_version(self.environ, self.path, DeleteMarker(is_null, is_expired), at)
         if not isinstance(result, Applied):
             raise StoreUnavailable("The delete marker could not be stored.")
         return at
 
-    def remove(self, at: Timestamp, *, condition: BeforeCommit | None = None, rolls_back: bool = False) -> WriteResult:
+    def remove(
+        self, at: Timestamp, order: Order = None, *, condition: BeforeCommit | None = None, rolls_back: bool = False
+    ) -> WriteResult:
         """Deletes a version with the system's permissions. The options are those of ObjectStore.delete()."""
         name = version_of(self.path, at)
         # Replication recognizes a rollback by the offset of its tombstone (core/replicas.py).
         if rolls_back and is_gone(result := self.store.delete(self.environ, name, Correcting(at), rolls_back=True)):
             return result
-        return self.store.delete(self.environ, name, condition=condition, rolls_back=rolls_back)
+        return self.store.delete(self.environ, name, order, condition=condition, rolls_back=rolls_back)
 
     def note_null_deletion(self, written: Timestamp) -> None:
         """Records that the null version with this time has been deleted. Its own tombstone does not show that id."""

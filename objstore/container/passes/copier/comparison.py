@@ -77,7 +77,7 @@ class ComparisonRun:
         return candidates
 
     def confirmed(self, candidates: list[Nomination]) -> list[Nomination]:
-        """Returns the candidates that the rules want. Only a read shows the tags, and whether a version is a replica."""
+        """Returns the candidates that the rules want. Only a read shows a version's tags and origin."""
         are_wanted = bounded_map(_READS_AT_ONCE, lambda each: self._sender.is_wanted(self._rules, each), candidates)
         return [each for each, is_wanted in zip(candidates, are_wanted, strict=True) if is_wanted]
 
