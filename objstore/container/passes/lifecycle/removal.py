@@ -124,7 +124,9 @@ class LifecycleRemover:
         version_id = due.version.id if due.version is not None else ""
         # Replication recognizes these removals by a mark in their tombstones.
         is_marked = verification.replication() is not None
-        order = Expiring(Timestamp(due.version.changed + 1), 0.0, self.clock, True) if is_marked and due.version else None
+        order = (
+            Expiring(Timestamp(due.version.changed + 1), 0.0, self.clock, True) if is_marked and due.version else None
+        )
         if due.action is LifecycleAction.EXPIRE:
             if bucket.has_versions:
                 verification.check_bucket()
@@ -226,7 +228,9 @@ class _Verification:
         kind = ChangeKind.MARKER if due.version is not None and due.version.is_marker else ChangeKind.VERSION
         at_s, tags = timestamp_in(stored, WRITTEN).seconds, dict(stored_tags(stored.get))
         change, changed = BucketChange(kind, due.key, at_s, tags, REPLICA in stored), timestamp_in(stored, CHANGED)
-        status = replication_of(self.environ).version_status(bucket.account, bucket.name, rules, change, version_id, changed)
+        status = replication_of(self.environ).version_status(
+            bucket.account, bucket.name, rules, change, version_id, changed
+        )
         if status in (PENDING, FAILED):
             raise _Kept(UNREPLICATED)
 
