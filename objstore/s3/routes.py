@@ -27,6 +27,7 @@ from objstore.s3.operations import (
     notifications,
     object_lock,
     objects,
+    replicas,
     replication,
     replication_status,
     tagging,
@@ -67,6 +68,7 @@ TABLES: tuple[Mapping[Route, Operation], ...] = (
     parts.OPERATIONS,
     completion.OPERATIONS,
     tagging.OPERATIONS,
+    replicas.OPERATIONS,
     unconfigured.OPERATIONS,
     website.OPERATIONS,
 )

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import math
 import os
 import socket
 from collections import Counter
@@ -52,7 +51,7 @@ class RingPlaces:
     ring: Callable[[], Ring]
     secrets: HashSecrets
 
-    def nodes(self, flow: ReplicationFlow) -> Collection[str]:
+    def nodes_with(self, flow: ReplicationFlow) -> Collection[str]:
         return self._replicas(flow)
 
     def signature(self, flow: ReplicationFlow) -> object:
@@ -66,7 +65,9 @@ class RingPlaces:
         ring, digest = self.ring(), self.secrets.digest(flow.account, flow.bucket)
         partition = ring.partition(digest)
         return {
-            member(*node.replication_address): Location(f"{self.root}/{node.name}", CONTAINERS, str(partition), digest.hex())
+            member(*node.replication_address): Location(
+                f"{self.root}/{node.name}", CONTAINERS, str(partition), digest.hex()
+            )
             for node in ring.primaries(partition)
         }
 

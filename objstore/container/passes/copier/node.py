@@ -38,7 +38,7 @@ _log = logging.getLogger("objstore.container-copier")
 class BucketPlaces(Protocol):
     """Where the databases of buckets are. A node that has a replica notices a change without a request."""
 
-    def nodes(self, flow: ReplicationFlow) -> Collection[str]:
+    def nodes_with(self, flow: ReplicationFlow) -> Collection[str]:
         """Returns the nodes that have a replica."""
 
     def signature(self, flow: ReplicationFlow) -> object:
@@ -65,7 +65,13 @@ class FlowWorker:
     def is_at_rest(self) -> bool:
         """Whether this node has all lanes, and has found nothing that is left to do."""
         copier, progress = self.copier, self.copier.progress
-        if progress is None or progress.lanes != ALL_LANES or progress.error or progress.point_s is None:
+        if (
+            progress is None
+            or progress.lanes != ALL_LANES
+            or progress.error
+            or progress.point_s is None
+            or not copier.flow.endpoint
+        ):
             return False
         return not (self._has_upkeep or copier.has_backlog or copier.sender.keys or copier.behind_s < math.inf)
 
@@ -134,7 +140,10 @@ class CopierNode:
             worker.copier.sender.lanes &= wanted.get(name, 0)
             if name not in wanted or not (wanted[name] or worker.copier.held_lanes):
                 self._end(name)
-        held = {name: lanes | (self.workers[name].copier.held_lanes if name in self.workers else 0) for name, lanes in wanted.items()}
+        held = {
+            name: lanes | (self.workers[name].copier.held_lanes if name in self.workers else 0)
+            for name, lanes in wanted.items()
+        }
         sending = sorted(name for name, sent_s in self._sent_s.items() if now_s - sent_s < SHARE_AFTER_S)
         beat = CopierHeartbeat(self._beat.serial, {name: lanes for name, lanes in held.items() if lanes}, busy, sending)
         if not flows and stored is not None:
@@ -167,7 +176,7 @@ class CopierNode:
 
     def _lanes(self, flow: ReplicationFlow, *, is_shared: bool) -> int:
         """Returns the lanes of a flow that this node should have and that are free."""
-        nodes, near, key = [self.name, *self._others], self._places.nodes(flow), f"{flow.account}/{flow.bucket}"
+        nodes, near, key = [self.name, *self._others], self._places.nodes_with(flow), f"{flow.account}/{flow.bucket}"
         order = sorted(rendezvous_order(key, nodes), key=lambda node: node not in near)
         taken = reduce(or_, (beat.lanes.get(flow.id, 0) for beat, _ in self._others.values()), 0)
         return lanes_of(self.name, order, is_shared=is_shared) & ~taken
