@@ -66,14 +66,20 @@ class SwiftSubresources:
         return response(environ, start_response)
 
     def _of_site(self, environ: Environ) -> Response | None:
-        """Runs a request of the paired site for the replicas of a container. Returns None for any other request."""
+        """Runs a request of the paired site for the replicas or the versions of a container. Returns None for others."""
         query, path = Request(environ).query, client_path_of(environ)
-        if SUBRESOURCE not in query or path is None or not (path.account and path.container) or path.obj is not None:
+        is_known = SUBRESOURCE in query or "versions" in query
+        if not is_known or path is None or not (path.account and path.container) or path.obj is not None:
             return None
         target = S3Target(path.container, None)
+
+        def app(child: Environ, start_response: StartResponse) -> Iterable[bytes]:
+            child[keys.AUTHORIZE_OVERRIDE] = True
+            return self._app(child, start_response)
+
         try:
             operation = operation_of(environ["REQUEST_METHOD"], target, query)
-            return operation(S3Call(self._app, environ, target, query, None, None, self._settings, path.account))
+            return operation(S3Call(app, environ, target, query, None, None, self._settings, path.account))
         except Exception as error:  # This is the request boundary, as in the filter.
             return failure_response(environ, error)
 

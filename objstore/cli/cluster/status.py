@@ -249,6 +249,8 @@ def _move_line(move: Mapping[str, Any]) -> str:
 
 def _site_lines(site: Mapping[str, Any] | None) -> list[str]:
     return ["Site:     " + "; ".join(site[name] for name in ("text", "recovery_point") if name in site)] if site else []
+
+
 def _replication_line(lags: Sequence[Mapping[str, Any]]) -> list[str]:
     if not lags:
         return []

@@ -11,8 +11,10 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from objstore.config.settings import reads
+from objstore.config.site import SiteFile
 from objstore.container.passes.copier.node import CopierNode, FlowWorker
 from objstore.container.passes.copier.settings import ContainerCopierSettings
+from objstore.container.passes.copier.site import SiteTarget
 from objstore.copying.stores import KeyLedger, Target
 from objstore.copying.targets import open_target
 from objstore.core.bucket_replication.progress import ReplicationFlow
@@ -146,9 +148,14 @@ def factory(context: DaemonContext[ContainerCopierSettings]) -> ContainerCopier:
     ring = ReloadingRing(cluster.swift_dir / "container.ring.gz")
     pipeline = context.pipeline(settings.internal_client_conf_path, SOURCE_FILTERS, decrypts=True)
 
+    client, site = InternalClient(pipeline, "objstore container-copier"), SiteFile(cluster.swift_dir)
+
+    def connect_any(target: ReplicationTarget, flow: ReplicationFlow, ledger: KeyLedger) -> Target:
+        return SiteTarget(target, flow, client.services(), site) if target.is_site else connect(target, flow, ledger)
+
     def build() -> CopierNode:
         name = own_member(members_of(ring.current), local_addresses(ip), port) or f"{socket.gethostname()}:{port}"
         places = RingPlaces(name, context.devices.root, lambda: ring.current, cluster.secrets)
-        return CopierNode(name, settings, InternalClient(pipeline, "objstore container-copier"), connect, places)
+        return CopierNode(name, settings, client, connect_any, places)
 
     return ContainerCopier(settings, build, context.clock)

@@ -70,6 +70,7 @@ def wanted_form(version: ObjectVersion, nomination: Nomination, rules: Replicati
     is_replica = version.is_replica and not (is_resync or is_for_site(rules))
     for rule in rules.wanting(BucketChange(kind, version.key, at_s, tags, is_replica)).values():
         storage_class = rule.storage_class or (version.storage_class if rule.is_site else "")
+        version = replace(version, is_replica=False) if is_resync and rule.is_site else version
         return replace(version, storage_class=storage_class, is_update=is_replica)
     return None
 

@@ -14,22 +14,21 @@ from objstore.copying.connection import s3_client
 from objstore.copying.peer import PeerTarget
 from objstore.copying.stores import PRESENT, ChangeResult, Source
 from objstore.copying.version import ObjectVersion
+from objstore.core.bucket_replication.progress import ReplicationFlow
 from objstore.core.bucket_replication.targets import ReplicationTarget
-from objstore.core.info import ContainerInfo
 from objstore.core.site import SIGNATURE_HEADER, SITE_MARK, site_mark, site_signature
+from objstore.http.wsgi.environ import INFO, Environ
 from objstore.runtime import green
 
 _WAITS, _WAIT_S = 120, 0.25
 
 
 class SiteTarget(PeerTarget):
-    """info: Returns the current info of the source bucket."""
+    """environ: The services of this cluster's proxy."""
 
-    def __init__(
-        self, target: ReplicationTarget, account: str, bucket: str, info: Callable[[], ContainerInfo], site: SiteFile
-    ) -> None:
-        super().__init__(_SiteClient(s3_client(target).account, target, account), bucket)
-        self._info, self._site = info, site
+    def __init__(self, target: ReplicationTarget, flow: ReplicationFlow, environ: Environ, site: SiteFile) -> None:
+        super().__init__(_SiteClient(s3_client(target).account, target, flow.account), flow.target_bucket)
+        self._flow, self._environ, self._site = flow, environ, site
 
     def apply(self, changes: Sequence[ObjectVersion], source: Source) -> list[ChangeResult]:
         """Raises ClientError if the other site does not get the bucket's settings in time."""
@@ -45,7 +44,7 @@ class SiteTarget(PeerTarget):
     def _await_settings(self, pairing: str) -> None:
         """The changes have been read already, so the bucket's current settings include all that preceded them."""
         for _ in range(_WAITS):
-            info = self._info()
+            info = self._environ[INFO].container(self._environ, self._flow.account, self._flow.bucket)
             if info.sysmeta.get(SITE_MARK) == site_mark(pairing, info):
                 return
             green.sleep(_WAIT_S)
