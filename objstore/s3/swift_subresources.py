@@ -66,7 +66,7 @@ class SwiftSubresources:
         return response(environ, start_response)
 
     def _of_site(self, environ: Environ) -> Response | None:
-        """Runs a request of the paired site for the replicas or the versions of a container. Returns None for others."""
+        """Runs a request of the paired site for the replicas or versions of a container, or returns None."""
         query, path = Request(environ).query, client_path_of(environ)
         is_known = SUBRESOURCE in query or "versions" in query
         if not is_known or path is None or not (path.account and path.container) or path.obj is not None:
