@@ -15,7 +15,7 @@ from typing import Any
 
 from objstore.client.errors import ClientError, RequestRefused
 from objstore.client.exchange import BytesBody, ReplayableBody
-from objstore.client.s3 import S3Client, S3Refused
+from objstore.client.s3 import S3Client
 from objstore.copying.peer_messages import (
     BATCH_BYTES_MAX,
     ENTRIES_MAX,
@@ -37,27 +37,18 @@ _CONCURRENCY = 4
 _OF_OTHER_STORES = (HTTPStatus.BAD_REQUEST, HTTPStatus.METHOD_NOT_ALLOWED, HTTPStatus.NOT_IMPLEMENTED)
 
 
-def accepts_replicas(s3: S3Client) -> bool:
-    """Returns whether a store is an objstore cluster that can merge replicas. Raises ClientError."""
+def peer_facts(s3: S3Client, bucket: str) -> TargetFacts | None:
+    """Returns the facts of a bucket that can merge replicas, or None for any other store. Raises ClientError."""
     try:
-        return _facts(s3, "") is not None
-    except S3Refused as error:
-        if error.code != "AccessDenied":  # Another store has taken the request for a listing of its buckets.
-            raise
-        return False
-
-
-def _facts(s3: S3Client, bucket: str) -> Mapping[str, Any] | None:
-    """Returns what an objstore cluster reports about a bucket or itself. Other stores refuse or ignore the query."""
-    try:
-        content = json.loads(s3.request("GET", bucket, {SUBRESOURCE: ""}).body)
+        # Another store ignores the subresource and lists the bucket.
+        content = json.loads(s3.request("GET", bucket, {SUBRESOURCE: "", "max-keys": "0"}).body)
+        return TargetFacts(bool(content["versions"]), bool(content["lock"]), keeps_ids=True)
     except RequestRefused as error:
         if error.status not in _OF_OTHER_STORES:
             raise
-        return None
-    except ValueError:
-        return None
-    return content if isinstance(content, dict) and content.get(SUBRESOURCE) else None
+    except (ValueError, KeyError, TypeError):
+        pass
+    return None
 
 
 class PeerTarget:
@@ -68,10 +59,10 @@ class PeerTarget:
         self._bucket = bucket
 
     def check(self) -> TargetFacts:
-        facts = _facts(self._s3, self._bucket)
+        facts = peer_facts(self._s3, self._bucket)
         if facts is None:
             raise ClientError(f"{self._bucket}: the target is not an objstore cluster that accepts replicas")
-        return TargetFacts(bool(facts.get("versions")), bool(facts.get("lock")), keeps_ids=True)
+        return facts
 
     def apply(self, changes: Sequence[ObjectVersion], source: Source) -> list[ChangeResult]:
         prepared = bounded_map(_CONCURRENCY, partial(_prepared, source), changes)

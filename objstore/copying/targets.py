@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from contextlib import closing
-
 from objstore.client.errors import ClientError
 from objstore.copying.connection import s3_client, swift_account
 from objstore.copying.ordered import OrderedStore, OrderedTarget
-from objstore.copying.peer import PeerTarget, accepts_replicas
+from objstore.copying.peer import PeerTarget
 from objstore.copying.s3.store import S3Store
 from objstore.copying.stores import KeyLedger, Target
 from objstore.copying.swift.store import SwiftStore
-from objstore.core.bucket_replication.targets import OBJSTORE, S3, SWIFT, ReplicationTarget
+from objstore.core.bucket_replication.targets import OBJSTORE, SWIFT, ReplicationTarget
 
 PLAINTEXT = "plaintext"
 """The option that lets a target of another vendor store encrypted objects without encryption."""
@@ -29,10 +27,3 @@ def open_target(target: ReplicationTarget, bucket: str, ledger: KeyLedger | None
     store: OrderedStore
     store = SwiftStore(swift_account(target), bucket) if target.kind == SWIFT else S3Store(s3_client(target), bucket)
     return OrderedTarget(store, ledger, allows_plaintext=bool(target.options.get(PLAINTEXT)))
-
-
-def recognized_kind(target: ReplicationTarget) -> str:
-    """Returns the kind of a store with the S3 API. Raises ClientError if it is unreachable or refuses the key."""
-    s3 = s3_client(target)
-    with closing(s3.account.session):
-        return OBJSTORE if accepts_replicas(s3) else S3

@@ -62,19 +62,12 @@ _TRANSIENT = frozenset({"OperationAborted", "RequestTimeout", "SlowDown", "BadDi
 _PART_TYPE = {"content-type": "application/octet-stream"}
 
 
-def announce(call: S3Call) -> Response:
-    """Tells any client with a valid key that this cluster can merge replicas."""
-    if call.signed is None:
-        raise S3Error("AccessDenied")
-    return Response(HTTPStatus.OK, _JSON, json.dumps({SUBRESOURCE: 1}).encode())
-
-
 def facts(call: S3Call) -> Response:
-    """Tells a sender what this bucket can keep. It needs the permission to list the bucket."""
+    """Tells a sender that this bucket can merge replicas. It needs the permission to list the bucket."""
     if (denied := _Sender(call).denial(None, "s3:ListBucket")) is not None:
         raise call.failure(call_with_errors(denied, {}))
     info = call.bucket_info
-    content = {SUBRESOURCE: 1, "versions": bool(info.sysmeta.get("versions-container")), "lock": info.has_object_lock}
+    content = {"versions": bool(info.sysmeta.get("versions-container")), "lock": info.has_object_lock}
     return Response(HTTPStatus.OK, _JSON, json.dumps(content).encode())
 
 
@@ -291,8 +284,4 @@ def _body_headers(part: VersionPart) -> dict[str, str]:
     return found
 
 
-OPERATIONS = {
-    ("GET", "service", SUBRESOURCE): announce,
-    ("GET", "bucket", SUBRESOURCE): facts,
-    ("POST", "bucket", SUBRESOURCE): merge,
-}
+OPERATIONS = {("GET", "bucket", SUBRESOURCE): facts, ("POST", "bucket", SUBRESOURCE): merge}

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 import pytest
 
-from objstore.copying.peer import PeerTarget, accepts_replicas
+from objstore.copying.peer import PeerTarget
 from objstore.copying.stores import SourceUnavailable, TargetFacts
 from objstore.copying.version import ObjectVersion, VersionKind
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
@@ -312,7 +312,6 @@ def test_the_source_reads_ranges_across_parts_and_never_another_body(pair):
 def test_the_target_reports_its_facts_and_lists_its_versions(pair):
     a, b = pair("", "Locked")
     version = a.put()
-    assert accepts_replicas(a.client("alt:guest"))
     assert [PeerTarget(side.client(), side.name).check() for side in (a, b)] == [
         TargetFacts(False, False, True),
         TargetFacts(True, True, True),
