@@ -157,12 +157,14 @@ class RepairState:
 class CopierHeartbeat:
     """What one node's daemon is doing.
 
+    process: A random id, so that the removal of an earlier process's row cannot hide this one's.
     serial: The time in ticks. Other nodes only watch whether it changes.
     lanes: The lanes on which it works, by flow id.
     busy: The flows that all nodes should share.
     sending: The targets with a bandwidth limit to which it is sending.
     """
 
+    process: str
     serial: int
     lanes: Mapping[str, int] = field(default_factory=dict)
     busy: Sequence[str] = ()

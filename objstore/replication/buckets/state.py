@@ -103,7 +103,7 @@ class ReplicationState:
 
     def registry(self) -> tuple[list[ReplicationFlow], dict[str, CopierHeartbeat]]:
         """Returns all flows, and the heartbeats by node."""
-        rows = [(*name.partition("/")[::2], content) for name, content in self._rows(_REGISTRY, "")]
+        rows = [(*name.split("/")[:2], content) for name, content in self._rows(_REGISTRY, "")]
         flows = [_value(ReplicationFlow, content) for kind, _, content in rows if kind == "flow"]
         return flows, {name: _value(CopierHeartbeat, content) for kind, name, content in rows if kind == "node"}
 
@@ -117,10 +117,10 @@ class ReplicationState:
         self._clear(_REGISTRY, _flow_name(flow))
 
     def beat(self, node: str, heartbeat: CopierHeartbeat) -> None:
-        self._store([_row(_REGISTRY, f"node/{node}", heartbeat.serial, asdict(heartbeat))])
+        self._store([_row(_REGISTRY, f"node/{node}/{heartbeat.process}", heartbeat.serial, asdict(heartbeat))])
 
     def forget_node(self, node: str, last: CopierHeartbeat) -> None:
-        self._store([_row(_REGISTRY, f"node/{node}", last.serial + 1)])
+        self._store([_row(_REGISTRY, f"node/{node}/{last.process}", last.serial + 1)])
 
     # The rows of one flow
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import logging
 import math
+import os
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial, reduce
@@ -83,18 +84,20 @@ class FlowWorker:
 
     def look_after(self) -> float:
         """Works off the backlog, and does the upkeep if this node has the first lane."""
-        copier = self.copier
+        copier, problem = self.copier, ""
         try:
             copier.work_off()
+        except OUTAGES as error:
+            problem = str(error)
+        try:
             self.upkeep = (self.upkeep or FlowUpkeep(copier)) if copier.sender.lanes & 1 else None
             has_more = self.upkeep is not None and self.upkeep.step(is_replaced=self.is_replaced)
         except OUTAGES as error:
+            problem, has_more = str(error), True
             if self.upkeep is not None:
                 self.upkeep.interrupt()
-            copier.background_error = str(error)
-            return min(OUTAGE_RETRY_MAX_S, copier.context.settings.takeover_time / 10)
-        copier.background_error, self._has_upkeep = "", has_more or copier.rules is None
-        return 0.0 if has_more else HINT_S
+        copier.background_error, self._has_upkeep = problem, has_more or copier.rules is None
+        return copier.context.settings.takeover_time / 10 if problem else 0.0 if has_more else HINT_S
 
 
 class CopierNode:
@@ -122,7 +125,7 @@ class CopierNode:
         self._clock = self._state.clock
         self._others: dict[str, tuple[CopierHeartbeat, float]] = {}
         """The last heartbeat of each living node, and the monotonic time at which it was first seen."""
-        self._beat, self._beat_s = CopierHeartbeat(0), -math.inf
+        self._beat, self._beat_s = CopierHeartbeat(os.urandom(4).hex(), 0), -math.inf
         self._pacers: dict[str, Pacer] = {}
         self._sent_s: dict[str, float] = {}
 
@@ -131,6 +134,9 @@ class CopierNode:
         now_s, takeover_s = self._clock.monotonic(), self.context.settings.takeover_time
         flows, heartbeats = self._state.registry()
         stored = heartbeats.pop(self.name, None)
+        if stored is not None and (stored.process != self._beat.process or not flows):
+            self._state.forget_node(self.name, stored)
+            stored = None
         self._note_heartbeats(heartbeats, now_s)
         latest = {(flow.account, flow.bucket, flow.destination): flow for flow in flows}
         busy = [name for name, worker in self.workers.items() if self._is_busy(worker, now_s)]
@@ -145,11 +151,11 @@ class CopierNode:
             for name, lanes in wanted.items()
         }
         sending = sorted(name for name, sent_s in self._sent_s.items() if now_s - sent_s < SHARE_AFTER_S)
-        beat = CopierHeartbeat(self._beat.serial, {name: lanes for name, lanes in held.items() if lanes}, busy, sending)
-        if not flows and stored is not None:
-            self._state.forget_node(self.name, stored)
-        elif flows and (stored is None or beat != self._beat or now_s - self._beat_s >= takeover_s / 3):
-            beat = replace(beat, serial=self._state.serial_after(max(beat.serial, stored.serial if stored else 0)))
+        beat = replace(
+            self._beat, lanes={name: lanes for name, lanes in held.items() if lanes}, busy=busy, sending=sending
+        )
+        if flows and (stored is None or beat != self._beat or now_s - self._beat_s >= takeover_s / 3):
+            beat = replace(beat, serial=self._state.serial_after(beat.serial))
             self._state.beat(self.name, beat)
             self._beat, self._beat_s = beat, now_s
         for flow in flows:
