@@ -100,7 +100,11 @@ def make_app(
     repair = DatabaseRepairHandlers.of(service.node)
     replicating = repair.replicating(partial(replicate.replicate, service))
     writes = write_channel_handler(partial(rows.commit_records, service), logger)
-    own = {WRITES: writes, CLAIM: partial(rows.claim, service), FEED: partial(feed.follow_rows, service)}
+    own: dict[str, Handler] = {
+        WRITES: writes,
+        CLAIM: partial(rows.claim, service),
+        FEED: partial(feed.follow_rows, service),
+    }
     app = service.node.app(handlers, replicating, {**repair.handlers, **own})
     if service.reports is not None:
         app.resources.callback(service.reports.close)

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import cache, partial
+from typing import cast
 
+from objstore.http.client.api import ConnectionPool
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, InfoService, WSGIApp
 from objstore.http.wsgi.internal_client import InternalClient
@@ -41,6 +43,7 @@ def replication_services(
             "objstore replication",
             Timeouts(services.settings.conn_timeout, _RESPONSE_S),
             unresponsive=RecentTimeouts(clock.monotonic),
+            pool=cast(ConnectionPool, services.caller.pool),  # Only tests have another kind.
             use_replication=use_replication,
         )
         feed = BucketFeed(peers, lambda: services.rings.container.current, cluster.secrets)

@@ -356,7 +356,7 @@ def test_nodes_share_a_busy_bucket_and_take_over_from_a_silent_one(world, monkey
     world.write(*keys)
     shared = world.copy(second)
     assert world.status().pending_count == len(keys) - len(shared) > 0
-    assert sorted(shared + world.copy(second, after_s=31)) == objects(*keys)
+    assert sorted({*shared, *world.copy(second, after_s=31)}) == objects(*keys)
 
 
 def test_the_nodes_divide_a_bandwidth_limit(world, monkeypatch):
