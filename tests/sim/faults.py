@@ -163,7 +163,7 @@ class Faults:
     def _places(self) -> list[str]:
         return [*self._world.directories]
 
-    def _block(self, pairs: list[tuple[str, str]]) -> None:
+    def block(self, pairs: list[tuple[str, str]]) -> None:
         network = self._world.network
         network.blocked.update(pairs)
         self._while()
@@ -171,15 +171,15 @@ class Faults:
 
     def _one_way(self) -> None:
         source, target = self._chance.sample(self._places(), 2)
-        self._block([(source, target)])
+        self.block([(source, target)])
 
     def _cut_off(self) -> None:
-        self._block(self.all_about(self._chance.choice(self._places())))
+        self.block(self.all_about(self._chance.choice(self._places())))
 
     def _two_cut_off(self) -> None:
         """Isolates two nodes. For most partitions, writes then reach one primary and otherwise go to handoffs."""
         nodes = self._chance.sample(self._world.nodes, 2)
-        self._block([pair for node in nodes for pair in self.all_about(node.name)])
+        self.block([pair for node in nodes for pair in self.all_about(node.name)])
 
     def all_about(self, name: str) -> list[tuple[str, str]]:
         return [pair for other in self._places() for pair in ((name, other), (other, name)) if other != name]
@@ -188,7 +188,7 @@ class Faults:
         places = self._places()
         self._chance.shuffle(places)
         cut = self._chance.randrange(1, len(places))
-        self._block([pair for a in places[:cut] for b in places[cut:] for pair in ((a, b), (b, a))])
+        self.block([pair for a in places[:cut] for b in places[cut:] for pair in ((a, b), (b, a))])
 
     def _swizzle(self) -> None:
         """Isolates the nodes one by one, and reconnects them in a different order."""

@@ -51,7 +51,7 @@ from objstore.storage.packed.recovery import Recovery
 from objstore.storage.promises import WriteAdmission
 from objstore.storage.reclaim import CleaningRules
 from objstore.wire.consistency.times import DatabaseDigest
-from tests.sim import buckets, fragment_mutations, lifecycle, version_mutations
+from tests.sim import buckets, fragment_mutations, lifecycle, site_mutations, version_mutations
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST
 
@@ -306,6 +306,7 @@ MUTATIONS: dict[str, Callable[[], None]] = {
     "events stored later": _events_stored_later,
     "intents ignored": _intents_ignored,
     **lifecycle.MUTATIONS,
+    **site_mutations.MUTATIONS,
     **fragment_mutations.MUTATIONS,
     **buckets.MUTATIONS,
     **version_mutations.MUTATIONS,

@@ -98,7 +98,7 @@ class Network:
         assert process is not None, "nobody dials"
         eventlet.sleep(_CONNECT_S)
         server = self.servers.get((host, port))
-        there = server.process.node.name if server is not None else host
+        there = where(server.process) if server is not None else host
         here = where(process)
         if server is None or not self.passes(here, there) or not self.passes(there, here):
             eventlet.sleep(timeout_s)
@@ -177,7 +177,7 @@ class Wire:
         self.ghost_of: SimServer | None = None
         self._request = bytearray()
         self.is_cut = False
-        there = server.process.node.name
+        there = where(server.process)
         self._ends = (PlainStream(near), PlainStream(far))
         self._ways = (
             _Way(self, self._ends[0], self._ends[1], here, there, is_request=True),

@@ -36,6 +36,7 @@ from tests.sim.nodes import DAEMONS, RECONCILER, REPLICATORS, SERVER_SETTINGS
 from tests.sim.policy_split import PolicySplit
 from tests.sim.reads import converse
 from tests.sim.reaped import Reaped
+from tests.sim.sites import SitesScenario
 from tests.sim.troubles import Troubles
 from tests.sim.versions import VersioningClients
 from tests.sim.world import World
@@ -50,9 +51,17 @@ JUDGED = {
 """The mixes that check the responses to clients, and the script that the clients follow in each."""
 MIXES = (
     "plain", "deep", "accounts", "rsync", "policies", "lifecycle", "locks", "events", "lost-write", "versions",
-    "blackout", *JUDGED, *SCENARIOS,
+    "blackout", "sites", *JUDGED, *SCENARIOS,
 )  # fmt: skip
-ERASURE_MIXES = ("plain", "accounts", "locks", "versions", *(mix for mix in JUDGED if mix != "growth"), *SCENARIOS)
+ERASURE_MIXES = (
+    "plain",
+    "accounts",
+    "locks",
+    "versions",
+    "sites",
+    *(mix for mix in JUDGED if mix != "growth"),
+    *SCENARIOS,
+)
 """The mixes that can run on an erasure-coded policy. The others aim at mechanisms of replication."""
 _CHANGES = {moving.script: moving.Change, growing.script: growing.Growth}
 """The change of the rings that accompanies a script."""
@@ -145,6 +154,9 @@ def run_seed(
         elif mix in SCENARIOS:
             _start_strong(world := world_with(skews_s=(0.0,)), has_moves=False)
             outcome.problems += SCENARIOS[mix](FragmentScenario(world))
+        elif mix == "sites":
+            _report_rarely()
+            outcome.problems += SitesScenario(world_with, partial(_start_strong, has_moves=False), seed).run()
         elif mix == "lifecycle":
             outcome.problems += LifecycleScenario(world_with()).run(seed)
         else:

@@ -50,11 +50,13 @@ class Proxy:
         self.swift_dir = swift_dir
         self.skew_s = skew_s
         self.wrap: Callable[[Any], Any] = lambda app: app
+        self.on_start: Callable[[Proxy], None] = lambda proxy: None
         self.start()
 
     def start(self) -> None:
         self.process = Process(self.name, None, self.skew_s)
         self.app: Any = self.wrap(make_proxy(self.swift_dir))
+        self.on_start(self)
 
 
 class World:
@@ -65,6 +67,7 @@ class World:
     skews_s: The possible offsets of the clocks.
     engine: The storage engine of every policy, as a key of STORES.
     scheme: The erasure coding of the first policy. The cluster then has one node more than the scheme has fragments.
+    beside: Another cluster on the same network. The nodes and proxies of this one are then numbered from 10.
     """
 
     def __init__(
@@ -74,19 +77,21 @@ class World:
         skews_s: Sequence[float] = SKEWS_S,
         engine: str = "files",
         scheme: ErasureScheme | None = None,
+        beside: World | None = None,
     ) -> None:
+        self._first = 0 if beside is None else 10
         self.store = STORES[engine]
-        self.root = root
+        self.root = root = root if beside is None else root / "second"
         self.scheme = scheme
         self.on_put: Callable[[Proxy], None] = lambda proxy: None
         self._skews_s = skews_s
         self.policy_count = policy_count
-        self.network = Network()
+        self.network: Network = Network() if beside is None else beside.network
         chance = HOST.random
         self.nodes = [
             Node(
                 root,
-                number,
+                self._first + number,
                 [f"d{number}{letter}" for letter in "ab"[: chance.choice((1, 1, 2))]],
                 self.network,
                 self.store,
@@ -119,8 +124,8 @@ class World:
                     builder.add_device(NewDevice(int(node.name[1:]) + 1, node.ip, port, disk, 100.0))
         self.rebalance()
         self.directories = {place.name: place.swift_dir for place in self.nodes}
-        for number in range(2):
-            name = f"p{number}"
+        proxies = [f"p{self._first + number}" for number in range(2)]
+        for name in proxies:
             self.directories[name] = self.root / name
             self.directories[name].mkdir()
         engine = f"diskfile_module = {self.store.diskfile_module}\n"
@@ -132,7 +137,7 @@ class World:
             self.push_rings(name)
         for node in self.nodes:
             node.start()
-        self.proxies = [Proxy(name, self.directories[name], HOST.random.choice(self._skews_s)) for name in ("p0", "p1")]
+        self.proxies = [Proxy(name, self.directories[name], HOST.random.choice(self._skews_s)) for name in proxies]
         cluster = load_cluster(self.nodes[0].swift_dir)
         self.secrets, self.policies = cluster.secrets, cluster.policies
 

@@ -1,0 +1,52 @@
+"""Deliberate bugs in the replication between two clusters, which the mix `sites` must detect."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
+
+from objstore.container.passes.copier import flow
+from objstore.object_layer.order import Correcting
+from objstore.object_layer.replicas import merge
+
+
+def _last_arrival_wins() -> None:
+    """Every version that arrives becomes current."""
+
+    def settle_link(key, version, *, is_suspended):
+        if version.is_marker:
+            key.store.delete(key.environ, key.path, Correcting(max(key.current().stamp, version.at)))
+        else:
+            key.relink(version, max(key.current().stamp, version.at))
+
+    merge.settle_link = settle_link
+
+
+def _deletions_dropped() -> None:
+    """The target acknowledges a permanent deletion without applying it."""
+    merge.ReplicaMerge._remove = lambda self, at: None
+
+
+def _failures_skipped() -> None:
+    """The daemon moves past a change that it could not send."""
+
+    def deliver(self, rules, nominations, point_s):
+        with suppress(*flow.OUTAGES):
+            self.sender.send(rules, nominations)
+
+    flow.FlowCopier.deliver = deliver
+
+
+def _attributes_rewritten() -> None:
+    """An echo writes the attributes of its version again."""
+    merged = merge.merged
+    merge.merged = lambda own, other, is_binding: replace(merged(own, other, is_binding), is_update=True)
+
+
+MUTATIONS: dict[str, Callable[[], None]] = {
+    "last arrival wins": _last_arrival_wins,
+    "deletions dropped": _deletions_dropped,
+    "failures skipped": _failures_skipped,
+    "echoes written": _attributes_rewritten,
+}
