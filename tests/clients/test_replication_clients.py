@@ -21,16 +21,16 @@ ROOT, REMOTE = ("minioadmin", "minioadmin"), ("remote", "secret-of-the-remote")
 VARIABLES = {"OBJSTORE_TARGET_ACCESS_KEY": REMOTE[0], "OBJSTORE_TARGET_SECRET_KEY": REMOTE[1]}
 SCRIPT = """
 replicate ls s/src
-replicate add s/src --remote-bucket {remote}/{store}-a --id one --priority 1 --bandwidth 1G
-replicate add s/src --remote-bucket {remote}/{store}-a --id two --priority 2 --tags a=b
-replicate add s/src --remote-bucket {remote}/{store}-b --id two --priority 2 --tags a=b&c=d --replicate existing-objects
-replicate add s/src/pre --remote-bucket {remote}/{store}-b --id three --priority 3 --storage-class STANDARD
+replicate add s/src --remote-bucket {remote}/{store} --id one --priority 1 --bandwidth 1G
+replicate add s/src --remote-bucket {remote}/{store} --id two --priority 2 --tags a=b
+replicate add s/src --remote-bucket {remote}/{store} --id two --priority 2 --tags a=b&c=d --replicate existing-objects
+replicate add s/src/pre --remote-bucket {remote}/{store} --id three --priority 3 --storage-class STANDARD
 replicate add s/src --remote-bucket {remote}/absent --priority 4
 replicate add s/src --remote-bucket {remote}/plain --priority 4
-replicate add s/locked --remote-bucket {remote}/{store}-b --priority 1
+replicate add s/locked --remote-bucket {remote}/{store} --priority 1
 version suspend s/src
 replicate update s/src --id one --state disable
-replicate update s/src --id one --remote-bucket {remote}/{store}-a --bandwidth 2G --state enable
+replicate update s/src --id one --remote-bucket {remote}/{store} --bandwidth 2G --state enable
 replicate update s/src --id one --replicate delete,existing-objects
 replicate ls s/src
 replicate export s/src
@@ -128,7 +128,7 @@ def test_mc_gets_the_same_results_from_both_stores(cluster, remote, mc, tmp_path
     with running_minio(str(tools.from_conda_forge("minio", MINIO)), tmp_path, ROOT, "localhost") as minio:
         for store, address in {"minio": minio, "objstore": cluster.address}.items():
             source = "{}:{}".format(*address)
-            mc(f"mb --with-versioning s/src r/{store}-a r/{store}-b", source)
+            mc(f"mb --with-versioning s/src r/{store}", source)
             mc("mb --with-lock s/locked", source)
             lines = SCRIPT.format(store=store, remote="http://{}:{}@{}".format(*REMOTE, remote)).strip().splitlines()
             results[store] = [rules_in(mc(line, source)) for line in lines]
