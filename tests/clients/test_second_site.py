@@ -94,6 +94,7 @@ def test_buckets_settings_and_keys_follow_and_so_do_their_removals(sites):
     kms = {"x-amz-server-side-encryption": "aws:kms", "x-amz-server-side-encryption-aws-kms-key-id": "payroll"}
     ok(here.put("/plain/sealed", b"salaries", kms))
     succeeds("user", "add", first, "other:bob", "--key", "a-long-key", "--group", ".admin")
+    eventually(lambda: accepted(first, default_key(first, "other:bob")) == [True], "the proxy has the user")
     assert first.request("PUT", "/Swift only", headers={"X-Container-Meta-Colour": "red"}, user="other:bob")[0] == 201
     assert first.request("PUT", "/Swift only/o", b"swift", user="other:bob")[0] == 201
     assert first.request("POST", headers={"X-Account-Meta-Temp-Url-Key": "k"}, user="other:bob")[0] == 204

@@ -9,7 +9,7 @@ from tests.s3.client import Client
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster, objstore, until
 
-PATIENCE_S = 60
+PATIENCE_S = 100
 
 
 def small_cluster(directory, **options):

@@ -28,8 +28,8 @@ _RENEWAL_S, _LEASE_S = 5.0, 30.0
 _UNREACHED_NODE_S = 35.0
 """A node that misses a change of the configuration serves until its own lease ends (node/config_lease.py)."""
 _TICK_S, _HURRIED_TICK_S = 1.0, 0.2
-_REST_S, _REST_FACTOR = 2.0, 10
-"""Without changes, the pause after a round is at least this long, and this multiple of the round's duration."""
+_REST_S, _REST_PER_ITEM_S = 2.0, 0.05
+"""The pause after a round without changes grows with the number of buckets, which bounds the cost at rest."""
 _LISTED_MAX = 50
 _AUTHOR = "the other site"
 _log = logging.getLogger("objstore.site")
@@ -135,8 +135,7 @@ class SiteFollower:
     def _run_round(
         self, rounds: SiteRounds, pairing: SitePairing, theirs: SiteReport | None, problems: list[str]
     ) -> None:
-        began_s, last = time.monotonic(), self._report
-        result = rounds.run(pairing)
+        last, result = self._report, rounds.run(pairing)
         for note in result.notes:
             _log.warning("%r", note)
         self._save(
@@ -147,8 +146,8 @@ class SiteFollower:
             problems=_first([*problems, *result.problems]),
             notes=[*last.notes, *result.notes][-_LISTED_MAX:],
         )
-        now_s = time.monotonic()
-        self._due_s = now_s if result.has_changed else now_s + max(_REST_S, _REST_FACTOR * (now_s - began_s))
+        rest_s = _REST_S + _REST_PER_ITEM_S * rounds.item_count
+        self._due_s = time.monotonic() + (0.0 if result.has_changed else rest_s)
 
     def _leave(self, pairing: SitePairing) -> SitePairing:
         SiteObjects(self._store).withdraw(self._keep_lease)

@@ -62,6 +62,7 @@ class SiteRounds:
     """The ledgers of both sites, in the node that holds the lease. Methods raise one of FAILURES, or LeaseLost.
 
     digests, their_digests: Those of the stored shards, and of the other site's when they were fetched.
+    item_count: The number of items that the last round has read.
     """
 
     def __init__(self, store: SiteStore, keep_lease: Callable[[], None]) -> None:
@@ -79,6 +80,7 @@ class SiteRounds:
         self._theirs: list[LedgerShard] = [{} for _ in stored]
         self._changed: set[int] = set()
         self.digests, self.their_digests = list(map(json_digest, self._ours)), list(map(json_digest, self._theirs))
+        self.item_count = 0
         self._listed_s: float | None = None
         self._absent_s: dict[str, float] = {}
         """For a new bucket, a time at which it did not exist yet."""
@@ -96,7 +98,7 @@ class SiteRounds:
         default_s = math.inf if pairing.role == STANDBY else 0.0
         self._buckets.purge_before_s = default_s if pairing.diverged_s is None else pairing.diverged_s
         current = self._observe(pairing, result)
-        self._listed_s = result.point_s
+        self._listed_s, self.item_count = result.point_s, len(current)
         # New keys come last, after every restriction that was recorded with them.
         may_add_keys = self._apply(current, result, with_keys=False)
         if may_add_keys:

@@ -132,6 +132,6 @@ def test_a_damaged_token_is_refused(damage):
 
 
 def test_unknown_settings_follow_and_the_state_of_one_cluster_does_not():
-    sysmeta = dict.fromkeys(["objstore-later", "objstore-move", "objstore-replication-1", "objstore-site"], "x")
+    sysmeta = dict.fromkeys(["objstore-later", "objstore-keep-0a39", "objstore-replication-1", "objstore-site"], "x")
     info = ContainerInfo(204, read_acl=".r:*", sync_to="//realm/a/b/c", sysmeta=sysmeta)
     assert followed_headers(info) == {"x-container-sysmeta-objstore-later": "x", "x-container-read": ".r:*"}
