@@ -56,6 +56,7 @@ class MemoryTarget:
         return [self._apply(change, source) for change in changes]
 
     def _apply(self, change, source):
+        assert change.key != "provokes a bug"
         if self.is_down or change.key in self.refused:
             return ChangeResult(Outcome.UNAVAILABLE if self.is_down else Outcome.REFUSED, "not now")
         self.applied.append((change.key, change.kind.value))

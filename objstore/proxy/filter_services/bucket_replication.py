@@ -12,15 +12,15 @@ from objstore.http.wsgi.environ import Environ, InfoService, WSGIApp
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.replication_targets import ReplicationTargetService
 from objstore.peers.node_client import NodeClient, Timeouts
-from objstore.peers.recent_timeouts import RecentTimeouts
+from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.proxy.filter_services.system_rows import store_rows
 from objstore.proxy.services import REPLICATION_FLAG, Services, uses_replication
 from objstore.replication.buckets.feed import BucketFeed
 from objstore.replication.buckets.service import BucketReplication
 from objstore.replication.buckets.state import ReplicationState
 
-_RESPONSE_S = 3.0
-"""The time for which a replica that hangs delays replication, before it is skipped for a while."""
+_RESPONSE_S = 5.0
+"""The time for which a replica that hangs delays replication. It is then skipped until it responds again."""
 
 
 def replication_services(
@@ -41,8 +41,8 @@ def replication_services(
         )
         peers = NodeClient(
             "objstore replication",
-            Timeouts(services.settings.conn_timeout, _RESPONSE_S),
-            unresponsive=RecentTimeouts(clock.monotonic),
+            Timeouts(_RESPONSE_S, _RESPONSE_S),
+            unresponsive=UnresponsiveServers(),
             pool=cast(ConnectionPool, services.caller.pool),  # Only tests have another kind.
             use_replication=use_replication,
         )

@@ -46,6 +46,7 @@ _BACKLOG_COUNTED = 10_000
 _SILENT_S = 120.0
 """The age of the last heartbeat at which the status says that no daemon runs."""
 _CACHED_S, _CACHED_MAX = 0.5, 1000
+_TARGETS_CACHED_S = 2.0
 _OTHER_TARGET = "The target has been removed, or has just got another endpoint."
 _NOT_REGISTERED = "The rules were stored without being registered. Set them again."
 
@@ -113,7 +114,7 @@ class BucketReplication:
 
     def status_of(self, flow: ReplicationFlow) -> DestinationStatus:
         now_s = self.state.clock.now().seconds
-        if not self._is_current(flow):
+        if not self._is_current(flow, 0.0):
             return DestinationStatus(flow.destination, behind_s=max(now_s - flow.since_s, 0.0), error=_OTHER_TARGET)
         stored, databases = self.read_bucket(flow.account, flow.bucket)
         rules, snapshot = flow.rules_in(stored), self.state.snapshot(flow, _BACKLOG_COUNTED)
@@ -128,24 +129,26 @@ class BucketReplication:
                 point_s = min(point_s, *(reply.now_s for reply in replies))
                 is_idle &= each.is_complete and not replies[-1].row_count
             points.append(point_s if is_idle else part.point_s)
-        failed = [each for each in snapshot.backlog if each.reason]
-        waiting = [each for each in snapshot.backlog if not each.reason]
-        points += [each.point_s for each in waiting]
+        # Several rows and a comparison can nominate the same version.
+        failed = {each.nomination[:2]: each for each in snapshot.backlog if each.reason}
+        others = [each for each in snapshot.backlog if each.nomination[:2] not in failed]
+        waiting = {each.nomination[:2]: each.nomination.size_bytes for each in others}
+        points += [each.point_s for each in others]
         oldest_s = min((each for each in points if each is not None), default=flow.since_s)
         whole, open_goals = snapshot.joined(rules), uncompared(flow, rules, snapshot.repair)
         others_point_s = earliest_point_s(points) if snapshot.has_all and not open_goals else None
         return DestinationStatus(
             flow.destination,
-            recovery_point_s=earliest_point_s([others_point_s, *(each.point_s for each in failed)]),
+            recovery_point_s=earliest_point_s([others_point_s, *(each.point_s for each in snapshot.backlog)]),
             others_point_s=others_point_s,
             behind_s=max(now_s - oldest_s, 0.0) if count or waiting else 0.0,
             pending_count=count + len(waiting),
-            pending_bytes=size_bytes + sum(each.nomination.size_bytes for each in waiting),
+            pending_bytes=size_bytes + sum(waiting.values()),
             sent_count=whole.sent_count,
             sent_bytes=whole.sent_bytes,
             failed_count=len(failed),
-            failed_bytes=sum(each.nomination.size_bytes for each in failed),
-            failures=tuple(FailedChange(*each.nomination[:2], each.reason) for each in failed[:FAILURES_SHOWN]),
+            failed_bytes=sum(each.nomination.size_bytes for each in failed.values()),
+            failures=tuple(FailedChange(*name, failed[name].reason) for name in sorted(failed)[:FAILURES_SHOWN]),
             copying=RESYNC if flow.resync in open_goals else FIRST_COPY if open_goals else "",
             is_paused=not rules.enabled,
             error=whole.error,
@@ -189,7 +192,7 @@ class BucketReplication:
         except ValueError as error:
             raise ReplicationUnavailable(f"The replication rules cannot be read: {error}.") from None
 
-    def endpoint_of(self, target: str, age_s_max: float = _CACHED_S) -> str:
+    def endpoint_of(self, target: str, age_s_max: float) -> str:
         """Returns the endpoint of a target, or "" if there is no such target."""
         try:
             found = self.targets.all(age_s_max).get(target)
@@ -207,8 +210,8 @@ class BucketReplication:
             if not response.is_success and response.status != HTTPStatus.NOT_FOUND:
                 raise ReplicationUnavailable(f"The database {quoted(path)} cannot be changed ({response.status}).")
 
-    def _is_current(self, flow: ReplicationFlow) -> bool:
-        return bool(flow.endpoint) and flow.endpoint == self.endpoint_of(flow.target)
+    def _is_current(self, flow: ReplicationFlow, age_s_max: float) -> bool:
+        return bool(flow.endpoint) and flow.endpoint == self.endpoint_of(flow.target, age_s_max)
 
     def _flow(self, account: str, bucket: str, destination: Destination) -> ReplicationFlow:
         rules, _ = self.read_bucket(account, bucket)
@@ -221,7 +224,11 @@ class BucketReplication:
         now_s = self.state.clock.monotonic()
         until_s, found = self._cached.get((account, bucket), (-math.inf, []))
         if now_s >= until_s:
-            found = [self.state.snapshot(flow) for flow in self.state.flows(account, bucket) if self._is_current(flow)]
+            found = [
+                self.state.snapshot(flow)
+                for flow in self.state.flows(account, bucket)
+                if self._is_current(flow, _TARGETS_CACHED_S)
+            ]
             if len(self._cached) >= _CACHED_MAX:
                 self._cached.clear()
             self._cached[account, bucket] = now_s + _CACHED_S, found

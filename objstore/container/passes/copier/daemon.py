@@ -111,12 +111,17 @@ class ContainerCopier:
         return {REPLICATED_BUCKETS: [each._asdict() for each in self._lags]} if is_needed else {}
 
     def _coordinate(self, node: CopierNode) -> None:
-        """Runs while there are flows. After a failure, the next pass starts it again."""
-        with suppress(ReplicationUnavailable):
-            while True:
-                green.sleep(min(COORDINATE_S, self.settings.takeover_time / 5))
+        """Runs while there are flows."""
+        while True:
+            green.sleep(min(COORDINATE_S, self.settings.takeover_time / 5))
+            try:
                 if not node.coordinate():
                     return
+            except ReplicationUnavailable:
+                node.context.counts[FAILURES] += 1
+            except Exception:  # The job boundary. The next pass starts this thread again.
+                _log.exception("unexpected error in the division of the buckets")
+                return
 
     def _await_rest(self, node: CopierNode) -> None:
         """With --once there is no later pass, so new flows get one interval to catch up."""

@@ -117,7 +117,7 @@ class FlowCopier:
         self.rules, self.databases = flow.rules_in(bucket[0]), bucket[1]
         progress, rules = self._adopt(self.rules), self.rules
         if progress is None or not (rules.enabled and flow.endpoint):
-            return min(self.context.settings.poll_interval, 2.0)
+            return self._pause_s()
         page = self.replication.feed.page(self.databases, progress.cursors, progress.lanes, PAGE_ROWS)
         # A rule or a database that was added meanwhile may concern these rows.
         if self.replication.read_bucket(flow.account, flow.bucket) != bucket:
@@ -135,11 +135,11 @@ class FlowCopier:
         self._save(is_urgent=not page.rows)
         self.changed_s = self._clock.monotonic() if page.rows else self.changed_s
         self.behind_s = min(self.behind_s, started_s) if page.has_more else math.inf
-        if page.has_more:
-            return 0.0
+        return 0.0 if page.has_more else started_s + self._pause_s() - self._clock.monotonic()
+
+    def _pause_s(self) -> float:
         idle_s = self._clock.monotonic() - self.changed_s
-        pause_s = min(max(idle_s / 10, BUSY_PAUSE_S), self.context.settings.poll_interval)
-        return started_s + pause_s - self._clock.monotonic()
+        return min(max(idle_s / 10, BUSY_PAUSE_S), self.context.settings.poll_interval)
 
     def _adopt(self, rules: ReplicationRules) -> LaneProgress | None:
         """Returns the progress of the lanes that this node has now."""

@@ -44,6 +44,7 @@ BATCH_KEYS = 64
 UNSEEN = ChangeResult(Outcome.UNAVAILABLE, "the object's replicas do not have the change of its row")
 POSTPONED = ChangeResult(Outcome.UNAVAILABLE, "")
 """The key belongs to another node, or is being sent at present."""
+_UNEXPECTED = ChangeResult(Outcome.REFUSED, "an unexpected error has occurred; see the log of container-copier")
 _READS_AT_ONCE = 8
 _TARGETS_CACHED_S = 2.0
 _log = logging.getLogger("objstore.container-copier")
@@ -140,7 +141,7 @@ class FlowSender:
         # Several rows can lead to the same state of a version.
         changes = {_identity(each): each for each in read if isinstance(each, ObjectVersion)}
         metered = MeteredSource(source, partial(context.meter, defined))
-        applied = dict(zip(changes, target.apply(list(changes.values()), metered) if changes else (), strict=True))
+        applied = dict(zip(changes, _results(target, list(changes.values()), metered), strict=True))
         for identity, result in applied.items():
             context.counts[result.outcome.value] += 1
             if result.outcome is Outcome.APPLIED:
@@ -168,7 +169,7 @@ class FlowSender:
             return ChangeResult(Outcome.UNAVAILABLE, str(error))
         except Exception:  # The job boundary: one object that cannot be interpreted must not hold up the others.
             _log.exception("bucket=%r key=%r: unexpected error in reading", flow.bucket, nomination.key)
-            return ChangeResult(Outcome.REFUSED, "the version cannot be read; see the log of container-copier")
+            return _UNEXPECTED
         return (version and wanted_form(version, nomination, rules)) or PRESENT
 
     def _last_change(self, nomination: Nomination) -> Timestamp:
@@ -178,6 +179,18 @@ class FlowSender:
         if not is_success(found.status) and found.status != HTTPStatus.NOT_FOUND:
             raise SourceUnavailable(f"too few object servers have responded (status {found.status})")
         return timestamp_in(found.headers, CHANGED)
+
+
+def _results(target: Target, changes: Sequence[ObjectVersion], source: Source) -> list[ChangeResult]:
+    try:
+        return target.apply(changes, source) if changes else []
+    except ClientError:
+        raise
+    except Exception:  # The job boundary: a bug that one version provokes must not hold up the others.
+        if len(changes) > 1:
+            return [result for change in changes for result in _results(target, [change], source)]
+        _log.exception("key=%r: unexpected error in sending", changes[0].key)
+        return [_UNEXPECTED]
 
 
 def _identity(version: ObjectVersion) -> tuple[object, ...]:

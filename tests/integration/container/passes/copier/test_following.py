@@ -205,6 +205,13 @@ def test_a_failed_object_blocks_no_other_and_holds_the_recovery_point(world):
     assert world.status().recovery_point_s > started_s and version_status(world, "bad") == COMPLETED
 
 
+def test_a_version_that_provokes_a_bug_fails_alone_and_counts_once(world):
+    world.replicate(world.rule(copies_existing=True))
+    world.write("provokes a bug", "other")
+    assert world.copy() == objects("other")
+    assert [each.key for each in world.status().failures] == ["provokes a bug"] and world.status().failed_count == 1
+
+
 def test_a_large_object_is_sent_beside_the_others(world):
     world.replicate(world.rule())
     world.copy()
