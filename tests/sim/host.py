@@ -299,6 +299,7 @@ def install() -> None:
     time.monotonic_ns = lambda: int(HOST.now_s * 1e9)
     time.time = _wall_s
     time.time_ns = lambda: int(_wall_s() * 1e9)
+    time.gmtime = lambda seconds=None, gmtime=time.gmtime: gmtime(_wall_s() if seconds is None else seconds)
     time.sleep = eventlet.sleep
     os.urandom = lambda count: HOST.random.randbytes(count)
     random._urandom = os.urandom

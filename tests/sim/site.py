@@ -43,7 +43,7 @@ _PORT = 8080
 _STAMPS = "sim.stamps"
 _SIGNER = Signer("main:owner", "secret")
 _PATIENCE_S = 120.0
-_SETTINGS = {"poll_interval": "3", "takeover_time": "15", "compare_interval": "0"}
+_SETTINGS = {"poll_interval": "5", "takeover_time": "20", "compare_interval": "0"}
 """No periodic comparison runs, because it would hide a change that the daemon has missed."""
 
 

@@ -23,7 +23,7 @@ from xml.etree.ElementTree import fromstring
 
 import eventlet
 
-from objstore.container.passes.copier.daemon import RingPlaces
+from objstore.container.passes.copier import daemon, flow
 from objstore.copying.version import ObjectVersion, VersionKind
 from objstore.core.bucket_replication.rules import Destination
 from objstore.core.timestamp import ZERO, Timestamp
@@ -41,7 +41,7 @@ _CLIENTS, _STEPS, _FAULTS = 2, 12, 4
 _PAUSES_S = (0.0, 0.01, 0.3, 1.5, 5.0)
 _STREAMED_BYTES = 140_000
 _DESTRUCTIVE = ("lent and lost", "bit flipped", "disk emptied", "ring changed", "records lost")
-_ROUNDS, _ROUND_S, _QUIET_S = 12, 31.0, 20.0
+_ROUNDS, _ROUND_S, _QUIET_S = 25, 8.0, 12.0
 _PUT, _DELETE, _REMOVE, _TAG = "put", "delete", "remove", "tag"
 
 
@@ -71,7 +71,8 @@ class SitesScenario:
             start(world)
         self._network = first.network
         Route.dial = lambda route, *address: first.network.dial(*address)
-        RingPlaces.signature = lambda places, flow: None  # It is made of real modification times.
+        daemon.RingPlaces.signature = lambda *_: None  # It is made of real modification times.
+        flow.BUSY_PAUSE_S, daemon.COORDINATE_S = 1.0, 4.0  # Polling would take most of a run's time.
         self._sites = SimSite("east", first), SimSite("west", second)
         self._changes: list[_Change] = []
         self._removals: set[tuple[str, str]] = set()
@@ -210,21 +211,22 @@ class SitesScenario:
             eventlet.sleep(HOST.random.uniform(0.5, 4.0))
             self._point_s(HOST.random.choice(self._sites))
 
-    def _wait_for_points(self) -> Iterator[str]:
+    def _wait_for_points(self, repairs_first: bool) -> Iterator[str]:
         """Repairs both sites until their recovery points have passed the present. Yields a violation if they do not."""
         goals = {site: site.latest_clock_s() for site in self._sites}
-        for _ in range(_ROUNDS):
+        for number in range(_ROUNDS):
+            if number % 4 == (0 if repairs_first else 3):
+                for name, site in product(("object-updater", *REPLICATORS), self._sites):
+                    for node in site.world.nodes:
+                        node.run_pass(name)
             eventlet.sleep(_ROUND_S)
-            for name, site in product(("object-updater", *REPLICATORS), self._sites):
-                for node in site.world.nodes:
-                    node.run_pass(name)
             if all([self._point_s(site) > goal_s for site, goal_s in goals.items()]):
                 yield from self._problems
                 return
         yield "the recovery point of a healed site does not advance"
 
-    def _catch_up(self) -> Iterator[str]:
-        yield from self._wait_for_points()
+    def _catch_up(self, *, repairs_first: bool = True) -> Iterator[str]:
+        yield from self._wait_for_points(repairs_first)
         yield from self._contradictions()
 
     def _contradictions(self) -> Iterator[str]:
@@ -236,7 +238,7 @@ class SitesScenario:
         """A write that has failed can leave a version that no row announces, so convergence needs a comparison."""
         for site in self._sites:
             site.replication(lambda replication: replication.resync(ACCOUNT, BUCKET, Destination("peer", BUCKET)))
-        yield from self._catch_up()
+        yield from self._catch_up(repairs_first=False)
         for key in _KEYS:
             east, west = (self._state(site, key) for site in self._sites)
             if east != west:
