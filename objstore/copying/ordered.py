@@ -187,6 +187,8 @@ class _KeyCopy:
         digest = digest_of(version)
         own = [each for each in self._records if each.is_of(version) and each.is_stored]
         is_missing = not (own and own[-1].digest == digest and self._is_held(own[-1]))
+        if version.is_update:
+            return self._update(version)
         if is_missing and not self._is_versioned and version.time.ticks < self._newest_ticks:
             if not any(each.is_of(version) for each in self._records):
                 record = CopyRecord(version.id, version.time.ticks, digest, version.listed.etag, SUPERSEDED)
@@ -201,7 +203,7 @@ class _KeyCopy:
     def _write(self, version: ObjectVersion) -> None:
         if version.encryption is not None and version.encryption.mode == SSE_C:
             raise NotCopyable("only its client has its key (SSE-C), so it can be copied only to an objstore cluster")
-        if not version.native.keys().isdisjoint(("symlink", "manifest")):
+        if version.is_reference:
             raise NotCopyable("a symlink or a dynamic manifest can be copied only to an objstore cluster")
         record = CopyRecord(version.id, version.time.ticks, digest_of(version), version.listed.etag)
         self._records.append(record)

@@ -1,7 +1,6 @@
 """The targets that assign their own ids: MinIO, SeaweedFS, and objstore as a plain S3 store and as a Swift cluster."""
 
 import base64
-import itertools
 import os
 import zlib
 from contextlib import closing
@@ -15,77 +14,43 @@ from objstore.copying.stores import MeteredSource, TargetFacts
 from objstore.copying.targets import open_target
 from objstore.copying.version import Stamped
 from objstore.core.body_checksum import Checksum
-from objstore.core.bucket_replication.targets import ReplicationTarget
 from objstore.core.encryption import SSE_C, SSE_KMS, ObjectEncryption
 from objstore.core.object_lock import Retention, parse_date
-from tests.clients import tools
-from tests.s3.client import quoted
-from tests.s3.minio import running_minio
-from tests.support.copying import MemoryLedger, MemorySource, Relay
+from tests.support.copying import MemoryLedger, MemorySource, Relay, TargetBucket, running_store
 from tests.support.importing import (
-    KEY,
-    NEW,
     RETENTION,
-    VERSIONING,
     history,
-    import_cluster,
     lock_of,
     ok,
     put_setting,
-    s3_client,
 )
-from tests.support.minio_start import MINIO
-from tests.support.seaweedfs import running_seaweedfs
 
 pytestmark = pytest.mark.cluster
 MIB = 1 << 20
 PARTS = (os.urandom(5 * MIB + 1), os.urandom(6 * MIB), b"end")
-_numbers = itertools.count()
 OTHERS = [pytest.param(name, marks=pytest.mark.long) for name in ("minio", "seaweedfs")]
+SWIFT = pytest.param("swift", marks=pytest.mark.long)
 s3_stores = pytest.mark.parametrize("store", ["objstore", *OTHERS], indirect=True, scope="module")
-all_stores = pytest.mark.parametrize(
-    "store", ["objstore", pytest.param("swift", marks=pytest.mark.long), *OTHERS], indirect=True, scope="module"
-)
+all_stores = pytest.mark.parametrize("store", ["objstore", SWIFT, *OTHERS], indirect=True, scope="module")
 only_objstore = pytest.mark.parametrize("store", ["objstore"], indirect=True, scope="module")
-only_swift = pytest.mark.parametrize("store", ["swift"], indirect=True, scope="module")
-
-
-@pytest.fixture(scope="module")
-def cluster(tmp_path_factory):
-    with import_cluster(tmp_path_factory.mktemp("target") / "cluster") as running:
-        yield running
+only_swift = pytest.mark.parametrize("store", [SWIFT], indirect=True, scope="module")
 
 
 @pytest.fixture(scope="module")
 def store(request, tmp_path_factory):
-    """The name, the address and the user of a store."""
-    name, directory = request.param, tmp_path_factory.mktemp(request.param)
-    if name == "minio":
-        with running_minio(
-            str(tools.from_conda_forge("minio", MINIO)), directory, ("root", KEY), "localhost"
-        ) as address:
-            yield name, address, "root"
-    elif name == "seaweedfs":
-        with running_seaweedfs(directory, ("root", KEY)) as address:
-            yield name, address, "root"
-    else:
-        yield name, request.getfixturevalue("cluster").address, NEW
+    with running_store(request.param, tmp_path_factory.mktemp(request.param)) as running:
+        yield running
 
 
-class Copy:
-    """A source, and a new bucket in the store as its target."""
+class Copy(TargetBucket):
+    """A source in memory, and a new bucket as its target."""
 
     def __init__(self, store, relay):
-        self.name, address, user = store
-        self.relay, self.client, self.bucket = relay, s3_client(address, user), f"copy-{next(_numbers)}"
+        super().__init__(store, relay)
         self.source, self.ledger = MemorySource(), MemoryLedger()
-        kind, path = ("swift", "/auth/v1.0") if self.name == "swift" else ("s3", "")
-        self.record = ReplicationTarget("there", kind, relay.url + path, user, KEY)
 
-    def create(self, *, is_versioned=True, is_locked=False):
-        ok(self.client.put(f"/{self.bucket}", b"", {"x-amz-bucket-object-lock-enabled": "true"} if is_locked else {}))
-        if is_versioned and not is_locked:
-            put_setting(self.client, f"/{self.bucket}?versioning", VERSIONING.format("Enabled"))
+    def create(self, **options):
+        self.create_bucket(**options)
         return self.source
 
     def opened(self, **fields):
@@ -96,25 +61,7 @@ class Copy:
         with self.opened(**fields) as target:
             results = target.apply(changes, self.source)
         self.reasons = "\n".join(each.reason for each in results)
-        print(self.reasons)
         return " ".join(each.outcome.value for each in results)
-
-    def path(self, key="k"):
-        return f"/{self.bucket}/{quoted(key)}"
-
-    def ids(self, key="k"):
-        """Returns the ids of a key's versions and delete markers, oldest first."""
-        page = ok(self.client.get(f"/{self.bucket}", versions="", prefix=key)).xml
-        return [row.findtext("VersionId") for row in page if row.tag in ("Version", "DeleteMarker")][::-1]
-
-    def bodies(self, key="k"):
-        """Returns the bodies of a key's versions, oldest first. A delete marker is None."""
-        answers = [self.client.get(f"{self.path(key)}?versionId={each}") for each in self.ids(key)]
-        return [each.body if each.status == 200 else None for each in answers]
-
-    def current(self, key="k"):
-        answer = self.client.get(self.path(key))
-        return None if answer.status == 404 else ok(answer).body
 
     def missing(self, key="k"):
         with self.opened() as target:

@@ -1,4 +1,4 @@
-"""A Source and a ledger in memory, and a relay that loses responses, for the tests of targets."""
+"""Stores to copy to, a Source and a ledger in memory, and a relay that loses messages."""
 
 import hashlib
 import itertools
@@ -11,7 +11,64 @@ from dataclasses import replace
 
 from objstore.copying.stores import SourceUnavailable
 from objstore.copying.version import ObjectVersion, VersionKind
+from objstore.core.bucket_replication.targets import ReplicationTarget
 from objstore.core.timestamp import Timestamp
+from tests.clients import tools
+from tests.s3.client import quoted
+from tests.s3.minio import running_minio
+from tests.support.importing import KEY, NEW, VERSIONING, import_cluster, ok, put_setting, s3_client
+from tests.support.minio_start import MINIO
+from tests.support.seaweedfs import running_seaweedfs
+
+_numbers = itertools.count()
+
+
+@contextmanager
+def running_store(name, directory):
+    """Yields the name, the address and the user of a new store: minio, seaweedfs, or else an objstore cluster."""
+    if name == "minio":
+        with running_minio(
+            str(tools.from_conda_forge("minio", MINIO)), directory, ("root", KEY), "localhost"
+        ) as address:
+            yield name, address, "root"
+    elif name == "seaweedfs":
+        with running_seaweedfs(directory, ("root", KEY)) as address:
+            yield name, address, "root"
+    else:
+        with import_cluster(directory / "cluster") as cluster:
+            yield name, cluster.address, NEW
+
+
+class TargetBucket:
+    """A bucket in a running store. `record` reaches it through the relay, and `client` directly."""
+
+    def __init__(self, store, relay):
+        self.name, address, user = store
+        self.relay, self.client, self.bucket = relay, s3_client(address, user), f"copy-{next(_numbers)}"
+        kind, path = ("swift", "/auth/v1.0") if self.name == "swift" else ("s3", "")
+        self.record = ReplicationTarget("there", kind, relay.url + path, user, KEY)
+
+    def create_bucket(self, *, is_versioned=True, is_locked=False):
+        ok(self.client.put(f"/{self.bucket}", b"", {"x-amz-bucket-object-lock-enabled": "true"} if is_locked else {}))
+        if is_versioned and not is_locked:
+            put_setting(self.client, f"/{self.bucket}?versioning", VERSIONING.format("Enabled"))
+
+    def path(self, key="k"):
+        return f"/{self.bucket}/{quoted(key)}"
+
+    def ids(self, key="k"):
+        """Returns the ids of a key's versions and delete markers, oldest first."""
+        page = ok(self.client.get(f"/{self.bucket}", versions="", prefix=key)).xml
+        return [row.findtext("VersionId") for row in page if row.tag in ("Version", "DeleteMarker")][::-1]
+
+    def bodies(self, key="k"):
+        """Returns the bodies of a key's versions, oldest first. A delete marker is None."""
+        answers = [self.client.get(f"{self.path(key)}?versionId={each}") for each in self.ids(key)]
+        return [each.body if each.status == 200 else None for each in answers]
+
+    def current(self, key="k"):
+        answer = self.client.get(self.path(key))
+        return None if answer.status == 404 else ok(answer).body
 
 
 class MemorySource:
