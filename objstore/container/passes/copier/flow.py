@@ -22,6 +22,7 @@ from objstore.copying.stores import ChangeResult, Outcome
 from objstore.core.bucket_replication.progress import BacklogEntry, LaneProgress, Nomination, ReplicationFlow
 from objstore.core.bucket_replication.rules import ReplicationRules
 from objstore.core.errors import DomainError
+from objstore.core.timestamp import ZERO
 from objstore.core.version_names import versions_container
 from objstore.http.wsgi.internal_client import ListingFailed
 from objstore.replication.buckets.service import replication_of
@@ -88,7 +89,7 @@ class FlowCopier:
     def retire(self) -> None:
         """Takes the place of follow() for a flow that a later one has replaced."""
         self.rules, self.progress = ReplicationRules(()), None
-        self.databases = self.databases or [
+        self.databases = [
             f"{self.flow.account}/{name}" for name in (self.flow.bucket, versions_container(self.flow.bucket))
         ]
 
@@ -211,19 +212,14 @@ class FlowCopier:
 
     def _retry(self, rules: ReplicationRules, entries: Sequence[BacklogEntry]) -> list[BacklogEntry]:
         """Returns the entries that remain."""
-        disabled = tuple(rule.prefix or "" for rule in rules.rules if not rule.is_enabled)
-        due = [each for each in entries if not self._wait_s(each)]
-        # An entry must not be dropped merely because its rule is disabled at present.
-        due = [
-            each for each in due if rules.for_key(each.nomination.key) or not each.nomination.key.startswith(disabled)
-        ]
+        due = [each for each in entries if not (self._wait_s(each) or _may_be_paused(each.nomination.key, rules))]
         remaining = [each for each in entries if self._wait_s(each)]
         while due:
             count = self._batch_length(due)
             some, due = due[:count], due[count:]
             left = self.sender.send(rules, [each.nomination for each in some])
             failed = [self._after(each, left[each.nomination]) for each in some if each.nomination in left]
-            kept = {each.nomination: each for each in failed if each.attempts < UNSEEN_ATTEMPTS or each.reason}
+            kept = {each.nomination: each for entry in failed for each in _continued(entry)}
             self._state.change_backlog(self.flow, kept.values(), [each for each in some if each.nomination not in kept])
             remaining += kept.values()
             if len(left) < len(some):
@@ -251,3 +247,17 @@ class FlowCopier:
     def _wait_s(self, entry: BacklogEntry) -> float:
         wait_s = entry.due_s - self._clock.now().seconds
         return wait_s if 0 < wait_s <= RETRY_MAX_S else 0.0  # A longer wait comes from a wrong clock.
+
+
+def _may_be_paused(key: str, rules: ReplicationRules) -> bool:
+    """Returns whether only a disabled rule may want a key, whose entries must then not be dropped as unwanted."""
+    has_disabled = any(not rule.is_enabled and key.startswith(rule.prefix or "") for rule in rules.rules)
+    return has_disabled and all(rule.tags for rule in rules.for_key(key))
+
+
+def _continued(entry: BacklogEntry) -> list[BacklogEntry]:
+    """Returns the entry, or its successors if its change has never appeared. Its row may have replaced another."""
+    if entry.reason or entry.attempts < UNSEEN_ATTEMPTS:
+        return [entry]
+    whatever = entry.nomination._replace(written=ZERO.internal, changed=ZERO.internal)
+    return [BacklogEntry(whatever._replace(is_deleted=each), entry.point_s) for each in (False, True)]

@@ -101,7 +101,7 @@ class FlowWorker:
 
 
 class CopierNode:
-    """coordinate() starts and ends the green threads of the flows. They also end if it fails for takeover_time.
+    """coordinate() starts and ends the green threads of the flows. They rest if it fails for takeover_time.
 
     name: This node's name, as `places` gives it.
     client: A pipeline with the filters of LocalSource.

@@ -51,8 +51,13 @@ def deletion_of(nomination: Nomination, *, has_versions: bool) -> ObjectVersion:
     return ObjectVersion(key, version_id, deletion_time(tombstone), VersionKind.REMOVAL, is_withdrawn=is_withdrawn)
 
 
-def wanted_form(version: ObjectVersion, nomination: Nomination, rules: ReplicationRules) -> ObjectVersion | None:
-    """Returns what to send of a version, or None. `rules` are those of one destination."""
+def wanted_form(
+    version: ObjectVersion, nomination: Nomination, rules: ReplicationRules, *, keeps_class: bool
+) -> ObjectVersion | None:
+    """Returns what to send of a version, or None. `rules` are those of one destination.
+
+    keeps_class: The names of this cluster's storage classes have a meaning at the destination.
+    """
     if version.is_withdrawn:
         return version  # The destination may have received it before its write was refused.
     if version.kind is VersionKind.OBJECT:
@@ -69,7 +74,7 @@ def wanted_form(version: ObjectVersion, nomination: Nomination, rules: Replicati
     is_resync = nomination.is_new and not nomination.changed
     is_replica = version.is_replica and not (is_resync or is_for_site(rules))
     for rule in rules.wanting(BucketChange(kind, version.key, at_s, tags, is_replica)).values():
-        storage_class = rule.storage_class or (version.storage_class if rule.is_site else "")
+        storage_class = rule.storage_class or (version.storage_class if keeps_class else "")
         return replace(version, storage_class=storage_class, is_update=is_replica)
     return None
 

@@ -26,7 +26,7 @@ from objstore.copying.stores import (
 from objstore.copying.version import ObjectVersion
 from objstore.core.bucket_replication.progress import Nomination, ReplicationFlow
 from objstore.core.bucket_replication.rules import ReplicationRules
-from objstore.core.bucket_replication.targets import ReplicationTarget
+from objstore.core.bucket_replication.targets import OBJSTORE, ReplicationTarget
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import INFO, Environ
@@ -170,7 +170,8 @@ class FlowSender:
         except Exception:  # The job boundary: one object that cannot be interpreted must not hold up the others.
             _log.exception("bucket=%r key=%r: unexpected error in reading", flow.bucket, nomination.key)
             return _UNEXPECTED
-        return (version and wanted_form(version, nomination, rules)) or PRESENT
+        keeps_class = self._opened is not None and self._opened[0].kind == OBJSTORE
+        return (version and wanted_form(version, nomination, rules, keeps_class=keeps_class)) or PRESENT
 
     def _last_change(self, nomination: Nomination) -> Timestamp:
         """Returns the timestamp of the last write or deletion under the row's name, or ZERO."""

@@ -14,7 +14,7 @@ class ContainerCopierSettings(DaemonSettings):
 
     interval: float = setting("10", decimal(0.1), "Seconds between two reports, and checks for a first bucket.")
     concurrency: int = setting("4", number(1, 64), "Number of concurrent batches for one destination.")
-    poll_interval: float = setting("10", decimal(0.01), "Most seconds between two checks of an idle bucket.")
+    poll_interval: float = setting("30", decimal(0.01), "Most seconds between two checks of an idle bucket.")
     compare_interval: float = setting(
         "86400", decimal(0), "Seconds between two comparisons that copy what a destination lacks. 0 means never."
     )

@@ -172,19 +172,20 @@ def test_a_row_proves_a_deletion_whose_tombstone_is_gone_unless_the_object_exist
     add_row(world, "gone", op="DELETE", age_s=2 * WEEK_S)
     world.write("kept")
     assert world.copy() == [("gone", "marker"), ("kept", "object")]
-    add_row(world, "kept", op="DELETE")
+    add_row(world, "kept", op="DELETE", age_s=-1)
     assert world.copy() == [] and world.target.keys == ["kept"]
 
 
-def test_a_row_that_precedes_its_object_waits_for_it_but_not_forever(world):
+def test_a_row_that_precedes_its_object_waits_for_it_and_then_stands_for_the_row_before(world):
     world.replicate(world.rule())
-    add_row(world, "never")
+    world.write("never")
+    add_row(world, "never", age_s=-1)
     world.write("other")
     assert world.copy() == objects("other")
     assert (world.status().pending_count, world.status().failed_count) == (1, 0)
     for _ in range(flow.UNSEEN_ATTEMPTS):
         world.copy(after_s=flow.RETRY_MAX_S)
-    assert world.status().pending_count == 0
+    assert world.status().pending_count == 0 and world.target.keys == ["never", "other"]
 
 
 def test_a_failed_object_blocks_no_other_and_holds_the_recovery_point(world):
