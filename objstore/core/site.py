@@ -19,7 +19,7 @@ SITE_MARK, SIGNATURE_HEADER = "objstore-site", "X-Objstore-Site"
 BUCKET_ID = "objstore-bucket-id"
 """A random value that tells a bucket from an earlier or an unrelated one of the same name."""
 _OF_ONE_SITE = re.compile(
-    r"closed|shard.*|quota-\w+-policy-\d+|objstore-(site|iam|keep-.*|move|posted|uploads|watched|replication.*|snapshots.*)"
+    r"closed|shard.*|quota-\w+-policy-\d+|objstore-(site|iam|keep-.*|move|posted|shared-bodies|uploads|watched|replication.*|snapshots.*)"
 )
 """The system metadata that describes a cluster's own state, or refers to its policies and targets."""
 
