@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shutil
 import subprocess
 from contextlib import contextmanager
 from pathlib import Path
@@ -83,9 +84,9 @@ def test_buckets_settings_and_keys_follow_and_so_do_their_removals(sites):
     here, there = s3(first, key), s3(second, key)
     for bucket in ("plain", "gone", "again"):
         ok(here.put(f"/{bucket}"))
+        for name, text in SETTINGS.items() if bucket == "plain" else ():
+            put_setting(here, f"/plain?{name}", text)
         ok(here.put(f"/{bucket}/old", b"old"))
-    for name, text in SETTINGS.items():
-        put_setting(here, f"/plain?{name}", text)
     succeeds("config", "add-key", first, "payroll")
     pair(first, second)
     ok(here.put("/locked", b"", {"x-amz-bucket-object-lock-enabled": "true"}))
@@ -179,11 +180,15 @@ def writers(key, sites, log):
         yield wait_for_writes
 
 
+def assert_has_versions(client, steps):
+    for _, bucket, key, body, version in steps:
+        assert not version or ok(client.get(f"/{bucket}/{key}", versionId=version)).body.decode() == body
+
+
 def assert_has_all(client, steps):
+    assert_has_versions(client, steps)
     doomed = {key for action, _, key, _, _ in steps if action == "deleting"}
-    for action, bucket, key, body, version in steps:
-        if action == "put" and version:
-            assert ok(client.get(f"/{bucket}/{key}", versionId=version)).body.decode() == body
+    for action, bucket, key, body, _ in steps:
         if action == "put" and key not in doomed:
             assert ok(client.get(f"/{bucket}/{key}")).body.decode() >= body
         if action == "deleted":
@@ -206,7 +211,7 @@ def test_failover_and_failback_under_load_lose_no_acknowledged_write_setting_or_
 
     with writers(key, sites, log) as wait_for_writes:
         wait_for_writes()
-        before = [step for step in steps() if step[0] == "put" and step[4]]
+        before = steps()
         caught_up(second, first)
         # The first site makes changes that only it has, and dies.
         second.stop()
@@ -222,8 +227,7 @@ def test_failover_and_failback_under_load_lose_no_acknowledged_write_setting_or_
 
         assert "nothing was switched" in refused("failover", second)
         assert "may be missing here until it returns" in succeeds("site", "failover", second, "--force")
-        for _, bucket, name, body, version in before:
-            assert ok(there.get(f"/{bucket}/{name}", versionId=version)).body.decode() == body
+        assert_has_versions(there, before)
         wait_for_writes()
         put_setting(there, "/plain?tagging", SETTINGS["tagging"])
         ok(there.put("/only-second"))
@@ -239,7 +243,7 @@ def test_failover_and_failback_under_load_lose_no_acknowledged_write_setting_or_
         before = steps()
         succeeds("site", "failback", first)
         assert there.put("/plain/split", b"brain").status in (403, 503)
-        assert_has_all(here, [step for step in before if step[0] == "put" and step[4]])
+        assert_has_versions(here, before)
         wait_for_writes()
     caught_up(second, first)
 
@@ -250,6 +254,31 @@ def test_failover_and_failback_under_load_lose_no_acknowledged_write_setting_or_
         assert client.get("/only-first/o").status == client.get("/disputed/late").status == 200
         assert (client.ask("GET", "/plain?policy").status, client.ask("GET", "/plain?tagging").status) == (404, 200)
     assert history(here, "versions", has_ids=True) == history(there, "versions", has_ids=True)
+
+
+def test_an_active_site_that_is_restored_from_a_backup_is_refilled_and_revives_nothing(sites, tmp_path):
+    first, second = sites
+    key, revoked, root = default_key(first), new_key(first), first.directory.root
+    here, there = s3(first, key), s3(second, key)
+    for target in ("/plain", "/gone"):
+        ok(here.put(target))
+    pair(first, second)
+    caught_up(second, first)
+    first.stop()
+    subprocess.run(["cp", "-a", root, tmp_path / "backup"], check=True)
+    first.start()
+    for target in ("/plain/o", "/later", "/later/o"):
+        ok(here.put(target))
+    ok(here.ask("DELETE", "/gone"))
+    succeeds("user", "revoke-key", first, revoked[0])
+    caught_up(second, first)
+    first.stop()
+    shutil.rmtree(root)
+    (tmp_path / "backup").rename(root)
+    first.start()
+    eventually(lambda: here.get("/plain/o").status == here.get("/later/o").status == 200, "it is refilled", *sites)
+    assert buckets_of(here) == buckets_of(there) == ["later", "plain"]
+    assert accepted(first, revoked) == accepted(second, revoked) == [False]
 
 
 def test_an_empty_replacement_with_two_nodes_is_refilled_over_tls_and_takes_over(sites, tmp_path):

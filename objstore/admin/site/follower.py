@@ -103,9 +103,7 @@ class SiteFollower:
             pairing = self._take_role(pairing, other, report)
             rounds.fetch(pairing, report.shards)
             theirs = report
-            self._report = replace(
-                self._report, contact_s=time.time(), other_role=other.role, delivered_s=report.received_s
-            )
+            self._note_contact(other, report)
         except SiteError as error:
             problems = [str(error)]
         if pairing.role == PAUSED or SiteRole.of(pairing, time.time()).wants_pause or known != rounds.their_digests:
@@ -113,6 +111,15 @@ class SiteFollower:
         if time.monotonic() >= self._due_s:
             self._run_round(rounds, pairing, theirs, problems)
         return pairing
+
+    def _note_contact(self, other: SiteRole, theirs: SiteReport) -> None:
+        ours = self._report
+        if theirs.refilled_s == ours.restored_s and (theirs.delivered_s or 0.0) > (ours.received_s or 0.0):
+            _log.warning("this site has lost changes that it had received; the other site sends them again")
+            self._save(restored_s=time.time(), received_s=None)
+        is_same = theirs.restored_s == ours.refilled_s
+        delivered_s = _latest(ours.delivered_s, theirs.received_s) if is_same else None
+        self._report = replace(self._report, contact_s=time.time(), other_role=other.role, delivered_s=delivered_s)
 
     def _take_role(self, pairing: SitePairing, other: SiteRole, theirs: SiteReport) -> SitePairing:
         changes, quiet_s = role_changes(pairing, other, theirs.received_s), self._report.quiet_s
@@ -135,13 +142,17 @@ class SiteFollower:
     def _run_round(
         self, rounds: SiteRounds, pairing: SitePairing, theirs: SiteReport | None, problems: list[str]
     ) -> None:
-        last, result = self._report, rounds.run(pairing)
+        last = self._report
+        refills = theirs is not None and theirs.restored_s != last.refilled_s
+        result = rounds.run(pairing, is_first=not last.shards, refills=refills)
         for note in result.notes:
             _log.warning("%r", note)
+        is_received = theirs is not None and theirs.refilled_s == last.restored_s and result.has_applied
         self._save(
             shards=rounds.digests.copy(),
-            point_s=result.point_s or last.point_s,
-            received_s=theirs.point_s if theirs and theirs.point_s and result.has_applied else last.received_s,
+            point_s=None if refills else result.point_s or last.point_s,
+            received_s=_latest(last.received_s, theirs.point_s if theirs and is_received else None),
+            refilled_s=theirs.restored_s if theirs and refills and result.has_reached_all else last.refilled_s,
             behind=_first(result.behind),
             problems=_first([*problems, *result.problems]),
             notes=[*last.notes, *result.notes][-_LISTED_MAX:],
@@ -153,6 +164,10 @@ class SiteFollower:
         SiteObjects(self._store).withdraw(self._keep_lease)
         unpaired = {"role": "", "secret": "", "until_s": 0.0, "diverged_s": None}
         return change_pairing(self._directory, pairing, _AUTHOR, **unpaired)[0]
+
+
+def _latest(*times: float | None) -> float | None:
+    return max(filter(None, times), default=None)
 
 
 def _first(lines: list[str]) -> list[str]:

@@ -11,6 +11,7 @@ from objstore.admin.site.buckets import AccountItems, BucketItems
 from objstore.admin.site.store import SiteError, SiteStore
 from objstore.config.site import SitePairing
 from objstore.core.bucket_replication.rules import (
+    Destination,
     ReplicationRule,
     ReplicationRules,
     replication_sysmeta,
@@ -56,8 +57,17 @@ class SiteObjects:
             target = ReplicationTarget(name, OBJSTORE, url, key, secret, authorities=authorities, is_site=True)
             green.in_hub(partial(self._targets.change, lambda targets: targets.setdefault(name, target)))
 
-    def follow(self, pairing: SitePairing, path: str, info: ContainerInfo, *, may_send: bool) -> BucketProgress:
-        """Returns the progress of the bucket ACCOUNT/BUCKET. may_send: The other site has the settings in `info`."""
+    def follow(
+        self, pairing: SitePairing, path: str, info: ContainerInfo, *, may_send: bool, refills: bool
+    ) -> BucketProgress:
+        """Returns the progress of the bucket ACCOUNT/BUCKET.
+
+        may_send: The other site has the settings in `info`.
+        refills: Request a comparison that copies what is missing.
+        """
+        if refills and any(rule.target == pairing.target for rule in _rules(info).rules):
+            account, _, bucket = path.partition("/")
+            green.in_hub(partial(self._replication.resync, account, bucket, Destination(pairing.target, bucket)))
         return green.in_hub(partial(self._follow, pairing, path, info, may_send))
 
     def _follow(self, pairing: SitePairing, path: str, info: ContainerInfo, may_send: bool) -> BucketProgress:
@@ -72,10 +82,11 @@ class SiteObjects:
         for status in self._replication.status(account, bucket):
             if status.destination.target == pairing.target:
                 backlog = f"{status.pending_count} changes of objects are waiting" if status.pending_count else ""
+                backlog = "existing objects are being compared and copied" if status.copying else backlog
                 failures = (
                     f"{status.failed_count} failed, such as {each.key}: {each.reason}" for each in status.failures
                 )
-                return BucketProgress(status.recovery_point_s, status.copying or backlog, next(failures, status.error))
+                return BucketProgress(status.recovery_point_s, backlog, next(failures, status.error))
         return BucketProgress()
 
     def withdraw(self, keep_lease: Callable[[], None]) -> None:

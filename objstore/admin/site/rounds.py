@@ -23,7 +23,7 @@ from objstore.admin.site.ledger import (
     shard_of,
     values_of,
 )
-from objstore.admin.site.objects import SiteObjects
+from objstore.admin.site.objects import BucketProgress, SiteObjects
 from objstore.admin.site.store import SiteConflict, SiteStore
 from objstore.config.errors import ConfigError
 from objstore.config.site import STANDBY, SitePairing
@@ -48,10 +48,14 @@ class _Items(Protocol):
 
 @dataclass(slots=True)
 class RoundResult:
-    """point_s: As in SiteReport. has_applied: This site has everything in the other's ledger."""
+    """point_s: As in SiteReport.
+    has_applied: This site has everything in the other's ledger.
+    has_reached_all: The replication of every bucket has responded.
+    """
 
     point_s: float | None
     has_applied: bool = True
+    has_reached_all: bool = True
     has_changed: bool = False
     behind: list[str] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
@@ -92,22 +96,25 @@ class SiteRounds:
                 self.their_digests[index] = json_digest(self._theirs[index])
                 self._keep_lease()
 
-    def run(self, pairing: SitePairing) -> RoundResult:
+    def run(self, pairing: SitePairing, *, is_first: bool, refills: bool) -> RoundResult:
+        """is_first: The ledger is from an earlier pairing, and a bucket's deletion since then may have left no trace.
+        refills: Request a comparison of every bucket's objects.
+        """
         began_s = time.time()
         result = RoundResult(began_s)
         default_s = math.inf if pairing.role == STANDBY else 0.0
         self._buckets.purge_before_s = default_s if pairing.diverged_s is None else pairing.diverged_s
-        current = self._observe(pairing, result)
+        current = self._observe(pairing, result, is_first)
         self._listed_s, self.item_count = result.point_s, len(current)
         # New keys come last, after every restriction that was recorded with them.
         may_add_keys = self._apply(current, result, with_keys=False)
         if may_add_keys:
             self._apply({name: current[name] for name in current if not name.startswith("bucket/")}, result)
         self._save(result)
-        self._release(pairing, result)
+        self._release(pairing, result, refills)
         return result
 
-    def _observe(self, pairing: SitePairing, result: RoundResult) -> dict[str, FieldValues]:
+    def _observe(self, pairing: SitePairing, result: RoundResult, is_first: bool) -> dict[str, FieldValues]:
         """Stamps this site's changes. Returns the fields of the items that could be read, with the identities first."""
         current = {}
         for name in self._names(result):
@@ -119,6 +126,7 @@ class SiteRounds:
                 result.point_s, result.has_applied = None, False
                 continue
             current[name] = found or {}
+            found = current[name] if is_first and ID_FIELD in known else found
             if found is not None and found != known:
                 if found.get(ID_FIELD) != known.get(ID_FIELD):
                     item = observed(item, {}, pairing.active_epoch)
@@ -184,7 +192,7 @@ class SiteRounds:
             self.digests[index], result.has_changed = json_digest(self._ours[index]), True
         self._changed.clear()
 
-    def _release(self, pairing: SitePairing, result: RoundResult) -> None:
+    def _release(self, pairing: SitePairing, result: RoundResult, refills: bool) -> None:
         """Lets the objects of each bucket follow whose settings the other site has, and finds their recovery point."""
         self._objects.register(pairing)
         for name, ours in sorted(item for shard in self._ours for item in shard.items()):
@@ -193,14 +201,16 @@ class SiteRounds:
                 result.behind.append(f"{_label(name)}: changes are waiting")
             if not name.startswith("bucket/") or ID_FIELD not in values_of(ours):
                 continue
-            point_s = self._absent_s.get(name, 0.0)
+            progress = None
             with self._reporting(name, result):
                 if (info := self._buckets.infos.get(name)) is not None:
-                    progress = self._objects.follow(pairing, name.partition("/")[2], info, may_send=is_there)
-                    point_s = max(point_s, progress.point_s or 0.0)
-                    result.behind += [f"{_label(name)}: {progress.backlog}"] if progress.backlog else []
-                    result.problems += [f"{_label(name)}: {progress.problem}"] if progress.problem else []
-            result.point_s = result.point_s and min(result.point_s, point_s) or None
+                    path = name.partition("/")[2]
+                    progress = self._objects.follow(pairing, path, info, may_send=is_there, refills=refills)
+            result.has_reached_all &= progress is not None
+            point_s, backlog, problem = progress or BucketProgress()
+            result.behind += [f"{_label(name)}: {backlog}"] if backlog else []
+            result.problems += [f"{_label(name)}: {problem}"] if problem else []
+            result.point_s = min(result.point_s or 0.0, max(point_s or 0.0, self._absent_s.get(name, 0.0))) or None
 
     def _items(self, name: str) -> tuple[LedgerItem, LedgerItem]:
         index = shard_of(name)

@@ -54,6 +54,8 @@ class SiteReport:
     received_s: This site has everything that the other one acknowledged before this time of the other's clock.
     delivered_s: The other site's received_s, which is this site's recovery point.
     quiet_s: No write has been acknowledged here since this time, because the site is not active.
+    restored_s: The time at which this site found that it has less than it had confirmed, as after a restore.
+    refilled_s: The other site's restored_s, once this one has begun to compare all buckets again.
     contact_s, other_role: The time of the other site's last response, and its role then.
     behind, problems: The first of the items that the other site lacks, and of the errors.
     notes: The latest items that were applied with a difference.
@@ -67,6 +69,8 @@ class SiteReport:
     received_s: float | None = None
     delivered_s: float | None = None
     quiet_s: float | None = None
+    restored_s: float | None = None
+    refilled_s: float | None = None
     contact_s: float | None = None
     other_role: str = ""
     behind: list[str] = field(default_factory=list)
