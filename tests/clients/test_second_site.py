@@ -300,6 +300,7 @@ def test_an_empty_replacement_with_two_nodes_is_refilled_over_tls_and_takes_over
         machines.wait_for_rings()
         pair(second, nodes[1])
         caught_up(nodes[0], second)
+        assert site_status(nodes[0])["other_url"].startswith("https://")
         assert [s3(node, each).get("/plain/o").body for node in nodes for each in keys] == [b"kept"] * 4
         assert [s3(node, key).put("/plain/new").status for node in nodes] == [403, 403]
         succeeds("site", "failover", nodes[0])

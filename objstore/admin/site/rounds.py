@@ -123,7 +123,8 @@ class SiteRounds:
             with self._reporting(name, result):
                 found, is_read = self._kinds[name.partition("/")[0]].read(name, known), True
             if not is_read:
-                result.point_s, result.has_applied = None, False
+                result.point_s = None
+                result.has_applied &= merged(*self._items(name)) == item
                 continue
             current[name] = found or {}
             found = current[name] if is_first and ID_FIELD in known else found
