@@ -43,7 +43,7 @@ def connect(target: ReplicationTarget, flow: ReplicationFlow, ledger: KeyLedger)
 
 
 @dataclass(frozen=True, slots=True)
-class RingPlaces:
+class ReplicaPlaces:
     """The BucketPlaces of the node with this name, whose drives are under `root`."""
 
     name: str
@@ -153,7 +153,7 @@ def factory(context: DaemonContext[ContainerCopierSettings]) -> ContainerCopier:
 
     def build() -> CopierNode:
         name = own_member(members_of(ring.current), local_addresses(ip), port) or f"{socket.gethostname()}:{port}"
-        places = RingPlaces(name, context.devices.root, lambda: ring.current, cluster.secrets)
+        places = ReplicaPlaces(name, context.devices.root, lambda: ring.current, cluster.secrets)
         return CopierNode(name, settings, InternalClient(pipeline, "objstore container-copier"), connect, places)
 
     return ContainerCopier(settings, build, context.clock)
