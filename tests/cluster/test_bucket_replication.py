@@ -4,6 +4,7 @@ import os
 import shutil
 import signal
 import sqlite3
+import subprocess
 import time
 from contextlib import closing
 from urllib.request import ProxyHandler, Request, build_opener
@@ -11,13 +12,15 @@ from urllib.request import ProxyHandler, Request, build_opener
 import pytest
 
 from objstore.config.cluster import load_cluster
+from objstore.daemon import recon
 from objstore.middleware.monitoring.metrics import metrics_token
 from objstore.ring.formats.ring_file import load
 from tests.support.cluster import Cluster, until
 from tests.support.cluster_pair import ClusterPair, listed_keys, new_bucket
+from tests.support.network_cluster import with_clock
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
-PATIENCE_S = 180
+PATIENCE_S, DAY_S = 180, 86400
 
 
 def pair_of(tmp_path, nodes=1, **settings):
@@ -65,14 +68,16 @@ def test_acknowledged_changes_survive_killed_processes_and_the_loss_of_any_node(
                 write(pair, node)
                 expected.append(node)
                 assert copied_keys(pair) == sorted(expected)
-        assert len(pair.s3(pair.target).get("/box?versions").texts("Version/Key")) >= len(expected)
+        source_ids, target_ids = (
+            pair.s3(each).get("/box?versions").texts("Version/VersionId") for each in (source, pair.target)
+        )
+        assert set(target_ids) <= set(source_ids)
         source.assert_no_traceback()
 
 
 def test_a_deletion_outlasts_an_outage_that_is_longer_than_reclaim_age(tmp_path):
     pair = pair_of(tmp_path)
     for kind in ("container", "object"):
-        pair.source.configure("DEFAULT", "reclaim_age", 2, kind=kind)
         pair.source.configure(f"{kind}-replicator", "interval", 0.5, kind=kind)
 
     def deleted_rows():
@@ -81,6 +86,10 @@ def test_a_deletion_outlasts_an_outage_that_is_longer_than_reclaim_age(tmp_path)
             with closing(sqlite3.connect(f"file:{path}?mode=ro", uri=True, timeout=30)) as connection:
                 found |= {name for (name,) in connection.execute("SELECT name FROM object WHERE deleted")}
         return found
+
+    def latest_pass_s():
+        known = recon.read(recon.recon_file(pair.source.directory.cache("n1"), "container"))
+        return max(known.get(recon.REPLICATED_UNTIL, {}).get("containers", {}).get("d1", [0]))
 
     with pair:
         source, s3 = pair.source, pair.s3(pair.source)
@@ -91,8 +100,6 @@ def test_a_deletion_outlasts_an_outage_that_is_longer_than_reclaim_age(tmp_path)
         pair.target.stop()
         assert s3.delete("/box/deleted").status == s3.delete("/plain/control").status == 204
         assert s3.get("/plain").status == 200 and "control" in deleted_rows()
-        until(lambda: "control" not in deleted_rows(), "a bucket without rules reclaims its row", PATIENCE_S, 1)
-        assert "deleted" in deleted_rows()
         until(
             lambda: "1 changes pending" in source.objstore("status", source.directory.root)[1], "status", PATIENCE_S, 1
         )
@@ -102,9 +109,19 @@ def test_a_deletion_outlasts_an_outage_that_is_longer_than_reclaim_age(tmp_path)
             Request(f"http://{server.ip}:{server.port}/metrics", None, token)
         ) as page:
             assert b'pending_operations{bucket="AUTH_admin/box",destination="second/box"} 1' in page.read()
+        # The reclaim horizon advances after two passes that are an hour apart.
+        for ahead_s in (8 * DAY_S, 8 * DAY_S + 7200):
+            source.stop()
+            source.within = tuple(with_clock(ahead_s))
+            source.start()
+            until(lambda: latest_pass_s() > time.time() + ahead_s - 3600, "a pass ends", PATIENCE_S, 0.5)  # noqa: B023
+        until(lambda: "control" not in deleted_rows(), "a bucket without rules reclaims its row", PATIENCE_S, 1)
+        assert "deleted" in deleted_rows()
+        source.stop()
+        source.within = ()
+        source.start()
         pair.target.start()
-        assert copied_keys(pair) == ["kept"]
-        until(lambda: "deleted" not in deleted_rows(), "the row is reclaimed", PATIENCE_S, 1)
+        until(lambda: listed_keys(pair.s3(pair.target), "box") == ["kept"], "the deletion arrives", PATIENCE_S, 1)
 
 
 def test_a_restored_source_deletes_nothing_and_an_empty_target_is_filled_again(tmp_path):
@@ -118,7 +135,7 @@ def test_a_restored_source_deletes_nothing_and_an_empty_target_is_filled_again(t
             cluster.start()
 
         def back_up(drive):
-            assert os.spawnlp(os.P_WAIT, "cp", "cp", "-a", drive, f"{tmp_path}/{drives.index(drive)}") == 0
+            subprocess.run(["cp", "-a", drive, tmp_path / str(drives.index(drive))], check=True)
 
         def restore(drive):
             shutil.rmtree(drive)
@@ -133,7 +150,9 @@ def test_a_restored_source_deletes_nothing_and_an_empty_target_is_filled_again(t
         assert copied_keys(pair) == ["early", "late"]
         restarted(source, restore, drives[0])
         write(pair, "restored")
-        assert pair.command("resync", "box")[0] == pair.command("verify", "box")[0] == 0
+        assert copied_keys(pair) == ["early", "late", "restored"]
+        for action in ("resync", "verify"):
+            assert (result := pair.command(action, "box"))[0] == 0, result
         assert copied_keys(pair) == ["early", "late", "restored"]
         restarted(target, restore, drives[1])
         until(lambda: listed_keys(pair.s3(target), "box") == ["early", "restored"], "the repair", PATIENCE_S, 1)

@@ -37,7 +37,7 @@ class DatabaseReplies(NamedTuple):
     """The replies of the replicas of one database, which include a majority.
 
     has_all: Every replica has replied.
-    is_complete: A majority has reached its end.
+    is_complete: A majority of replicas that are in sync has reached its end.
     """
 
     path: str
@@ -133,12 +133,12 @@ class BucketFeed:
             if isinstance(response, Reply) and (reply := _parsed(response)) is not None:
                 in_sync.record(response.node, response.headers)
                 replies[response.node.index or 0] = reply
-        counted = in_sync.indexes
-        if not slots.is_majority(counted, counted):
+        if not slots.is_majority(replies, replies):
             raise ReplicationUnavailable(
-                f"Only {len(counted)} of {len(members)} replicas of the database {quoted(path)} are available, in sync "
-                "and of a release with bucket replication."
+                f"Only {len(replies)} of {len(members)} replicas of the database {quoted(path)} are available and "
+                "of a release with bucket replication."
             )
+        counted = in_sync.indexes if len(members) > 1 else replies.keys()
         is_complete = slots.is_majority([index for index in counted if replies[index].is_complete], counted)
         return DatabaseReplies(path, list(replies.values()), len(replies) == len(members), is_complete)
 
