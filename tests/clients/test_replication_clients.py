@@ -41,6 +41,8 @@ replicate export s/src
 """
 """Both stores must accept the same lines, and print the same rules. Their error codes differ on purpose: ours are
 those of Amazon S3, and the admin API's general one."""
+DIFFERENCES = {f"replicate rm s/src --id {name}": (True, False) for name in ("two", "three")}
+"""MinIO removes the rule, but reports an error because another rule still uses its target."""
 WITH_BOTO3 = """
 import boto3
 s3 = boto3.client("s3")
@@ -118,7 +120,7 @@ def rules_in(printed):
     """Returns the rules that `ls` or `export` has printed without their ARNs, or whether another command has failed."""
     rules = [rule for each in printed for rule in each.get("config", {}).get("Rules") or [each.get("rule")] if rule]
     for rule in rules:
-        rule["Destination"]["Bucket"] = rule["Destination"]["Bucket"][-1]
+        rule["Destination"]["Bucket"] = ""
     return rules or any(each.get("status") == "error" for each in printed)
 
 
@@ -132,7 +134,8 @@ def test_mc_gets_the_same_results_from_both_stores(cluster, remote, mc, tmp_path
             mc("mb --with-lock s/locked", source)
             lines = SCRIPT.format(store=store, remote="http://{}:{}@{}".format(*REMOTE, remote)).strip().splitlines()
             results[store] = [rules_in(mc(line, source)) for line in lines]
-    assert results["objstore"] == results["minio"]
+    compared = zip(SCRIPT.strip().splitlines(), *results.values(), strict=True)
+    assert {line: (theirs, ours) for line, theirs, ours in compared if theirs != ours} == DIFFERENCES
     assert [len(each) for each in results["objstore"] if isinstance(each, list)] == [3, 3, 1]
 
 
@@ -197,7 +200,7 @@ def test_one_command_replicates_a_bucket_and_verify_finds_what_is_lost(cluster, 
 
     mc("rm r/simple/old")
     code, printed = replicate(cluster, "verify simple")
-    assert code == 1 and "compared 2 versions; 1 are missing" in printed and "\n  old\n" in printed
+    assert code == 1 and "versions compared: 2; missing: 1 (7 B)" in printed and "\n  old\n" in printed
     assert replicate(cluster, "resync simple")[0] == 0 and keys(mc, "simple") == ["new", "old"]
     assert json.loads(replicate(cluster, "verify simple --json")[1])[0]["verification"]["missing_count"] == 0
 

@@ -30,6 +30,8 @@ example:
 Exit codes: 0 success; 1 failure, a problem in the status, or objects that are missing at a destination.
 """
 POLL_S = 0.5
+STUCK_S = 20.0
+"""An error can be outdated until the daemon's next attempt, so a comparison is awaited for this long despite one."""
 _OF_RULE = ("prefix", "tag", "priority", "storage_class", "deletions", "no_markers", "no_existing", "disable")
 _ACTIONS_OF_OPTION = {
     **dict.fromkeys((*_OF_RULE, *TARGET_OPTIONS), ("add",)),
@@ -175,30 +177,41 @@ def _compare(bucket: ReplicatedBucket, arguments: argparse.Namespace, terminal: 
     if arguments.no_wait:
         _status(bucket, arguments, terminal)
         return OK
+    statuses, waiting = _wait(bucket, arguments, field, ids)
+
+    def lines(status: JsonObject) -> list[str]:
+        if status in waiting:
+            return [*status_lines(status), "  the comparison has not ended; it continues when the problem is solved"]
+        return comparison_lines(status, field)
+
+    _report(statuses, lines, arguments, terminal)
+    if repairs:
+        return FAILED if waiting or any(map(has_problem, statuses)) else OK
+    return FAILED if waiting or any(each[field]["missing_count"] for each in statuses) else OK
+
+
+def _wait(
+    bucket: ReplicatedBucket, arguments: argparse.Namespace, field: str, ids: list[str]
+) -> tuple[list[JsonObject], list[JsonObject]]:
+    """Returns the statuses after the comparisons with these ids, and those of them whose comparison is stuck."""
     started: set[str] = set()
 
     def is_over(status: JsonObject) -> bool:
         comparison, name = status[field], status["destination"]
         if comparison is not None and comparison["id"] in ids:
             started.add(name)  # A later comparison can replace this one between two requests.
-        has_ended = name in started and comparison["ended_s"] is not None
-        return has_ended and not (repairs and status["copying"])
+        has_ended = name in started and comparison is not None and comparison["ended_s"] is not None
+        return has_ended and not (field == "repair" and status["copying"])
 
+    give_up_s = time.monotonic() + STUCK_S
     while True:
         statuses = [each for each in _statuses(bucket, arguments) if not each["is_paused"]]
         waiting = [each for each in statuses if not is_over(each)]
-        if all(each["error"] for each in waiting):
-            break
+        if any(each["has_daemon"] and not each["error"] for each in waiting):
+            give_up_s = time.monotonic() + STUCK_S
+        elif not waiting or time.monotonic() >= give_up_s:
+            return statuses, waiting
         time.sleep(POLL_S)
-    _report(
-        statuses,
-        lambda each: status_lines(each) if each in waiting else comparison_lines(each, field),
-        arguments,
-        terminal,
-    )
-    if repairs:
-        return FAILED if any(map(has_problem, statuses)) else OK
-    return FAILED if waiting or any(each[field]["missing_count"] for each in statuses) else OK
 
 
 def _report(

@@ -54,13 +54,10 @@ def status_lines(status: JsonObject) -> list[str]:
 def comparison_lines(status: JsonObject, field: str) -> list[str]:
     """Describes the resync (`repair`) or the `verification` that has ended."""
     found = status[field]
-    missing_count, verb = found["missing_count"], "were" if field == "repair" else "are"
-    result = (
-        f"{missing_count} {verb} missing ({describe_size(found['missing_bytes'])})"
-        if missing_count
-        else "none is missing"
-    )
-    lines = [f"{status['destination']}: compared {found['checked_count']} versions; {result}"]
+    missing_count = found["missing_count"]
+    size = f" ({describe_size(found['missing_bytes'])})" if missing_count else ""
+    result = f"{'missing before the resync' if field == 'repair' else 'missing'}: {missing_count}{size}"
+    lines = [f"{status['destination']}: versions compared: {found['checked_count']}; {result}"]
     if field != "repair":
         lines += _first([_version(*each) for each in found["missing"]], missing_count)
     if found["extra_count"]:

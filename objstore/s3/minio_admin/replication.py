@@ -67,6 +67,8 @@ def _set(call: AdminCall) -> Response:
     with _changing(call) as service:
         targets, target = service.all(), checked_target(_requested(call, bucket, fields))
         known = targets.get(target.name)
+        if known is not None and not known.is_offered_to(call.caller.account, bucket):
+            raise denied("The cluster's operator has withdrawn this target from the bucket.")
         if call.parameter("update", "") == "true":
             if known is None or fields.text("arn") != Destination(known.name, known.bucket).arn:
                 raise invalid("Only the credentials and the limit of a target that mc has added can be changed.")

@@ -191,6 +191,10 @@ def test_mc_adds_a_target_only_at_an_approved_address_and_within_its_limit(site,
     assert refused.status == 403 and b"objstore replicate target add" in refused.body and other.requests == []
 
 
+def test_only_a_signed_request_learns_that_the_store_merges_replicas(site):
+    assert [site.s3(who, "GET", "/?objstore-replicas").status for who in (None, OWNER)] == [403, 200]
+
+
 def test_each_request_needs_its_permission(site, other, target):
     admin, bucket, remote = Admin(site), site.bucket(), remote_bucket(site)
     reader = admin.user(admin.policy(allow("s3:GetReplicationConfiguration")))
