@@ -35,6 +35,7 @@ _is_md5 = re.compile(r"[0-9a-f]{32}").fullmatch
 _is_etag = re.compile(r"[0-9a-f]{32}(-([0-9]{1,5}|N))?").fullmatch
 _is_checksum = re.compile(r"[a-z0-9]+=[A-Za-z0-9+/=]+(-[0-9]+)?; type=(FULL_OBJECT|COMPOSITE)").fullmatch
 _is_sealed = re.compile(r"[0-9a-f]{64} [0-9a-f]{32} [0-9a-f]{32}").fullmatch
+_is_text = re.compile(r"[^\ud800-\udfff]*").fullmatch
 _has_controls = re.compile(r"[\x00\r\n]").search
 
 
@@ -105,6 +106,7 @@ def _entry(fields: dict[str, Any]) -> ReplicaEntry:
 
     key, version_id, time = _typed(fields.pop("key"), str), text("id"), _time(text("time"))
     kind, lock = VersionKind(text("kind")), text("lock")
+    _check(key != "" and "\0" not in key and bool(_is_text(key)), "a key is empty, has a NUL or is not UTF-8")
     _check(time.is_set() and (version_id == NULL or _time(version_id).is_set()), "a time or an id is zero")
     _check(kind is VersionKind.REMOVAL or version_id in (NULL, time.normal), "an id differs from its time")
     _check(not lock or VersionLock.load(lock).dump() == lock, "a lock is invalid")
@@ -138,6 +140,7 @@ def _entry(fields: dict[str, Any]) -> ReplicaEntry:
         is_update=_typed(fields.pop("update", False), bool),
     )
     entry = ReplicaEntry(version, _typed(fields.pop("offset"), int) if "offset" in fields else None)
+    _check(not version.is_withdrawn or (kind is VersionKind.REMOVAL and version_id != NULL), "a withdrawal has no id")
     _check(not fields, "an entry has a field that this release does not know")
     _check_content(entry)
     return entry

@@ -29,16 +29,18 @@ def admitted(call: S3Call, info: ContainerInfo, version: ObjectVersion, *, is_si
 
     is_site: The sender is the paired site, whose symlinks and manifests keep their targets and limits.
     """
-    if not version.key or RESERVED in version.key or not _is_text(version.key):
-        raise S3Error("InvalidRequest", "The key must be UTF-8, must not be empty, and must not contain NUL.")
     if version.headers.keys() - CONTENT_HEADERS - {REDIRECT} or version.native.keys() - NATIVE_NAMES:
         raise S3Error("InvalidRequest", "The version has a header that a replica cannot have.")
+    if info.has_legacy_versions and not is_site:
+        raise S3Error("InvalidBucketState", "Replicas would bypass the container's archive. Use versioning instead.")
     tags.of_header(version.tags.value)
     storage_classes.requested({"HTTP_X_AMZ_STORAGE_CLASS": version.storage_class})
     configuration = BucketEncryption.load(info.sysmeta.get(BUCKET_SYSMETA)) or BucketEncryption()
     if version.encryption is not None and version.encryption.mode == SSE_C == configuration.blocked and not is_site:
         raise S3Error("AccessDenied", "The bucket blocks objects with customer-provided keys.")
     native = _checked_reference(call, version, is_site)
+    if info.sysmeta.get("versions-container"):
+        native.pop("delete-at", None)  # Versions do not expire.
     if "delete-at" in native:
         if not (native["delete-at"].isascii() and native["delete-at"].isdigit() and len(native["delete-at"]) < 12):
             raise S3Error("InvalidRequest", "The expiry time is not a number of seconds.")
@@ -84,7 +86,3 @@ def _checked_reference(call: S3Call, version: ObjectVersion, is_site: bool) -> d
     if "manifest" in native:
         native["manifest-reads"] = combined(native.get("manifest-reads"), own)
     return native
-
-
-def _is_text(key: str) -> bool:
-    return not any("\ud800" <= character <= "\udfff" for character in key)

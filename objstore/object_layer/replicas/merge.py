@@ -18,6 +18,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from enum import Enum
+from functools import partial
 from typing import Protocol
 
 from objstore.authz.object_lock import BYPASS_ACTION, BYPASSES, MERGED_LOCK
@@ -27,7 +28,7 @@ from objstore.copying.version import ObjectVersion, VersionKind
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath, wsgi_of
-from objstore.core.object_lock import BUCKET_LOCK, LOCK_KEY, ON, DefaultRetention, LockRefused, Retention, VersionLock
+from objstore.core.object_lock import BUCKET_LOCK, LOCK_KEY, ON, DefaultRetention, LockRefused, VersionLock, lock_of
 from objstore.core.replicas import NULL_DELETION, REPLICA, deletion_time, is_follow_up
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL, NULL_WRITTEN
@@ -177,6 +178,8 @@ class ReplicaMerge:
                 return
             self._settle(None)
         elif self._wants_body():
+            if own is not None and is_enabled(info):
+                self._require(REPLICATE_DELETE)  # No upload of a client can replace a version.
             if name == key.path:
                 version_plain(key, key.current(), version.time)
                 return self._merge_version()
@@ -265,7 +268,7 @@ class ReplicaMerge:
             self._require(REPLICATE_DELETE)
         request = self._request
         delete = internal_environ(self._environ, "DELETE", path_of(request.path), f"{VERSION_PARAMETER}={at.normal}")
-        if request.info.has_object_lock and self._denial(BYPASS_ACTION) is None:
+        if request.info.has_object_lock and self._may_bypass():
             delete[BYPASSES] = True
         response = self._rules.delete(request._replace(environ=delete, version_id=at.normal))
         if is_replaced and REMOVAL_HEADER in response.headers:
@@ -342,15 +345,17 @@ class ReplicaMerge:
         own = described(version.key, version.id, found.headers)
         if content_rank(own) != content_rank(version) or own.kind is not VersionKind.OBJECT:
             return
-        wanted = merged(own, version, lambda retention: self._is_binding(name, retention))
+        now = partial(self._environ[keys.INFO].replica_time, self._environ, *name[1:])
+        wanted = merged(own, version, lambda each: each.objection(now, bypasses=self._may_bypass()) is not None)
         if wanted == own and own.last_change.ticks <= found.changed.ticks:
             return
         if wanted.tags.value != own.tags.value:
             self._require(REPLICATE_TAGS)
         if own.hold.value == ON != wanted.hold.value:
             self._require("s3:PutObjectLegalHold")
-        if wanted.native.get("manifest") != own.native.get("manifest") and self._request.info.has_object_lock:
-            raise LockRefused("AccessDenied", "A manifest cannot replace the content of a version with object lock.")
+        is_rewritten = (wanted.headers, wanted.metadata, wanted.native) != (own.headers, own.metadata, own.native)
+        if is_rewritten and (why := lock_of(found.headers).objection(now)) is not None:
+            raise LockRefused("AccessDenied", f"The metadata cannot be changed. {why}")
         headers = attribute_headers(wanted, found.headers) | {READ_AT: timestamp_in(found.headers, WRITTEN).normal}
         if wanted.headers.get("content-type") != own.headers["content-type"]:
             headers["content-type"] = wsgi_of(wanted.headers.get("content-type", ""))
@@ -362,11 +367,8 @@ class ReplicaMerge:
         _check_applied(self._store.post(self._environ, name, headers, Exactly(stamp), facts))
         self._outcome = MergeOutcome.APPLIED
 
-    def _is_binding(self, name: ClientPath, retention: Retention) -> bool:
-        def now_s() -> float:
-            return float(self._environ[keys.INFO].replica_time(self._environ, *name[1:]))
-
-        return retention.objection(now_s, bypasses=self._denial(BYPASS_ACTION) is None) is not None
+    def _may_bypass(self) -> bool:
+        return self._denial(BYPASS_ACTION) is None
 
 
 @dataclass(frozen=True, slots=True)

@@ -37,6 +37,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.errors import error_response
 from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.request_notes import NotedItem, notes_of
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import BytesInput, IteratorInput, SubResponse, call_with_errors
 from objstore.object_layer.replicas.headers import written_headers
@@ -117,17 +118,26 @@ def _merge_batch(sender: _Sender, entries: Sequence[ReplicaEntry], bodies: Seque
 
 
 def _result(sender: _Sender, entry: ReplicaEntry, body: Any) -> Mapping[str, Any]:
+    """Merges one entry, and notes it for the audit log unless it has changed nothing."""
+    call, version, status, code = sender.call, entry.version, int(HTTPStatus.OK), ""
     try:
-        try:
-            return _EntryMerge(sender, entry, body).run()
-        except DomainError as error:
-            if isinstance(error, S3Error) or (response := error_response(error)) is None:
-                raise
-            raise sender.call.failure(call_with_errors(response, {})) from None
-    except S3Error as error:
-        is_fault = error.status >= HTTPStatus.INTERNAL_SERVER_ERROR and error.status != HTTPStatus.NOT_IMPLEMENTED
-        outcome = Outcome.UNAVAILABLE if is_fault or error.code in _TRANSIENT else Outcome.REFUSED
-        return {"outcome": outcome.value, "reason": f"{error.message} ({error.code})"}
+        result = _EntryMerge(sender, entry, body).run()
+    except DomainError as cause:
+        if isinstance(cause, S3Error):
+            error = cause
+        elif (response := error_response(cause)) is not None:
+            error = call.failure(call_with_errors(response, {}))
+        else:
+            raise
+        status, code = error.status, error.code
+        is_fault = status >= HTTPStatus.INTERNAL_SERVER_ERROR and status != HTTPStatus.NOT_IMPLEMENTED
+        outcome = Outcome.UNAVAILABLE if is_fault or code in _TRANSIENT else Outcome.REFUSED
+        result = {"outcome": outcome.value, "reason": f"{error.message} ({code})"}
+    if code or result["outcome"] == Outcome.APPLIED.value:
+        operation = "ReplicateObject" if version.kind is VersionKind.OBJECT else "ReplicateDelete"
+        path = wsgi_of(call.path(call.account, call.bucket, version.key))
+        notes_of(call.environ).add_item(NotedItem(operation, path, status, code, version.id))
+    return result
 
 
 class _Sender:

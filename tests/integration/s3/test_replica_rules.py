@@ -155,10 +155,12 @@ def test_a_sender_weakens_a_lock_only_with_a_clients_permission(pair):
     assert b.take(a, removal, who=GUEST) == ["applied"] and b.history() == ([], None)
 
 
-def test_other_content_with_the_same_id_does_not_replace_a_locked_version(pair):
+def test_a_locked_version_keeps_its_content_and_its_metadata(pair):
     a, b = pair("Locked")
     locked = retain(b, b.put(b"other"), "COMPLIANCE", 2)
     assert b.take(a, replace(a.put(b"one"), id=locked.id, time=locked.time)) == ["refused"]
+    rewritten = replace(locked, metadata={"a": "b"}, metadata_changed=Timestamp(locked.last_change.ticks + 1))
+    assert b.take(b, rewritten) == ["refused"]
     assert b.content() == b"other"
 
 
@@ -193,6 +195,15 @@ def test_each_kind_of_change_needs_its_own_permission_on_its_key(pair):
     assert b.take(a, a.tag(changes[0], "x"), a.delete(changes[4]), who=GUEST) == ["refused"] * 2
     allow(b, "ReplicateObject", "ReplicateTags", "ReplicateDelete")
     assert b.take(a, *changes[1:4], who=GUEST) == ["applied"] * 3
+
+
+def test_a_sender_that_may_not_delete_cannot_destroy_a_version(pair):
+    a, b = pair()
+    kept = b.put(b"other")
+    allow(b, "ReplicateObject")
+    replacement = replace(a.put(b"one"), id=kept.id, time=kept.time)
+    withdrawal = ObjectVersion("k", kept.id, kept.time, VersionKind.REMOVAL, is_withdrawn=True)
+    assert b.take(a, replacement, withdrawal, who=GUEST) == ["refused"] * 2 and b.content() == b"other"
 
 
 def test_write_access_by_an_acl_does_not_allow_replicas(pair):
@@ -264,7 +275,6 @@ def post(bucket, entries, body=b"", who=OWNER, digest=None):
         {"native": {"x-object-sysmeta-s3api-upload-id": "0" * 32}},
         {"native": {"manifest": "%00uploads%00b/"}},
         {"native": {"symlink-etag": "x"}},
-        {"native": {"delete-at": "soon"}},
         {"class": "GLACIER; symlink_target=other/secret"},
         {"tags": "aws:x=y"},
         {"acl": "{"},
@@ -284,6 +294,7 @@ def post(bucket, entries, body=b"", who=OWNER, digest=None):
         {"offset": True},
         {"whole": [1, 4]},
         {"kind": "marker"},
+        {"withdrawn": True},
         {"unknown": 1},
     ],
     ids=lambda fields: ascii(fields)[:50],

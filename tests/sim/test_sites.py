@@ -1,0 +1,24 @@
+"""The simulator's mix `sites` (sites.py) passes, and detects replication that loses, revives or repeats changes."""
+
+import pytest
+
+from tests.sim.test_sim import assert_noticed, passes, seeds_pass
+
+SITES = ("--mix", "sites", "--engine", "packed")
+MUTATIONS = ("last arrival wins", "deletions dropped", "failures skipped", "echoes written")
+
+
+def test_two_sites_converge_in_one_run():
+    assert "1 seeds, 0 failed" in passes(*SITES, "--seed", "2")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("options", ["--engine packed", "--engine files", "--engine packed --scheme 2+2"])
+def test_two_sites_converge(options):
+    seeds_pass(1, 40, "--mix", "sites", *options.split())
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("mutation", MUTATIONS)
+def test_mutations_of_replication_are_noticed(mutation):
+    assert_noticed(mutation, "sites", "2..30", "--engine", "packed")
