@@ -171,14 +171,14 @@ def test_progress_does_not_advance_past_a_failed_change(sites):
     sites.start()
     sites.write("k", body=b"the failing body")
     written_s = time.time()
+    there.relay.blocks = b"the failing body"
     for _ in range(4):
-        there.relay.loses_request = b"the failing body"
         sites.copy(after_s=RETRY_MAX_S)
         sites.restart_daemon()
         status = sites.status()
         assert there.current() is None and status.pending_count + status.failed_count > 0
         assert status.recovery_point_s < written_s
-    there.relay.loses_request = None
+    there.relay.blocks = None
     sites.settle()
     assert there.bodies() == [b"the failing body"]
 
@@ -211,7 +211,12 @@ def test_the_status_is_not_caught_up_during_the_first_copy(sites):
     sites.write("a", "b")
     sites.replicate(sites.rule(copies_existing=True))
     seen = []
-    sites.pipeline.faults.append(lambda environ: "\0b\0" in environ["PATH_INFO"] and seen.append(sites.status()))
+
+    def look_during_the_copy(environ):
+        if "\0b\0" in environ["PATH_INFO"] and there.current("b") is None:
+            seen.append(sites.status())
+
+    sites.pipeline.faults.append(look_during_the_copy)
     there.relay.is_down = True
     sites.copy()
     seen.append(sites.status())

@@ -2,7 +2,7 @@
 
 import hashlib
 import itertools
-import select
+import selectors
 import socket
 import socketserver
 import threading
@@ -128,6 +128,7 @@ class Relay(socketserver.ThreadingTCPServer):
 
     is_down: Every connection is closed at its next request.
     loses_request, loses_response: Bytes of a request. The next request with them, or its response, is lost.
+    blocks: Every request with these bytes is lost.
     writes: The first line of each request that is no GET or HEAD.
     """
 
@@ -135,7 +136,7 @@ class Relay(socketserver.ThreadingTCPServer):
         super().__init__(("127.0.0.1", 0), None)
         self.upstream, self.url = upstream, "http://{}:{}".format(*self.server_address)
         self.is_down = self._is_closed = False
-        self.loses_request = self.loses_response = None
+        self.loses_request = self.loses_response = self.blocks = None
         self.writes = []
 
     def __enter__(self):
@@ -149,18 +150,19 @@ class Relay(socketserver.ThreadingTCPServer):
 
     def finish_request(self, request, _):
         is_doomed = False
-        with suppress(OSError), socket.create_connection(self.upstream) as server:
+        with suppress(OSError), socket.create_connection(self.upstream) as server, selectors.PollSelector() as both:
             for each in (request, server):
                 each.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                both.register(each, selectors.EVENT_READ)
             while not self._is_closed:
-                for ready in select.select([request, server], [], [], 0.02)[0]:
+                for ready in [key.fileobj for key, _ in both.select(0.02)]:
                     data = ready.recv(1 << 20)
                     if not data or self.is_down or (ready is server and is_doomed):
                         return
                     if ready is server:
                         request.sendall(data)
                         continue
-                    if self.loses_request and self.loses_request in data:
+                    if any(each and each in data for each in (self.loses_request, self.blocks)):
                         self.loses_request = None
                         return
                     if self.loses_response and self.loses_response in data:
