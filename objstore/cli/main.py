@@ -49,6 +49,7 @@ COMMANDS = {
     "traffic": "show or change the authentication and encryption of the traffic between servers",
     "policy": "list, recommend and add storage policies, with replicas or erasure coding",
     "engine": "show the storage engine of each policy, or convert a running cluster to another",
+    "site": "pair the cluster with a second site, and fail over or back",
     "events": "add, list, test and remove the targets of bucket notifications",
     "config": "check every configuration file of a cluster, or locate the samples",
     "service": "write a systemd unit that runs the node",
@@ -56,6 +57,7 @@ COMMANDS = {
     "ls": "list containers, or the objects in a container",
     "cp": "copy files and directories into a cluster, out of it, or within it",
     "import": "copy buckets with their versions and settings from another S3 or Swift store",
+    "replicate": "copy a bucket continuously to another store; show and verify its state",
     "rm": "delete objects, or containers with all their contents",
     "stat": "show the metadata of an account, a container or an object",
     "versions": "list the versions of an object, or restore one",
@@ -71,7 +73,8 @@ COMMANDS = {
 }
 _OBJECT_COMMANDS = frozenset(
     {"bucket", "ls", "cp", "rm", "stat", "versions", "expire", "tag", "lock", "temp-url", "access", "share"}
-) | {"snapshot", "restore", "trash"}
+    | {"replicate", "snapshot", "restore", "trash"}
+)
 _UNRECORDED = _OBJECT_COMMANDS | {"status", "ready", "iam", "import"}
 """The commands without an audit record: health checks, and clients whose requests the proxy records."""
 _WITH_VARIABLES = frozenset({"up", "init"})
@@ -80,6 +83,7 @@ _SUBCOMMANDS = {
     "bucket events": "show, set and remove the notification rules of a bucket",
     "bucket lifecycle": "show, set, remove and preview the lifecycle rules of a bucket",
     "bucket move": "move a bucket to another storage policy while clients use it",
+    "replicate target": "add, list, change and remove the stores to which buckets may be replicated",
 }
 """Actions of a command that have options of their own. Their modules are in cli/objects/."""
 _OWN_HELP = frozenset({"ls"})

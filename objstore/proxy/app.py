@@ -48,6 +48,7 @@ from objstore.http.wsgi.events import EVENTS
 from objstore.http.wsgi.free_space import lacks_space
 from objstore.http.wsgi.moves import MOVES
 from objstore.http.wsgi.readiness import READINESS
+from objstore.http.wsgi.replication_targets import REPLICATION_TARGETS
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page, response_for_error
 from objstore.object_layer.snapshots.guard import SnapshotGuard
@@ -56,9 +57,11 @@ from objstore.peers.local.objects import LocalObjects
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
 from objstore.proxy.filter_services.bucket_names import ClaimedNames
+from objstore.proxy.filter_services.bucket_replication import replication_services
 from objstore.proxy.filter_services.deferred_deletions import DeferredDeletions
 from objstore.proxy.filter_services.event_queues import EventQueues
 from objstore.proxy.filter_services.part_holds import PartHolds
+from objstore.proxy.filter_services.replication_targets import StoredReplicationTargets
 from objstore.proxy.filter_services.small_objects import Collector, can_bypass_filters
 from objstore.proxy.handlers import cors, discovery
 from objstore.proxy.handlers.access_report import AccessReports
@@ -68,6 +71,7 @@ from objstore.proxy.handlers.containers import ContainerHandlers
 from objstore.proxy.handlers.cors import ClusterCorsRules, ContainerCorsRules
 from objstore.proxy.handlers.object_read import ObjectReads
 from objstore.proxy.handlers.object_write import ObjectWrites
+from objstore.proxy.handlers.replication_targets import TARGET_REQUESTS, respond_about_targets
 from objstore.proxy.headers import ignore_owner_headers
 from objstore.proxy.identities.service import StoredIdentities
 from objstore.proxy.info_cache import InfoCache
@@ -81,6 +85,7 @@ from objstore.proxy.responses import without_error_body
 from objstore.proxy.routing import METHODS, SERVER_PATHS, RoutingFailure, route
 from objstore.proxy.services import ProxyRings, Services
 from objstore.proxy.settings import ProxySettings
+from objstore.replication.buckets.service import BUCKET_REPLICATION
 from objstore.ring.policy_rings import policy_ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import SystemClock
@@ -190,6 +195,8 @@ class ProxyApp:
         collector = self._collector if self._collects else None
         readiness = ClusterReadiness(self._services)
         events = EventQueues(self._services, self)
+        replication_targets = StoredReplicationTargets(self._services, self)
+        replication = replication_services(self._services, self, infos, replication_targets)
         for_accounts = ContainerCorsRules.of(self._cors, {})
         is_strong = all(each.is_strong for each in (self._settings, *self._services.policy_settings.values()))
 
@@ -202,6 +209,8 @@ class ProxyApp:
             environ[IDENTITIES] = identities
             environ[READINESS] = readiness
             environ[EVENTS] = events
+            environ[BUCKET_REPLICATION] = replication
+            environ[REPLICATION_TARGETS] = replication_targets
             if collector is not None:
                 environ[SMALL_OBJECTS] = collector
             if "HTTP_ORIGIN" in environ:
@@ -319,6 +328,8 @@ class ProxyApp:
             return page(HTTPStatus.METHOD_NOT_ALLOWED, headers={"allow": METHODS})
         if path.container is None and request.method == "GET" and self._summaries.is_requested(request, SHARED):
             return self._summaries.shared(request, path)
+        if path.container is None and self._summaries.is_requested(request, TARGET_REQUESTS):
+            return respond_about_targets(request, path)
         if handler not in self._self_authorizing:
             denied = denial(request)
             if denied is not None:

@@ -55,6 +55,10 @@ _BUCKET_ACTIONS = {
         "requestPayment": "GetBucketRequestPayment", "tagging": "GetBucketTagging",
         "uploads": "ListBucketMultipartUploads", "versioning": "GetBucketVersioning", "versions": "ListBucketVersions",
         "website": "GetBucketWebsite", "snapshots": "ListBucketSnapshots",
+        **dict.fromkeys(
+            ("replication-metrics", "replication-reset-status", "replication-status", "replication-targets"),
+            "GetReplicationConfiguration",
+        ),
     },
     "HEAD": {"": "ListBucket"},
     "PUT": {
@@ -65,13 +69,14 @@ _BUCKET_ACTIONS = {
         "versioning": "PutBucketVersioning", "website": "PutBucketWebsite",
         "object-lock": "PutBucketObjectLockConfiguration", "logging": "PutBucketLogging",
         "snapshots": "CreateBucketSnapshot",
+        **dict.fromkeys(("replication", "replication-reset", "replication-verify"), "PutReplicationConfiguration"),
     },
     "DELETE": {
         "": "DeleteBucket", "cors": "PutBucketCORS", "lifecycle": "PutLifecycleConfiguration",
         "encryption": "PutEncryptionConfiguration",
         "ownershipControls": "PutBucketOwnershipControls", "policy": "DeleteBucketPolicy",
         "publicAccessBlock": "PutBucketPublicAccessBlock", "tagging": "PutBucketTagging",
-        "website": "DeleteBucketWebsite",
+        "replication": "PutReplicationConfiguration", "website": "DeleteBucketWebsite",
     },
 }  # fmt: skip
 _READS = {

@@ -4,9 +4,9 @@
     POST /v1/ACCOUNT/CONTAINER?s3=policy&method=PUT       runs PUT /BUCKET?policy with the request's body
     POST /v1/ACCOUNT/CONTAINER?s3=policy&method=DELETE    runs DELETE /BUCKET?policy
 
-`key` selects an object, and `versionId` one of its versions. The request runs S3's own operation and is authorized as
-that operation's action. Bodies, responses and errors have S3's format. s3/operations/console.py adds operations that S3
-lacks.
+`key` selects an object, `versionId` one of its versions, and `arn` a destination of replication. The request runs S3's
+own operation and is authorized as that operation's action. Bodies, responses and errors have S3's format.
+s3/operations/console.py adds operations that S3 lacks.
 
 Changes use POST, because a server without this feature would treat a PUT or DELETE as one of the container itself.
 """
@@ -16,6 +16,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from objstore.authz.iam.principal import PRINCIPAL
+from objstore.copying.peer_messages import SUBRESOURCE
+from objstore.core.replicas import SITE_PEER
 from objstore.core.snapshots import SCHEDULE_FIELDS
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
@@ -36,7 +38,8 @@ SETTINGS = frozenset(
     {
         "cors", "encryption", "legal-hold", "lifecycle", "notification", "object-lock", "ownershipControls", "policy",
         "policyStatus", "publicAccessBlock", "replication", "retention", "tagging", "versioning", "website",
-        "notification-targets", "snapshots", "snapshot-schedule",
+        "notification-targets", "replication-reset", "replication-status", "replication-targets", "replication-verify",
+        "snapshots", "snapshot-schedule",
     }
 )  # fmt: skip
 """The available subresources. The others transfer data or need the identity of a signer."""
@@ -51,6 +54,8 @@ class SwiftSubresources:
         self._settings = settings
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        if SITE_PEER in environ and (response := self._of_site(environ)) is not None:
+            return response(environ, start_response)
         if _MARK not in environ.get("QUERY_STRING", "") or environ["REQUEST_METHOD"] not in ("GET", "POST"):
             return self._app(environ, start_response)
         query, path = Request(environ).query, client_path_of(environ)
@@ -62,6 +67,24 @@ class SwiftSubresources:
             response = failure_response(environ, error)
         return response(environ, start_response)
 
+    def _of_site(self, environ: Environ) -> Response | None:
+        """Runs a request of the paired site for the replicas or versions of a container, or returns None."""
+        query, path = Request(environ).query, client_path_of(environ)
+        is_known = SUBRESOURCE in query or "versions" in query
+        if not is_known or path is None or not (path.account and path.container) or path.obj is not None:
+            return None
+        target = S3Target(path.container, None)
+
+        def app(child: Environ, start_response: StartResponse) -> Iterable[bytes]:
+            child[keys.AUTHORIZE_OVERRIDE] = True
+            return self._app(child, start_response)
+
+        try:
+            operation = operation_of(environ["REQUEST_METHOD"], target, query)
+            return operation(S3Call(app, environ, target, query, None, None, self._settings, path.account))
+        except Exception as error:  # This is the request boundary, as in the filter.
+            return failure_response(environ, error)
+
     def _execute(self, environ: Environ, account: str, target: S3Target, query: Mapping[str, str]) -> Response:
         """Runs the S3 operation. Raises S3Error."""
         token = environ.get(_TOKEN)
@@ -69,7 +92,7 @@ class SwiftSubresources:
             raise S3Error("AccessDenied", "The request requires a token in X-Auth-Token.")
         method = _method(environ, query)
         own = _OWN_OPERATIONS.get((method, level(target), query[PARAMETER]))
-        s3_query = _version_query(query) if own else _s3_query(query)
+        s3_query = _selection(query) if own else _s3_query(query)
         operation = (lambda call: own(call, with_token)) if own else operation_of(method, target, s3_query)
         environ.setdefault(keys.FINISH, [])  # The copied environ must share this list with the server.
         s3_environ = {**environ, "REQUEST_METHOD": method}
@@ -99,8 +122,8 @@ def _s3_query(query: Mapping[str, str]) -> dict[str, str]:
     if name not in SETTINGS:
         raise S3Error("InvalidArgument", f"{PARAMETER} must be one of {', '.join(sorted(SETTINGS))}.")
     passed = ("name", *SCHEDULE_FIELDS) if name.startswith("snapshot") else ()
-    return {name: ""} | _version_query(query) | {each: query[each] for each in passed if each in query}
+    return {name: ""} | _selection(query) | {each: query[each] for each in passed if each in query}
 
 
-def _version_query(query: Mapping[str, str]) -> dict[str, str]:
-    return {"versionId": query["versionId"]} if "versionId" in query else {}
+def _selection(query: Mapping[str, str]) -> dict[str, str]:
+    return {name: query[name] for name in ("versionId", "arn") if name in query}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from objstore.admin.buckets.s3_client import S3Client, response_document
+from objstore.client.s3 import S3Client, response_document
 from objstore.core.snapshots import SCHEDULE_FIELDS, SnapshotSchedule
 
 

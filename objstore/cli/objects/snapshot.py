@@ -7,11 +7,11 @@ import json
 import time
 
 from objstore.admin.buckets import snapshots
-from objstore.admin.buckets.s3_client import S3Client
 from objstore.cli.login import add_arguments as add_login
 from objstore.cli.moments import duration_s
 from objstore.cli.objects.remote import bucket_name, printable, with_s3
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
+from objstore.client.s3 import S3Client
 from objstore.core.snapshots import SnapshotSchedule, alias_of
 
 EXAMPLE = """\

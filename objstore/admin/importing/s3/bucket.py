@@ -9,10 +9,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import cached_property, partial
 
-from objstore.admin.buckets.s3_client import S3Client, S3Refused, response_document
 from objstore.admin.importing.journal import ImportJournal
-from objstore.admin.importing.model import NotImportable
-from objstore.admin.importing.s3.acls import grant_headers, grants_of
 from objstore.admin.importing.s3.minio import MinioSource
 from objstore.admin.importing.s3.restrictions import (
     BLOCK,
@@ -27,6 +24,9 @@ from objstore.admin.importing.s3.restrictions import (
 )
 from objstore.admin.importing.settings import FOREIGN_OBJECTS, STALE_GRANTS, SettingsLedger, reporting
 from objstore.client.errors import ClientError, Stopped
+from objstore.client.s3 import S3Client, S3Refused, response_document
+from objstore.copying.errors import NotCopyable
+from objstore.copying.s3.acls import grant_headers, grants_of
 from objstore.http.status import HTTPStatus
 from objstore.s3.protocol.documents import document, text_in
 
@@ -35,7 +35,10 @@ _AFTER_OBJECTS = ("tagging", "cors", "website", POLICY, "acl")
 _AFFECT_ALL_OBJECTS = ("website", "acl", "policy", "lifecycle", "object-lock")
 _NOT_COPIED = {
     "notification": ("NotificationConfiguration", "define the targets in this cluster, and set the rules again"),
-    "replication": ("ReplicationConfiguration", "objstore does not replicate to other S3 stores"),
+    "replication": (
+        "ReplicationConfiguration",
+        "no store reveals the keys of its targets; use: objstore replicate add",
+    ),
     "logging": ("BucketLoggingStatus", "objstore does not write access logs into buckets"),
 }
 _LOCK = "object-lock"
@@ -108,7 +111,7 @@ class S3BucketSettings:
         if _read(self._destination, self._name, "lifecycle"):
             self._write("lifecycle", "")  # An earlier final pass that did not end the import has set them.
             if _read(self._destination, self._name, "lifecycle"):
-                raise NotImportable(_HAS_RULES.format(self._name))
+                raise NotCopyable(_HAS_RULES.format(self._name))
         is_versioned = is_source_versioned or bool(state)
         if is_versioned and state != "Enabled":
             self._set_versioning("Enabled")
@@ -148,7 +151,7 @@ class S3BucketSettings:
                     self._write("acl", "")  # finish() writes the new grants.
                 is_stale = was_stale or bool(missing)
         if is_stale:
-            raise NotImportable("; ".join([STALE_GRANTS, *reasons]))
+            raise NotCopyable("; ".join([STALE_GRANTS, *reasons]))
         return reasons
 
     def _tighten_policy(self, wanted: str, *, has_foreign: bool) -> None:

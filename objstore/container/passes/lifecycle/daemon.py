@@ -18,6 +18,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from objstore.config.settings import reads
+from objstore.config.site import SiteFile
 from objstore.container.passes.lifecycle.bucket import BucketReader, LifecycleBucket, RulesNotApplied
 from objstore.container.passes.lifecycle.clock import CorrectedClock
 from objstore.container.passes.lifecycle.discovery import (
@@ -28,7 +29,7 @@ from objstore.container.passes.lifecycle.discovery import (
     LifecycleJob,
     UnreadableContainerJob,
 )
-from objstore.container.passes.lifecycle.removal import CHANGED_SINCE, PROTECTED, LifecycleRemover
+from objstore.container.passes.lifecycle.removal import CHANGED_SINCE, PROTECTED, UNREPLICATED, LifecycleRemover
 from objstore.container.passes.lifecycle.scan import BucketScan
 from objstore.container.passes.lifecycle.settings import ContainerLifecycleSettings
 from objstore.container.passes.lifecycle.snapshots import SnapshotUpkeep
@@ -210,7 +211,7 @@ class ContainerLifecycle:
         has_left_work = counts[LifecycleAction.REMOVE_VERSION.value] > 0 or counts[LifecycleAction.TRANSITION.value] > 0
         # A listing row can arrive late, so the next scan reads the tags of the last day's changes again.
         checked_s = started_s - self.settings.day_seconds
-        if counts[CHANGED_SINCE] or counts[PROTECTED] or has_left_work:
+        if counts[CHANGED_SINCE] or counts[PROTECTED] or counts[UNREPLICATED] or has_left_work:
             checked_s = last.tags_checked_s if last is not None else 0.0
         all_checked_s = last.all_tags_checked_s if last is not None else started_s
         self._last[job] = _LastScan(scan.bucket, started_s, has_left_work, checked_s, all_checked_s)
@@ -236,6 +237,7 @@ def factory(context: DaemonContext[ContainerLifecycleSettings]) -> ContainerLife
         BucketReader(peers, lambda: ring.current),
         corrected,
         min(BACKDATE_MAX_S, settings.reclaim_age / 4),
+        SiteFile(context.cluster.swift_dir),
     )
 
     discovery = BucketDiscovery(context.devices, lambda: ring.current, local_addresses(ip), port, clock)
