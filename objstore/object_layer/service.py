@@ -47,7 +47,7 @@ from objstore.object_layer.snapshots.reads import list_snapshot
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.subrequests import internal_environ, path_of
 from objstore.object_layer.uploads import StoredUpload, UploadContainer
-from objstore.object_layer.versions import deletions, past, reads, restore, writes
+from objstore.object_layer.versions import changes, deletions, past, reads, restore, writes
 from objstore.object_layer.versions.key import with_version
 from objstore.runtime.clock import Clock
 from objstore.wire.object_change import REPLACED_UPLOAD
@@ -174,6 +174,8 @@ class ObjectService:
     def _change(self, request: ObjectRequest, execute: Callable[[], SubResponse]) -> SubResponse:
         """Executes a PUT or DELETE with its event, and then releases the parts of the object that it has replaced."""
         environ, path, info = request.environ, request.path, request.info
+        if environ.get("QUERY_STRING") and (problem := restore.parameter_problem(request)):
+            return request.respond(page(HTTPStatus.BAD_REQUEST, problem))
         if WATCHED in info.sysmeta or optional_events.is_long_upload(environ):
             execute = partial(optional_events.watched, request, execute, self._read, self._store.clock)
         if NOTIFICATIONS in info.sysmeta:
@@ -250,7 +252,7 @@ def _listing_of(request: ObjectRequest, ordinary: Operation) -> Operation:
         return list_snapshot
     if parameter(request.environ, AT) is None:
         return ordinary
-    return past.list_objects if parameter(request.environ, CHANGES) is None else restore.list_changes
+    return past.list_objects if parameter(request.environ, CHANGES) is None else changes.list_changes
 
 
 def _without_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:

@@ -17,7 +17,7 @@ from objstore.client.transfer.merge_join import merge_join
 from objstore.client.transfer.object_info import head_object
 from objstore.client.transfer.server_copy import ServerCopier
 from objstore.client.transfer.workers import JobResult, JobStatus
-from objstore.core.undo import CHANGES, IF_LATEST, NOW, RESTORE, SHOWN_AT, TRASH
+from objstore.core.undo import ALL, CHANGES, IF_LATEST, NOW, RESTORE, SHOWN_AT, SNAPSHOT
 from objstore.http.status import HTTPStatus
 
 DELETE, REVERT, UNDELETE, COPY, OVERWRITE = "delete", "revert", "undelete", "copy", "overwrite"
@@ -47,16 +47,18 @@ def cluster_time(account: Account, where: RemoteLocation) -> str:
     return headers[SHOWN_AT]
 
 
-def steps_to_time(account: Account, where: RemoteLocation, at: str) -> Iterator[RestoreStep]:
-    return map(_step, _rows(account, where, at, {CHANGES: ""}))
+def has_snapshot(account: Account, where: RemoteLocation, name: str) -> bool:
+    query = {CHANGES: ALL, SNAPSHOT: name, "prefix": where.name, "limit": "0"}
+    return any(Account(account.session, NOW).pages(f"/{where.container}", query, also=(HTTPStatus.NOT_FOUND,)))
 
 
-def steps_from_trash(account: Account, where: RemoteLocation) -> Iterator[RestoreStep]:
-    return map(_step, _rows(account, where, NOW, {CHANGES: TRASH}))
-
-
-def objects_at(account: Account, where: RemoteLocation, at: str) -> Iterator[RestoreStep]:
-    return map(_step, _rows(account, where, at, {}))
+def planned_steps(
+    account: Account, where: RemoteLocation, changes: str = "", *, at: str = NOW, snapshot: str = ""
+) -> Iterator[RestoreStep]:
+    """Yields the steps to the state of a time or a snapshot. `changes` is a value of the parameter CHANGES."""
+    query = {CHANGES: changes, "prefix": where.name, **({SNAPSHOT: snapshot} if snapshot else {})}
+    for rows, _ in Account(account.session, at).pages(f"/{where.container}", query):
+        yield from (_step(row) for row in rows if where.covers(row["name"]))
 
 
 def steps_into(
@@ -107,11 +109,6 @@ def execute_copy(
         return JobResult(JobStatus.LEFT_OUT, step.name, why=CHANGED)
     version = Account(account.session, version_id=step.version_id)
     return copier.copy(RemoteLocation(bucket, step.name), to.child(step.name), there, version)
-
-
-def _rows(account: Account, where: RemoteLocation, at: str, query: Mapping[str, str]) -> Iterator[Mapping[str, Any]]:
-    for rows, _ in Account(account.session, at).pages(f"/{where.container}", {**query, "prefix": where.name}):
-        yield from (row for row in rows if where.covers(row["name"]))
 
 
 def _step(row: Mapping[str, Any]) -> RestoreStep:

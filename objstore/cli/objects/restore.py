@@ -9,7 +9,7 @@ from functools import partial
 from objstore.admin.buckets import restore
 from objstore.cli.login import add_arguments as add_login
 from objstore.cli.moments import described, past_time
-from objstore.cli.objects.remote import bucket_place, printable, with_account
+from objstore.cli.objects.remote import bucket_place, with_account
 from objstore.cli.objects.restore_plan import CONCURRENCY, add_plan_arguments, bucket_headers, run_plan
 from objstore.cli.terminal import USAGE, CommandError, Terminal
 from objstore.client.account import Account
@@ -17,6 +17,8 @@ from objstore.client.transfer.server_copy import ServerCopier
 from objstore.client.transfer.workers import Workers
 from objstore.core.lifecycle.rules import DAY_S
 from objstore.core.lifecycle.trash import TRASH_DAYS
+from objstore.core.snapshots import is_snapshot_name
+from objstore.core.undo import ALL
 
 EXAMPLE = """\
 example:
@@ -30,7 +32,7 @@ Exit codes: 0 success; 1 some objects failed, or were left out because a client 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("place", type=bucket_place, metavar="BUCKET[/PREFIX]")
-    parser.add_argument("--to", type=past_time, required=True, metavar="TIME", help="the time of the wanted state")
+    parser.add_argument("--to", required=True, metavar="TIME|SNAPSHOT", help="the wanted state")
     parser.add_argument("--into", type=bucket_place, metavar="BUCKET[/PREFIX]", help="copy that state there instead")
     parser.add_argument("--keep-new", action="store_true", help="keep objects that did not exist then")
     add_plan_arguments(parser)
@@ -44,16 +46,31 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _restore(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    where, into, at = arguments.place, arguments.into, arguments.to
-    trash_days = int(bucket_headers(account, where.container).get(TRASH_DAYS, "0"))
-    terminal.stderr.write(printable(f"{where.path[1:]} as of {described(at, time.time())}, or --to {at.normal}") + "\n")
-    if trash_days and at.seconds < time.time() - trash_days * DAY_S:
-        terminal.report_problem(f"the trash keeps versions for {trash_days} days, so that state may be incomplete")
+    where, into = arguments.place, arguments.into
+    state = _wanted_state(account, arguments, terminal)
     workers = Workers(CONCURRENCY, account.session.stop)
     if into is not None:
-        steps = restore.steps_into(account, restore.objects_at(account, where, at.normal), where, into)
+        steps = restore.steps_into(account, restore.planned_steps(account, where, ALL, **state), where, into)
         copy = partial(restore.execute_copy, account, ServerCopier(account, workers), where.container, into)
         return run_plan(account, arguments, terminal, steps, workers, copy)
-    steps = restore.steps_to_time(account, where, at.normal)
+    steps = restore.planned_steps(account, where, **state)
     wanted = (step for step in steps if not (arguments.keep_new and step.action == restore.DELETE))
     return run_plan(account, arguments, terminal, wanted, workers)
+
+
+def _wanted_state(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> dict[str, str]:
+    """Returns the snapshot or the time that --to names, and shows how it was understood."""
+    where, text = arguments.place, arguments.to
+    trash_days = int(bucket_headers(account, where.container).get(TRASH_DAYS, "0"))
+    if is_snapshot_name(text) and restore.has_snapshot(account, where, text):
+        terminal.stderr.write(f"as of the snapshot {text}\n")
+        return {"snapshot": text}
+    try:
+        at = past_time(text)
+    except argparse.ArgumentTypeError as error:
+        hint = "; the bucket has no such snapshot either" if is_snapshot_name(text) else ""
+        raise CommandError(f"--to {error}{hint}", code=USAGE) from None
+    terminal.stderr.write(f"as of {described(at, time.time())}, which is --to {at.normal}\n")
+    if trash_days and at.seconds < time.time() - trash_days * DAY_S:
+        terminal.report_problem(f"the trash keeps versions for {trash_days} days, so that state may be incomplete")
+    return {"at": at.normal}

@@ -21,6 +21,7 @@ from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.transfer.workers import Workers
 from objstore.core.sizes import describe_size
+from objstore.core.undo import TRASH
 
 EXAMPLE = """\
 example:
@@ -51,7 +52,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 def _run(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
     where, workers = arguments.place, Workers(CONCURRENCY, account.session.stop)
     bucket_headers(account, where.container)
-    steps = restore.steps_from_trash(account, where)
+    steps = restore.planned_steps(account, where, TRASH)
     if arguments.action == "empty":
         confirm(arguments, terminal, printable(f"permanently delete all earlier versions in {where.path[1:]}?"))
         return run_jobs(emptying_jobs(account, where), workers, arguments, terminal, "emptied")

@@ -1,7 +1,7 @@
 // A folder of a versioned bucket as it was at a time, and the restore of that state.
 
 import { objstore } from "./commands.js";
-import { commandText, openForm } from "./dialogs.js";
+import { commandText, openDialog, openForm } from "./dialogs.js";
 import { element, icon, iconButton, nameOf } from "./dom.js";
 import { downloadObject } from "./downloads.js";
 import { RequestError } from "./requests.js";
@@ -113,8 +113,8 @@ async function nextRows(account, container, query, marker) {
 function openRestore(account, container, folder, at, restored) {
     /** @type {Step[]} */
     const steps = [];
-    let isPlanned = false;
-    const [plan, undo] = [element("div", {}, element("p", {}, "Planning …")), element("div", {})];
+    let [isPlanned, began] = [false, ""];
+    const plan = element("div", {}, element("p", {}, "Planning …"));
     const command = (/** @type {string} */ time) => objstore(account, "restore", `${container}/${folder}`, "--to", time);
     const dialog = openForm({
         title: "Restore this state?",
@@ -123,19 +123,16 @@ function openRestore(account, container, folder, at, restored) {
             plan,
             element("p", { class: "faint" }, "The current objects are kept as versions. Permanently deleted versions cannot be restored, and an object that has lost its version of that time counts as new."),
             commandText(command(at)),
-            undo,
         ],
         action: "Restore",
         isReady: () => isPlanned && steps.length > 0,
         async run(say) {
-            if (!undo.hasChildNodes()) {
-                undo.append(commandText(command((await nextRows(account, container, { at: "now", prefix: folder, limit: "0" }, "")).at), "To undo it"));
-            }
+            began ||= (await nextRows(account, container, { at: "now", prefix: folder, limit: "0" }, "")).at;
             const leftOut = await execute(account, container, steps, () => dialog.open, say);
             restored();
-            if (leftOut.length > 0) {
-                throw new Error(`Left out, because a client has changed them since the plan was made: ${leftOut.slice(0, STEPS_SHOWN).join(", ")} (${countText(leftOut.length, "object")}).`);
-            }
+            const changed = `Left out, because a client has changed them since the plan was made: ${leftOut.slice(0, STEPS_SHOWN).join(", ")} (${countText(leftOut.length, "object")}).`;
+            const undo = element("p", {}, `To undo it, restore the state as of ${new Date(Number(began) * 1000).toLocaleString("en-GB")}.`);
+            openDialog(steps.length > 0 ? "The restore was stopped" : "Restored", leftOut.length > 0 ? element("p", { class: "wrong" }, changed) : null, undo, commandText(command(began)));
         },
     });
 

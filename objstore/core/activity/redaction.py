@@ -11,7 +11,7 @@ REDACTED = "REDACTED"
 _SHOWN_PARAMETERS = frozenset(
     """
     accessKey at bucket changes continuation-token delimiter encoding-type end_marker events extract-archive fetch-owner
-    format if-latest
+    format if-latest snapshot
     group key-marker limit list-type marker max-buckets max-keys max-parts max-uploads multipart-manifest name
     part-number part-number-marker partNumber path policyName prefix reverse start-after status suffix symlink
     threshold temp_url_expires temp_url_prefix upload-id-marker uploadId user userOrGroup version-id

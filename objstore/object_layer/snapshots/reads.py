@@ -43,6 +43,7 @@ from objstore.object_layer.snapshots.pins import current_row, pin, read_pins, st
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.subrequests import list_page
 from objstore.object_layer.versions.key import KeyVersions
+from objstore.object_layer.versions.listing import VERSION_PARAMETERS
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import WRITTEN
 
@@ -144,7 +145,7 @@ class SnapshotReader:
         if (row := self._row_of(key, state, versions)) is None:
             return None
         version_id, written = _id_of(row), Timestamp.parse(_written(row)).isoformat
-        pop_parameters(row, (NULL_PARAMETER,))
+        pop_parameters(row, VERSION_PARAMETERS)
         return {**row, "name": key, "last_modified": written, "version_id": version_id, "is_latest": True}
 
     def _settled(self, key: ClientPath, state: str | None, current: Row | None, newest: Row | None) -> str:

@@ -78,14 +78,20 @@ class KeyHistory:
     def current(self) -> ListedVersion | None:
         return next((version for version in self.versions if version.id == self.current_id), None)
 
-    def shows(self, version: ListedVersion) -> bool:
+    def shows(self, version_id: str) -> bool:
         """Returns whether readers see a version, or a restore of it."""
-        return (current := self.current) is not None and version.id in (current.id, current.restores)
+        return version_id == self.current_id or (
+            (current := self.current) is not None and current.restores == version_id
+        )
 
     def version_at(self, at: Timestamp) -> ListedVersion | None:
         """Returns the version that the key had at a time, or None if it did not exist."""
         found = next((version for version in self.versions if version.written <= at.normal), None)
         return None if found is None or found.is_marker else found
+
+
+RowOfKey = Callable[[KeyHistory], Row | None]
+"""Returns the row that a listing shows for a key, if any."""
 
 
 class HistoryPage(NamedTuple):
@@ -111,7 +117,7 @@ class BucketHistory:
         found = self._grouped(current, versions).get(name) or KeyHistory(name)
         return self._completed(found) if len(versions) == self._size(_FEW_ROWS) else found
 
-    def page(self, selection: Selection, show: Callable[[KeyHistory], Row | None]) -> HistoryPage:
+    def page(self, selection: Selection, show: RowOfKey) -> HistoryPage:
         """Lists the keys for which show() returns a row, and the folders that contain such a key.
 
         A marker that is a folder skips it. A marker inside a folder does not, because a page can end there.

@@ -28,7 +28,7 @@ from objstore.object_layer.errors import OperationRefused
 from objstore.object_layer.listing_rows import send_listing
 from objstore.object_layer.request import ObjectRequest
 from objstore.object_layer.store import ObjectStore
-from objstore.object_layer.versions.history import BucketHistory, KeyHistory, ListedVersion
+from objstore.object_layer.versions.history import BucketHistory, KeyHistory, ListedVersion, RowOfKey
 from objstore.object_layer.versions.key import contended, with_version
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import WRITTEN
@@ -83,11 +83,11 @@ def _of_version(request: ObjectRequest, version_id: str, shown_id: str) -> Objec
 def list_objects(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     """Executes the GET of a bucket with the parameter AT."""
     at = time_of(store, request)
+    return listing(store, request, at, partial(rows_at, at))
 
-    def show(history: KeyHistory) -> Row | None:
-        return None if (version := history.version_at(at)) is None else listed_row(history, version)
 
-    return listing(store, request, at, show)
+def rows_at(at: Timestamp) -> RowOfKey:
+    return lambda history: None if (version := history.version_at(at)) is None else listed_row(history, version)
 
 
 def listed_row(history: KeyHistory, version: ListedVersion) -> Row:
@@ -97,9 +97,9 @@ def listed_row(history: KeyHistory, version: ListedVersion) -> Row:
 
 
 def listing(
-    store: ObjectStore, request: ObjectRequest, at: Timestamp, show: Callable[[KeyHistory], Row | None]
+    store: ObjectStore, request: ObjectRequest, at: Timestamp, rows_of_keys: Callable[[], RowOfKey]
 ) -> SubResponse:
-    """Responds with the page of BucketHistory that the client's parameters select."""
+    """Responds with the page of BucketHistory that the client selects. rows_of_keys() runs once it is authorized."""
     environ = dict(request.environ)
     if (s3 := environ.get(keys.S3_REQUEST)) is not None:
         environ[keys.S3_REQUEST] = s3._replace(action="s3:ListBucketVersions")
@@ -114,7 +114,7 @@ def listing(
     selection = selection_of(Request(environ), store.page_rows)
     if selection.reverse or selection.end_marker or selection.path is not None or "versions" in Request(environ).query:
         raise BadRequest("This listing does not accept reverse, end_marker, path or versions.")
-    rows, next_marker = BucketHistory(store, environ, request.path, at).page(selection, show)
+    rows, next_marker = BucketHistory(store, environ, request.path, at).page(selection, rows_of_keys())
     response.header_list += [(SHOWN_AT, at.normal), *([(NEXT_MARKER, quoted(next_marker))] if next_marker else [])]
     return call(partial(send_listing, response, rows), request.environ)
 

@@ -1,30 +1,27 @@
-"""Restores a version by adding it again as the newest one, and lists what a restore of a bucket would change.
+"""Restores a version by adding it again as the newest one.
 
 Unlike a link that is moved back, a new version leaves the history of its key as it was. It shares the old version's
 body (sharing.py), or the parts of its manifest (object_layer/parts.py).
 
-The functions raise OperationRefused or BadRequest.
+The functions raise OperationRefused.
 """
 
 from __future__ import annotations
 
 from contextlib import closing
 from dataclasses import dataclass
-from functools import partial
 
-from objstore.core.errors import BadRequest
 from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath
 from objstore.core.object_lock import LOCK_KEY, check_lockable
 from objstore.core.row_etag import joined, split
 from objstore.core.timestamp import Timestamp
-from objstore.core.undo import BODY_OF_PARAMETER, CHANGES, IF_LATEST, RESTORED_PARAMETER, TRASH
+from objstore.core.undo import BODY_OF_PARAMETER, IF_LATEST, NO_VERSION, RESTORED_PARAMETER
 from objstore.core.version_names import NULL, NULL_MARK, NULL_PARAMETER, NULL_WRITTEN, VERSION_ID, is_deleted
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.hooks import BeforeCommit
-from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.query import parameter
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import BytesInput, SubResponse
@@ -34,50 +31,25 @@ from objstore.object_layer.links import OVERRIDE_ETAG
 from objstore.object_layer.order import Committing
 from objstore.object_layer.request import ObjectRequest, is_enabled, version_of
 from objstore.object_layer.shared_bodies import BODY_OF, OF_BODY, SHOWN_BODY_OF
-from objstore.object_layer.store import Applied, InDoubt, ObjectStore, Refused, WriteResult
-from objstore.object_layer.versions import past, sharing
+from objstore.object_layer.store import Applied, InDoubt, Refused, WriteResult
+from objstore.object_layer.versions import sharing
 from objstore.object_layer.versions.commit import commit, new_id, roll_back
-from objstore.object_layer.versions.history import KeyHistory, ListedVersion
 from objstore.object_layer.versions.key import KeyVersions
 from objstore.wire.object_read import CHANGED
 
-_NONE = "none"
-"""The `latest` of a key without versions."""
 _REFERENCES = ("x-static-large-object", "x-object-manifest")
 _ROW_KEY = environ_key(OVERRIDE_ETAG)
 _CHANGED_SINCE = "The object has changed since the restore was planned."
 
 
-def list_changes(store: ObjectStore, request: ObjectRequest) -> SubResponse:
-    """Executes the GET of a bucket with the parameters AT and CHANGES."""
-    at, is_trash = past.time_of(store, request), parameter(request.environ, CHANGES) == TRASH
-    return past.listing(store, request, at, _last_loss if is_trash else partial(_change, at))
-
-
-def _change(at: Timestamp, history: KeyHistory) -> Row | None:
-    """Returns the row of a key whose current version is not the one that it had at a time, nor a restore of that."""
-    wanted, current = history.version_at(at), history.current
-    if wanted is None:
-        return _row(history, "delete", current) if current is not None else None
-    if history.shows(wanted):
-        return None
-    return _row(history, "revert" if history.current_id else "undelete", wanted)
-
-
-def _last_loss(history: KeyHistory) -> Row | None:
-    """Returns the row of a key's newest version that has been deleted or overwritten, and is not current again."""
-    successor = None
-    for version in history.versions:
-        if not version.is_marker and not history.shows(version):
-            row = _row(history, "revert" if history.current_id else "undelete", version)
-            return row | {"lost": Timestamp.parse(successor.written).isoformat} if successor else row
-        successor = version
-    return None
-
-
-def _row(history: KeyHistory, action: str, version: ListedVersion) -> Row:
-    latest = history.current_id or (history.versions[0].id if history.versions else _NONE)
-    return past.listed_row(history, version) | {"action": action, "latest": latest}
+def parameter_problem(request: ObjectRequest) -> str:
+    """Returns why a PUT or DELETE cannot have its parameters RESTORE or IF_LATEST, or ''."""
+    if not request.adds_again and parameter(request.environ, IF_LATEST) is None:
+        return ""
+    is_put = request.environ["REQUEST_METHOD"] == "PUT"
+    if not is_put == request.adds_again == bool(request.version_id):
+        return "A restore is a PUT with restore and version-id, or a DELETE with neither."
+    return "" if is_enabled(request.info) else "A restore needs versioning to be enabled, so that it can be undone."
 
 
 def with_latest_condition(key: KeyVersions, request: ObjectRequest) -> None:
@@ -89,7 +61,7 @@ def with_latest_condition(key: KeyVersions, request: ObjectRequest) -> None:
     if seen.is_there:
         latest = seen.version.normal if seen.version is not None else NULL
     else:
-        latest = row.at.normal if (row := key.newest()) is not None else _NONE
+        latest = row.at.normal if (row := key.newest()) is not None else NO_VERSION
     if latest != expected:
         raise OperationRefused(page(HTTPStatus.PRECONDITION_FAILED, _CHANGED_SINCE))
     others: BeforeCommit = request.environ.get(keys.CONDITION) or (lambda: None)
@@ -105,8 +77,6 @@ def with_latest_condition(key: KeyVersions, request: ObjectRequest) -> None:
 
 def add_again(key: KeyVersions, request: ObjectRequest, source: Timestamp) -> SubResponse:
     """Executes the PUT of a client who may write the key and read the version `source`."""
-    if not is_enabled(request.info):
-        raise BadRequest("A restore needs versioning to be enabled, so that it can be undone.")
     with_latest_condition(key, request)
 
     def link(at: Timestamp) -> WriteResult:

@@ -247,6 +247,18 @@ def test_a_restore_after_the_deletion_has_listed_the_versions_keeps_its_body(key
     assert (key.get(restored[0]).body, old in key.versions()) == (BODY, False)
 
 
+def test_a_write_that_would_ignore_the_parameters_of_a_restore_is_refused(key, bucket):
+    old, swift = key.put(), key.s3.swift
+    swift.put(f"/v1/AUTH_a/{bucket}/k", body=b"unversioned")
+    refused = [
+        swift.put(f"{key.path}/k", query="restore"),
+        swift.put(f"{key.path}/k", query="if-latest=none"),
+        swift.delete(f"{key.path}/k", query=f"version-id={old}&if-latest=none"),
+        swift.delete(f"/v1/AUTH_a/{bucket}/k", query="if-latest=none"),
+    ]
+    assert ({each.status for each in refused}, key.versions()) == ({400}, [old])
+
+
 def test_the_old_version_stays_if_its_body_cannot_be_copied(key):
     old = key.put()
     key.restore(old)

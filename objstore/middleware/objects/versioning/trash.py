@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 
+from objstore.authz.snapshots import dependence_refusal
 from objstore.core.http.headers import environ_key, is_true
 from objstore.core.info import ContainerInfo
 from objstore.core.lifecycle.trash import DAYS_MAX, TRASH_DAYS, TRASH_SYSMETA, Trash, stored_trash
@@ -45,7 +46,8 @@ def convert_trash(environ: Environ, info: ContainerInfo, versioning: str | None,
         needed = versioning or "true"
     elif text is not None and old is not None and old.is_on:
         trash = replace(old, until_s=now_s)
-        needed = versioning or ("false" if old.owns_versioning and not info.has_object_lock else None)
+        is_needed = info.has_object_lock or dependence_refusal(info, "", "") is not None
+        needed = versioning or ("false" if old.owns_versioning and not is_needed else None)
     if trash is not None and trash.is_on and needed is not None and not is_true(needed):
         raise LockRefused("InvalidBucketState", _NEEDS_VERSIONING)
     if trash is not None and trash.owns_versioning and is_true(versioning):

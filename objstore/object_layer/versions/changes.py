@@ -1,0 +1,69 @@
+"""Lists what a restore would change: to a time, to a snapshot, or from the trash. See doc/formats/objects.md."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from objstore.core.timestamp import Timestamp
+from objstore.core.undo import ALL, CHANGES, NO_VERSION, SNAPSHOT, TRASH
+from objstore.http.wsgi.listing_rows import Row
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_layer.request import ObjectRequest
+from objstore.object_layer.snapshots.reads import SnapshotReader
+from objstore.object_layer.store import ObjectStore
+from objstore.object_layer.versions import past
+from objstore.object_layer.versions.history import KeyHistory, RowOfKey
+
+
+def list_changes(store: ObjectStore, request: ObjectRequest) -> SubResponse:
+    """Executes the GET of a bucket with the parameters AT and CHANGES. Raises what past.listing() does."""
+    at, query = past.time_of(store, request), Request(request.environ).query
+
+    def rows_of_keys() -> RowOfKey:
+        if query[CHANGES] == TRASH:
+            return _last_loss
+        wanted = past.rows_at(at)
+        if SNAPSHOT in query:
+            reader = SnapshotReader(store, request, query[SNAPSHOT])
+            wanted = _matching(reader.rows(query.get("prefix", ""), query.get("marker", ""), ""))
+        return wanted if query[CHANGES] == ALL else lambda history: _change(history, wanted(history))
+
+    return past.listing(store, request, at, rows_of_keys)
+
+
+def _matching(rows: Iterator[Row]) -> RowOfKey:
+    """Returns a function that finds a key's row. It must be called in the order of the keys."""
+    row: Row | None = {"name": ""}
+
+    def find(history: KeyHistory) -> Row | None:
+        nonlocal row
+        while row is not None and row["name"] < history.name:
+            row = next(rows, None)
+        return row if row is not None and row["name"] == history.name else None
+
+    return find
+
+
+def _change(history: KeyHistory, wanted: Row | None) -> Row | None:
+    """Returns the step for a key that does not show the wanted version."""
+    if wanted is not None:
+        return None if history.shows(wanted["version_id"]) else _step(history, wanted)
+    if (current := history.current) is None:
+        return None
+    return _step(history, past.listed_row(history, current)) | {"action": "delete"}
+
+
+def _last_loss(history: KeyHistory) -> Row | None:
+    """Returns the step for a key's newest version that has been deleted or overwritten, and is not shown again."""
+    lost = {}
+    for version in history.versions:
+        if not version.is_marker and not history.shows(version.id):
+            return _step(history, past.listed_row(history, version)) | lost
+        lost = {"lost": Timestamp.parse(version.written).isoformat}
+    return None
+
+
+def _step(history: KeyHistory, row: Row) -> Row:
+    latest = history.current_id or (history.versions[0].id if history.versions else NO_VERSION)
+    return row | {"action": "revert" if history.current_id else "undelete", "latest": latest}
