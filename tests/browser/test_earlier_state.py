@@ -40,7 +40,7 @@ def test_an_earlier_state_is_browsed_and_restored_after_its_plan(owner, ask):
     owner.goes_to("#/in/undone")
     until(lambda: owner.names() == ["<i>kept", "trip/"], "the time has stayed")
     owner.presses("Restore this state")
-    for line in ("Revert 1 object: <i>kept", "Delete 1 object: new", "Bring back 1 object: trip/day"):
+    for line in ("Revert 1 object:\n<i>kept", "Delete 1 object:\nnew", "Bring back 1 object:\ntrip/day"):
         owner.sees(line)
     owner.presses("Restore")
     owner.sees("To undo it")

@@ -56,8 +56,10 @@ def fill_by_s3(cluster):
     s3("PUT", "/versioned")
     s3("PUT", "/versioned/key", b"null")
     s3("PUT", "/versioned?versioning", b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
-    for key, body in ("key", b"old"), ("key", b"current"), ("deleted", b"before"):
+    restored = s3("PUT", "/versioned/key", b"current")[0]["x-amz-version-id"]
+    for key, body in ("key", b"old"), ("deleted", b"before"):
         s3("PUT", f"/versioned/{key}", body)
+    assert cluster.request("PUT", "/versioned/key", query=f"?version-id={restored}&restore")[0] == 201
     s3("DELETE", "/versioned/deleted")
     for key in "multipart", "unfinished":
         upload = fromstring(s3("POST", f"/versioned/{key}?uploads")[1]).findtext("{*}UploadId")

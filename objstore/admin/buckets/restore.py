@@ -10,12 +10,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from operator import attrgetter
 from typing import Any, NamedTuple
 
+from objstore.admin.buckets.part_copy import copy_in_parts
+from objstore.admin.buckets.s3_client import S3Client
 from objstore.client.account import Account, ListingEntry
 from objstore.client.errors import RequestRefused
 from objstore.client.location import RemoteLocation
 from objstore.client.transfer.merge_join import merge_join
-from objstore.client.transfer.object_info import head_object
-from objstore.client.transfer.server_copy import ServerCopier
+from objstore.client.transfer.object_info import fetch_segments, head_object
+from objstore.client.transfer.server_copy import ServerCopier, is_multipart_object
 from objstore.client.transfer.workers import JobResult, JobStatus
 from objstore.core.undo import ALL, CHANGES, IF_LATEST, NOW, RESTORE, SHOWN_AT, SNAPSHOT
 from objstore.http.status import HTTPStatus
@@ -39,6 +41,7 @@ class RestoreStep(NamedTuple):
     expected: str
     time: str = ""
     etag: str = ""
+    is_manifest: bool = False
 
 
 def cluster_time(account: Account, where: RemoteLocation) -> str:
@@ -100,17 +103,29 @@ def execute(account: Account, bucket: str, step: RestoreStep) -> JobResult:
     return JobResult(JobStatus.COPIED, step.name, size_bytes=step.size_bytes)
 
 
-def execute_copy(
-    account: Account, copier: ServerCopier, bucket: str, to: RemoteLocation, step: RestoreStep
-) -> JobResult:
+def execute_copy(s3: S3Client, copier: ServerCopier, bucket: str, to: RemoteLocation, step: RestoreStep) -> JobResult:
     """Executes a step of steps_into()."""
-    there = head_object(account, to.child(step.name))
+    source, copy = RemoteLocation(bucket, step.name), to.child(step.name)
+    there = head_object(s3.account, copy)
     if (there.etag if there is not None else "") != step.expected:
         return JobResult(JobStatus.LEFT_OUT, step.name, why=CHANGED)
-    version = Account(account.session, version_id=step.version_id)
-    return copier.copy(RemoteLocation(bucket, step.name), to.child(step.name), there, version)
+    version = Account(s3.account.session, version_id=step.version_id)
+    if not (step.is_manifest and is_multipart_object(fetch_segments(version, source))):
+        return copier.copy(source, copy, there, version)
+    copier.containers.ensure(copy.container, prefix=copy.name)
+    copy_in_parts(s3, source.path[1:], step.version_id, copy.path[1:], is_new=there is None)
+    return JobResult(JobStatus.COPIED, step.name, size_bytes=step.size_bytes)
 
 
 def _step(row: Mapping[str, Any]) -> RestoreStep:
     action, time = row.get("action", COPY), row.get("lost") or row["last_modified"]
-    return RestoreStep(action, row["name"], row["version_id"], row["bytes"], row.get("latest", ""), time, row["hash"])
+    return RestoreStep(
+        action,
+        row["name"],
+        row["version_id"],
+        row["bytes"],
+        row.get("latest", ""),
+        time,
+        row["hash"],
+        "slo_etag" in row,
+    )

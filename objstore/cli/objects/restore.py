@@ -7,9 +7,10 @@ import time
 from functools import partial
 
 from objstore.admin.buckets import restore
+from objstore.admin.buckets.s3_client import S3Client
 from objstore.cli.login import add_arguments as add_login
 from objstore.cli.moments import described, past_time
-from objstore.cli.objects.remote import bucket_place, with_account
+from objstore.cli.objects.remote import bucket_place, with_account, with_s3
 from objstore.cli.objects.restore_plan import CONCURRENCY, add_plan_arguments, bucket_headers, run_plan
 from objstore.cli.terminal import USAGE, CommandError, Terminal
 from objstore.client.account import Account
@@ -40,22 +41,25 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    if arguments.into is not None and arguments.into.container == arguments.place.container:
+    if arguments.into is None:
+        return with_account(arguments, terminal, lambda account: _restore(account, arguments, terminal))
+    if arguments.into.container == arguments.place.container:
         raise CommandError("--into needs another bucket", code=USAGE)
-    return with_account(arguments, terminal, lambda account: _restore(account, arguments, terminal))
+    return with_s3(arguments, terminal, lambda s3: _restore_into(s3, arguments, terminal))
 
 
 def _restore(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    where, into = arguments.place, arguments.into
-    state = _wanted_state(account, arguments, terminal)
-    workers = Workers(CONCURRENCY, account.session.stop)
-    if into is not None:
-        steps = restore.steps_into(account, restore.planned_steps(account, where, ALL, **state), where, into)
-        copy = partial(restore.execute_copy, account, ServerCopier(account, workers), where.container, into)
-        return run_plan(account, arguments, terminal, steps, workers, copy)
-    steps = restore.planned_steps(account, where, **state)
+    steps = restore.planned_steps(account, arguments.place, **_wanted_state(account, arguments, terminal))
     wanted = (step for step in steps if not (arguments.keep_new and step.action == restore.DELETE))
-    return run_plan(account, arguments, terminal, wanted, workers)
+    return run_plan(account, arguments, terminal, wanted, Workers(CONCURRENCY, account.session.stop))
+
+
+def _restore_into(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> int:
+    account, where, into = s3.account, arguments.place, arguments.into
+    objects = restore.planned_steps(account, where, ALL, **_wanted_state(account, arguments, terminal))
+    workers = Workers(CONCURRENCY, account.session.stop)
+    copy = partial(restore.execute_copy, s3, ServerCopier(account, workers), where.container, into)
+    return run_plan(account, arguments, terminal, restore.steps_into(account, objects, where, into), workers, copy)
 
 
 def _wanted_state(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> dict[str, str]:

@@ -15,6 +15,9 @@ from urllib.parse import unquote
 
 from objstore.cli.rescue.catalog import FoundObject, NotRescued, RescueCatalog
 from objstore.cli.rescue.stored_bodies import copy_stored, stored_etag, stored_size
+from objstore.core.names import RESERVED
+from objstore.core.version_names import inverted_id
+from objstore.object_layer.shared_bodies import BODY_OF
 from objstore.storage.metadata_merge import MANIFEST
 
 _SYSMETA = "x-object-sysmeta-"
@@ -39,8 +42,13 @@ class ObjectBodies:
         self._catalog = catalog
 
     def followed(self, found: FoundObject) -> FoundObject:
-        """Returns the object to which a link leads, or the object itself."""
+        """Returns the object to which a link or a restored version leads, or the object itself."""
         for _ in range(_DEPTH_MAX):
+            if BODY_OF in found.headers:
+                key = found.path.rpartition(RESERVED)[0]
+                found = self._required(
+                    f"{key}{RESERVED}{inverted_id(found.headers[BODY_OF])}", "the version with its body"
+                )
             if _LINK not in found.headers:
                 return found
             account = _unquoted(found.headers.get(f"{_LINK}-account", "")) or _account(found)

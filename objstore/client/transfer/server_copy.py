@@ -16,6 +16,7 @@ from objstore.client.transfer.object_info import RemoteObjectInfo, fetch_segment
 from objstore.client.transfer.segments import ManifestSegment, segments_prefix
 from objstore.client.transfer.upload import DestinationContainers
 from objstore.client.transfer.workers import JobResult, JobStatus, Workers
+from objstore.core.names import RESERVED
 
 
 class ServerCopier:
@@ -23,7 +24,7 @@ class ServerCopier:
         self._account = account
         self._workers = workers
         self._always = always
-        self._containers = DestinationContainers(account)
+        self.containers = DestinationContainers(account)
 
     def copy(
         self, source: RemoteLocation, to: RemoteLocation, there: RemoteObjectInfo | None, reader: Account | None = None
@@ -45,9 +46,11 @@ class ServerCopier:
         if is_same and not info.is_joined and not self._always:
             return JobResult(JobStatus.SKIPPED, str(source), str(to), info.size_bytes)
         self._workers.progress.resize(info.size_bytes)
-        self._containers.ensure(to.container, prefix=to.name)
-        etag = self._copy_large(reader, source, to, info) if info.is_manifest else self._copy(reader, source, to)
-        is_verified = not info.is_joined
+        self.containers.ensure(to.container, prefix=to.name)
+        pieces = fetch_segments(reader, source) if info.is_manifest else []
+        is_whole = not info.is_manifest or is_multipart_object(pieces)
+        etag = self._copy(reader, source, to) if is_whole else self._copy_large(pieces, source, to, info)
+        is_verified = not info.is_joined and not (is_whole and info.is_manifest)
         if is_verified and etag and etag != info.etag:
             raise ClientError(f"{source}: the object changed during the copy; copy it again")
         return JobResult(JobStatus.COPIED, str(source), str(to), info.size_bytes, is_verified=is_verified)
@@ -57,10 +60,11 @@ class ServerCopier:
         with self._workers.slots:
             return reader.copy(source.path, to.path)
 
-    def _copy_large(self, reader: Account, source: RemoteLocation, to: RemoteLocation, info: RemoteObjectInfo) -> str:
-        pieces = fetch_segments(reader, source)
+    def _copy_large(
+        self, pieces: list[ManifestSegment], source: RemoteLocation, to: RemoteLocation, info: RemoteObjectInfo
+    ) -> str:
         segments = to.segments_container
-        self._containers.ensure(segments, like=to.container, prefix=to.name)
+        self.containers.ensure(segments, like=to.container, prefix=to.name)
         prefix = f"{segments_prefix(to.name)}copy-{info.etag}/"
         existing = {
             row.name: (row.size_bytes, row.etag)
@@ -87,6 +91,11 @@ class ServerCopier:
         response = self._account.put(to.path, json.dumps(entries).encode(), user_headers(info.headers or {}), query)
         is_same = not any(piece.is_manifest for piece in pieces)
         return response.headers.get("etag", "").strip('"') if is_same else ""
+
+
+def is_multipart_object(pieces: list[ManifestSegment]) -> bool:
+    """Returns whether these are the parts of an S3 multipart upload, which no client can name."""
+    return any(RESERVED in piece.path for piece in pieces)
 
 
 def _same(one: RemoteObjectInfo, other: RemoteObjectInfo) -> bool:
