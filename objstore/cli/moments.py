@@ -11,6 +11,7 @@ from objstore.core.timestamp import Timestamp
 
 _UNITS = {"seconds": 1, "secs": 1, "minutes": 60, "mins": 60, "hours": 3600, "hrs": 3600, "days": 86_400}
 _UNITS["weeks"] = 7 * 86_400
+_SHOWN_UNITS = ((86_400, "days"), (3600, "h"), (60, "min"))
 _TERM = re.compile(r"([0-9]{1,9}(?:\.[0-9]{1,5})?) ?([a-z]+) ?")
 _SECONDS = re.compile(r"[0-9]{9,10}(\.[0-9]{1,5})?")
 _TIME_OF_DAY = re.compile(r"(?:(yesterday|today) ?)?([0-9]{1,2}:[0-9]{2}(?::[0-9]{2})?)?")
@@ -65,9 +66,7 @@ def described(at: Timestamp, now_s: float) -> str:
     """Returns a time in the local zone and in UTC, with its distance from now."""
     utc = datetime.fromtimestamp(at.seconds, UTC)
     local, span = utc.astimezone(), abs(now_s - at.seconds)
-    size, unit = next(
-        each for each in ((86_400, "days"), (3600, "h"), (60, "min"), (1, "s")) if span >= 2 * each[0] or each[0] == 1
-    )
+    size, unit = next((each for each in _SHOWN_UNITS if span >= 2 * each[0]), (1, "s"))
     distance = f"{span / size:.0f} {unit} {'ago' if at.seconds <= now_s + 0.001 else 'in the future'}"
     in_utc = f"{utc:%Y-%m-%d %H:%M:%S} UTC, " if local.utcoffset() else ""
     return f"{local:%Y-%m-%d %H:%M:%S %Z} ({in_utc}{distance})"

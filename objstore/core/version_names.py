@@ -33,6 +33,8 @@ NULL_PARAMETER = "null_version"
 """The same marker, as a parameter in the etag column of the version's row. Its value is NULL_WRITTEN's, or `true`."""
 NULL_WRITTEN = "x-object-sysmeta-objstore-null-written"
 """The time at which a null version was written, if that differs from its id, which is the time of its last POST."""
+WRITTEN_PARAMETER = "written"
+"""The same time, in the etag column of an object from before versioning that the Swift API has kept as a version."""
 is_plain_time = re.compile(r"[0-9]{10}\.[0-9]{5}").fullmatch
 _QUOTED = quoted(RESERVED)
 _INVERSION = str.maketrans("0123456789", "9876543210")

@@ -17,6 +17,7 @@ from objstore.core.version_names import (
     NULL_MARK,
     NULL_PARAMETER,
     NULL_WRITTEN,
+    WRITTEN_PARAMETER,
     is_deleted,
 )
 from objstore.http.wsgi import environ as keys
@@ -180,6 +181,7 @@ class ExactCopy:
     is_null: The copy is the null version in S3.
     is_new_object: The default encryption of the copy's container applies.
     headers: Further headers, which override those of the original.
+    keeps_write_time: The copy's row has the time of the original's PUT if a POST has followed that.
     """
 
     found: SubResponse
@@ -187,6 +189,7 @@ class ExactCopy:
     is_null: bool = False
     is_new_object: bool = False
     headers: Mapping[str, str] = field(default_factory=dict)
+    keeps_write_time: bool = False
     is_repeatable = False
 
     def request(self, environ: Environ, name: ClientPath) -> Environ:
@@ -196,10 +199,15 @@ class ExactCopy:
             put[TAKES_DEFAULT] = True
         if not self.expires:
             put.pop("HTTP_X_DELETE_AT", None)
+        written, etag = headers.get(WRITTEN, "").partition("_")[0], headers.get("etag", "").strip('"')
+        is_posted = written not in ("", headers.get("x-timestamp"))
         if self.is_null:
-            if (written := headers.get(WRITTEN, "").partition("_")[0]) not in ("", headers["x-timestamp"]):
+            if is_posted:
                 put.setdefault(environ_key(NULL_WRITTEN), written)
-            mark_null(put, headers.get("etag", "").strip('"'))
+            mark_null(put, etag)
+        elif self.keeps_write_time and is_posted:
+            row = environ_key(OVERRIDE_ETAG)
+            put[row] = joined(put.get(row) or etag, [(WRITTEN_PARAMETER, written)])
         return put
 
 

@@ -56,7 +56,7 @@ def _change(history: KeyHistory, wanted: Row | None) -> Row | None:
 
 def _last_loss(history: KeyHistory) -> Row | None:
     """Returns the step for a key's newest version that has been deleted or overwritten, and is not shown again."""
-    lost = {}
+    lost: Row = {}
     for version in history.versions:
         if not version.is_marker and not history.shows(version.id):
             return _step(history, past.listed_row(history, version)) | lost

@@ -21,6 +21,7 @@ from objstore.core.version_names import (
     AFTER_IDS,
     NULL,
     NULL_PARAMETER,
+    WRITTEN_PARAMETER,
     is_deleted,
     is_plain_time,
     parse_version_name,
@@ -47,7 +48,8 @@ class ListedVersion(NamedTuple):
     """A version or delete marker.
 
     id: Its id in the Swift API, which is `null` only for a current object that is not in the versions container.
-    written: When it was written, in the form of an id. A null version's id is the time of its last POST instead.
+    written: When it was written, in the form of an id. An object from before versioning has the time of
+    its last POST as its id.
     is_null: Whether S3 calls it `null`.
     restores: The id of the version that it restores, or ''.
     """
@@ -181,16 +183,15 @@ class BucketHistory:
             linked = version_of_row(row, self._bucket.container or "")
             history = found[row["name"]] = KeyHistory(row["name"], [], linked or NULL)
             if linked is None:
-                written = datetime.fromisoformat(row["last_modified"]).replace(tzinfo=UTC).timestamp()
-                history.versions.append(ListedVersion(NULL, Timestamp.from_seconds(written).normal, True, "", row))
+                put_s = datetime.fromisoformat(row["last_modified"]).replace(tzinfo=UTC).timestamp()
+                history.versions.append(ListedVersion(NULL, Timestamp.from_seconds(put_s).normal, True, "", row))
         for row in versions:
             if (parsed := parse_version_name(row["name"])) is not None:
                 name, version_id = parsed
                 marks = pop_parameters(row, VERSION_PARAMETERS)
                 null, restores = marks.get(NULL_PARAMETER, ""), marks.get(RESTORED_PARAMETER, "")
-                version = ListedVersion(
-                    version_id, null if is_plain_time(null) else version_id, bool(null), restores, row
-                )
+                written = null if is_plain_time(null) else marks.get(WRITTEN_PARAMETER, version_id)
+                version = ListedVersion(version_id, written, bool(null), restores, row)
                 (found.get(name) or found.setdefault(name, KeyHistory(name))).versions.append(version)
         return found
 

@@ -164,7 +164,8 @@ class KeyVersions:
                 return
             at = Timestamp.parse(headers.get("x-timestamp", ""))
             # Expiry applies only to the current object. Like a DELETE, it leaves the versions in place.
-            copy = ExactCopy(response, expires=False, is_null=has_snapshots or keys.S3_REQUEST in self.environ)
+            is_null = has_snapshots or keys.S3_REQUEST in self.environ
+            copy = ExactCopy(response, expires=False, is_null=is_null, keeps_write_time=True)
             name = version_of(self.path, at)
             result = self.store.write(self.environ, name, copy, Exactly(at))
         except InvalidTimestamp:

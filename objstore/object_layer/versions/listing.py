@@ -23,6 +23,7 @@ from objstore.core.undo import BODY_OF_PARAMETER, RESTORED_PARAMETER
 from objstore.core.version_names import (
     NULL,
     NULL_PARAMETER,
+    WRITTEN_PARAMETER,
     inverted_id,
     is_deleted,
     is_plain_time,
@@ -33,7 +34,7 @@ from objstore.core.version_names import (
 )
 
 Row = dict[str, Any]
-VERSION_PARAMETERS = (NULL_PARAMETER, RESTORED_PARAMETER, BODY_OF_PARAMETER)
+VERSION_PARAMETERS = (NULL_PARAMETER, WRITTEN_PARAMETER, RESTORED_PARAMETER, BODY_OF_PARAMETER)
 """The parameters in the etag column of a version that clients do not see."""
 
 

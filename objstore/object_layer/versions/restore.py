@@ -17,7 +17,7 @@ from objstore.core.object_lock import LOCK_KEY, check_lockable
 from objstore.core.row_etag import joined, split
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import BODY_OF_PARAMETER, IF_LATEST, NO_VERSION, RESTORED_PARAMETER
-from objstore.core.version_names import NULL, NULL_MARK, NULL_PARAMETER, NULL_WRITTEN, VERSION_ID, is_deleted
+from objstore.core.version_names import NULL, NULL_MARK, NULL_WRITTEN, VERSION_ID, is_deleted
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
@@ -35,6 +35,7 @@ from objstore.object_layer.store import Applied, InDoubt, Refused, WriteResult
 from objstore.object_layer.versions import sharing
 from objstore.object_layer.versions.commit import commit, new_id, roll_back
 from objstore.object_layer.versions.key import KeyVersions
+from objstore.object_layer.versions.listing import VERSION_PARAMETERS
 from objstore.wire.object_read import CHANGED
 
 _REFERENCES = ("x-static-large-object", "x-object-manifest")
@@ -141,7 +142,7 @@ class _Restored:
             put[LOCK_KEY] = environ[LOCK_KEY]
         etag, parameters = split(put.get(_ROW_KEY, ""))
         etag = etag or put["HTTP_ETAG"]
-        parameters.pop(NULL_PARAMETER, None)
+        parameters = {name: value for name, value in parameters.items() if name not in VERSION_PARAMETERS}
         parameters[RESTORED_PARAMETER] = self.source.normal
         if self.holder is not None:
             for key in ("HTTP_ETAG", *map(environ_key, OF_BODY)):

@@ -108,6 +108,16 @@ def test_a_null_version_counts_from_its_upload_although_it_was_tagged_later(s3, 
         s3("PUT", bucket, "k", body=b"later")
 
 
+def test_an_object_that_the_swift_api_has_replaced_also_counts_from_its_upload(s3, bucket):
+    path = f"/v1/AUTH_a/{bucket}/k"
+    s3.swift.put(path, body=b"old")
+    at = now()
+    s3.swift.post(path, {"x-object-meta-a": "b"})
+    set_versioning(s3, bucket)
+    s3.swift.delete(path)
+    assert body_at(s3, bucket, "k", at) == b"old"
+
+
 def test_writes_and_deletions_while_versioning_is_suspended_count(s3, bucket):
     set_versioning(s3, bucket)
     s3("PUT", bucket, "k", body=b"version")

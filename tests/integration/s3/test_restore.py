@@ -3,6 +3,7 @@
 import hashlib
 import json
 from base64 import b64encode
+from contextlib import nullcontext
 
 import pytest
 
@@ -87,18 +88,18 @@ def described(reply):
     }
 
 
-@pytest.fixture(scope="module")
-def coded_nodes(tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("coded"), scheme=ErasureScheme(2, 2)) as running:
+@pytest.fixture
+def nodes_of_kind(nodes, tmp_path, kind):
+    other = {"erasure coding": {"scheme": ErasureScheme(2, 2)}, "files": {"engine": "files"}}.get(kind)
+    with StorageNodes(tmp_path, **other) if other else nullcontext(nodes) as running:
         yield running
 
 
 @pytest.mark.long_except("plain", "customer key")
-@pytest.mark.parametrize("kind", ["plain", "encrypted", "customer key", "erasure coding"])
-def test_a_restored_version_equals_the_old_one_before_and_after_that_is_deleted(request, kind):
-    nodes = request.getfixturevalue("coded_nodes" if kind == "erasure coding" else "nodes")
+@pytest.mark.parametrize("kind", ["plain", "encrypted", "customer key", "erasure coding", "files"])
+def test_a_restored_version_equals_the_old_one_before_and_after_that_is_deleted(nodes_of_kind, kind):
     inside = encrypting if kind in ("encrypted", "customer key") else lambda app: app
-    key = History(S3Site(nodes.proxy(), inside=inside, allow_sse_c_over_http="true"))
+    key = History(S3Site(nodes_of_kind.proxy(), inside=inside, allow_sse_c_over_http="true"))
     reading = {"x-amz-checksum-mode": "ENABLED", **(CUSTOMER_KEY if kind == "customer key" else {})}
     old = key.put(headers=METADATA | reading)
     before, swift_before = described(key.get(headers=reading)), key.s3.swift.head(f"{key.path}/k").headers
