@@ -76,21 +76,21 @@ class Account:
 
     def head(self, path: str = "", query: Mapping[str, str] | None = None) -> Headers | None:
         """Returns the headers of an account, container or object, or None if it does not exist."""
-        response = self.session.request("HEAD", path, query=self._dated(query), also=(HTTPStatus.NOT_FOUND,))
+        response = self.session.request("HEAD", path, query=self._with_selector(query), also=(HTTPStatus.NOT_FOUND,))
         return self._checked(response.headers) if response.status != HTTPStatus.NOT_FOUND else None
 
     def get(self, path: str, query: Mapping[str, str] | None = None, headers: Headers | None = None) -> ApiResponse:
         """Sends a GET for a short body, which is loaded into memory."""
-        return self.session.request("GET", path, query=self._dated(query), headers=headers)
+        return self.session.request("GET", path, query=self._with_selector(query), headers=headers)
 
     @contextmanager
     def reading(self, path: str, headers: Headers) -> Iterator[StreamingResponse]:
         """Works like Session.reading()."""
-        with self.session.reading(path, query=self._dated(), headers=headers) as response:
+        with self.session.reading(path, query=self._with_selector(), headers=headers) as response:
             self._checked(response.headers)
             yield response
 
-    def _dated(self, query: Mapping[str, str] | None = None) -> Mapping[str, str] | None:
+    def _with_selector(self, query: Mapping[str, str] | None = None) -> Mapping[str, str] | None:
         return {**(query or {}), **self._selector} if self._selector else query
 
     def _checked(self, headers: Headers) -> Headers:
@@ -168,7 +168,7 @@ class Account:
         The server sends whitespace as a heartbeat, which keeps the connection alive during a large copy.
         """
         headers = {"X-Copy-From": quoted(source), **_REPORT}
-        response = self.session.request("PUT", to, query=self._dated({"heartbeat": "on"}), headers=headers)
+        response = self.session.request("PUT", to, query=self._with_selector({"heartbeat": "on"}), headers=headers)
         found = response.headers if response.status != HTTPStatus.ACCEPTED else _copy_report(f"PUT {to}", response.body)
         return found.get("etag", "").strip('"')
 
@@ -223,7 +223,7 @@ class Account:
         """Yields the rows and the headers of each page of a listing. The statuses in `also` end it."""
         marker = ""
         while True:
-            page_query = self._dated({"format": "json", **query, "marker": marker})
+            page_query = self._with_selector({"format": "json", **query, "marker": marker})
             response = self.session.request("GET", path, query=page_query, also=also)
             if not is_success(response.status):
                 return

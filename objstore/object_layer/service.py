@@ -37,7 +37,7 @@ from objstore.http.wsgi.query import parameter
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer import events, legacy, listings, locks, optional_events
+from objstore.object_layer import events, legacy, listings, locks, optional_events, restore_plans
 from objstore.object_layer.conditions import conditional
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.order import Order
@@ -47,7 +47,7 @@ from objstore.object_layer.snapshots.reads import list_snapshot
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.subrequests import internal_environ, path_of
 from objstore.object_layer.uploads import StoredUpload, UploadContainer
-from objstore.object_layer.versions import changes, deletions, past, reads, restore, writes
+from objstore.object_layer.versions import deletions, past, reads, restore, writes
 from objstore.object_layer.versions.key import with_version
 from objstore.runtime.clock import Clock
 from objstore.wire.object_change import REPLACED_UPLOAD
@@ -252,7 +252,7 @@ def _listing_of(request: ObjectRequest, ordinary: Operation) -> Operation:
         return list_snapshot
     if parameter(request.environ, AT) is None:
         return ordinary
-    return past.list_objects if parameter(request.environ, CHANGES) is None else changes.list_changes
+    return past.list_objects if parameter(request.environ, CHANGES) is None else restore_plans.list_changes
 
 
 def _without_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:

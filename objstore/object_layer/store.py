@@ -19,6 +19,7 @@ from objstore.core import uploads
 from objstore.core.encryption import ENCRYPTION
 from objstore.core.names import ClientPath
 from objstore.core.timestamp import Timestamp
+from objstore.core.undo import parse_at
 from objstore.core.version_names import CHOSEN_ID, ID_TAKEN, follow_up_timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -219,6 +220,10 @@ class ObjectStore:
         if wanted is None:
             return []
         return [Timestamp(ticks) for ticks in range(wanted.ticks, min(wanted.ticks + _ORIGINAL_IDS, now.ticks))]
+
+    def time_named(self, text: str) -> Timestamp:
+        """Returns the time at which a client reads, which may be `now`. Raises BadRequest."""
+        return parse_at(text, self.clock.now())
 
     def new_upload_id(self) -> str:
         return uploads.new_id(self.clock.now(), os.urandom(8))

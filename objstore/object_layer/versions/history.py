@@ -44,7 +44,7 @@ _READ_COST = 200
 _LAST_CHARACTER = "\U0010ffff"
 
 
-class ListedVersion(NamedTuple):
+class HistoryEntry(NamedTuple):
     """A version or delete marker.
 
     id: Its id in the Swift API, which is `null` only for a current object that is not in the versions container.
@@ -73,11 +73,11 @@ class KeyHistory:
     """
 
     name: str
-    versions: list[ListedVersion] = field(default_factory=list)
+    versions: list[HistoryEntry] = field(default_factory=list)
     current_id: str = ""
 
     @property
-    def current(self) -> ListedVersion | None:
+    def current(self) -> HistoryEntry | None:
         return next((version for version in self.versions if version.id == self.current_id), None)
 
     def shows(self, version_id: str) -> bool:
@@ -86,7 +86,7 @@ class KeyHistory:
             (current := self.current) is not None and current.restores == version_id
         )
 
-    def version_at(self, at: Timestamp) -> ListedVersion | None:
+    def version_at(self, at: Timestamp) -> HistoryEntry | None:
         """Returns the version that the key had at a time, or None if it did not exist."""
         found = next((version for version in self.versions if version.written <= at.normal), None)
         return None if found is None or found.is_marker else found
@@ -184,14 +184,14 @@ class BucketHistory:
             history = found[row["name"]] = KeyHistory(row["name"], [], linked or NULL)
             if linked is None:
                 put_s = datetime.fromisoformat(row["last_modified"]).replace(tzinfo=UTC).timestamp()
-                history.versions.append(ListedVersion(NULL, Timestamp.from_seconds(put_s).normal, True, "", row))
+                history.versions.append(HistoryEntry(NULL, f"{put_s:016.5f}", True, "", row))
         for row in versions:
             if (parsed := parse_version_name(row["name"])) is not None:
                 name, version_id = parsed
                 marks = pop_parameters(row, VERSION_PARAMETERS)
                 null, restores = marks.get(NULL_PARAMETER, ""), marks.get(RESTORED_PARAMETER, "")
                 written = null if is_plain_time(null) else marks.get(WRITTEN_PARAMETER, version_id)
-                version = ListedVersion(version_id, written, bool(null), restores, row)
+                version = HistoryEntry(version_id, written, bool(null), restores, row)
                 (found.get(name) or found.setdefault(name, KeyHistory(name))).versions.append(version)
         return found
 

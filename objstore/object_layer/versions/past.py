@@ -14,7 +14,7 @@ from objstore.authz.request_parser import VERSION_PARAMETER, keep_operation
 from objstore.core.errors import BadRequest
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
-from objstore.core.undo import AT, NEXT_MARKER, SHOWN_AT, parse_at
+from objstore.core.undo import AT, NEXT_MARKER, SHOWN_AT
 from objstore.core.version_names import NULL
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -28,7 +28,7 @@ from objstore.object_layer.errors import OperationRefused
 from objstore.object_layer.listing_rows import send_listing
 from objstore.object_layer.request import ObjectRequest
 from objstore.object_layer.store import ObjectStore
-from objstore.object_layer.versions.history import BucketHistory, KeyHistory, ListedVersion, RowOfKey
+from objstore.object_layer.versions.history import BucketHistory, HistoryEntry, KeyHistory, RowOfKey
 from objstore.object_layer.versions.key import contended, with_version
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import WRITTEN
@@ -90,7 +90,7 @@ def rows_at(at: Timestamp) -> RowOfKey:
     return lambda history: None if (version := history.version_at(at)) is None else listed_row(history, version)
 
 
-def listed_row(history: KeyHistory, version: ListedVersion) -> Row:
+def listed_row(history: KeyHistory, version: HistoryEntry) -> Row:
     """Returns the row that shows a version as the object."""
     modified = Timestamp.parse(version.written).isoformat
     return {**version.row, "name": history.name, "last_modified": modified, "version_id": version.id}
@@ -120,4 +120,4 @@ def listing(
 
 
 def time_of(store: ObjectStore, request: ObjectRequest) -> Timestamp:
-    return parse_at(query.parameter(request.environ, AT) or "", store.clock.now())
+    return store.time_named(query.parameter(request.environ, AT) or "")
