@@ -28,6 +28,8 @@ OF_BODY = frozenset(
 )
 """The metadata that is stored only with the body, where it is encrypted with it."""
 _FROM_BODY = OF_BODY | {"content-length", "content-range", "etag", ENCRYPTION}
+_CIPHERTEXT = "x-object-sysmeta-crypto-"
+"""The prefix of the headers by which a pipeline without keys recognizes an encrypted body."""
 _UNMODIFIED, _MODIFIED, _IF_RANGE = "HTTP_IF_UNMODIFIED_SINCE", "HTTP_IF_MODIFIED_SINCE", "HTTP_IF_RANGE"
 _CONDITIONS = (_UNMODIFIED, _MODIFIED, _IF_RANGE, "HTTP_IF_MATCH", "HTTP_IF_NONE_MATCH", "HTTP_RANGE")
 _EARLIEST, _LATEST = http_date(0), http_date(9_999_999_999)
@@ -82,7 +84,7 @@ def _joined(own: SubResponse, body: SubResponse) -> SubResponse:
         return body
     has_own_type = body.is_success and not body.headers.get("content-type", "").startswith("multipart/byteranges")
     taken = _FROM_BODY if has_own_type or body.status == HTTPStatus.NOT_MODIFIED else _FROM_BODY | {"content-type"}
-    headers = [pair for pair in body.header_list if pair[0].lower() in taken]
+    headers = [pair for pair in body.header_list if pair[0].lower() in taken or pair[0].lower().startswith(_CIPHERTEXT)]
     for name, value in own.header_list:
         lower = name.lower()
         if lower == BODY_OF:

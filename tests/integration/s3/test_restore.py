@@ -260,6 +260,13 @@ def test_a_write_that_would_ignore_the_parameters_of_a_restore_is_refused(key, b
     assert ({each.status for each in refused}, key.versions()) == ({400}, [old])
 
 
+def test_a_pipeline_without_keys_does_not_delete_an_encrypted_body_that_is_shared(nodes, s3):
+    key = History(S3Site(nodes.proxy(), inside=encrypting))
+    old = key.put()
+    key.restore(old)
+    assert (s3("DELETE", key.bucket, "k", query={"versionId": old}).status, key.get().body) == (503, BODY)
+
+
 def test_the_old_version_stays_if_its_body_cannot_be_copied(key):
     old = key.put()
     key.restore(old)
