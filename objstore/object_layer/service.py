@@ -38,7 +38,7 @@ from objstore.http.wsgi.query import parameter
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer import events, legacy, listings, locks, optional_events
+from objstore.object_layer import events, legacy, listings, locks, optional_events, restore_plans
 from objstore.object_layer.conditions import conditional
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.order import Order
@@ -175,6 +175,8 @@ class ObjectService:
     def change(self, request: ObjectRequest, execute: Callable[[], SubResponse]) -> SubResponse:
         """Executes a PUT or DELETE with its event, and then releases the parts of the object that it has replaced."""
         environ, path, info = request.environ, request.path, request.info
+        if environ.get("QUERY_STRING") and (problem := restore.parameter_problem(request)):
+            return request.respond(page(HTTPStatus.BAD_REQUEST, problem))
         if WATCHED in info.sysmeta or optional_events.is_long_upload(environ):
             execute = partial(optional_events.watched, request, execute, self._read, self.store.clock)
         if NOTIFICATIONS in info.sysmeta:
@@ -251,7 +253,7 @@ def _listing_of(request: ObjectRequest, ordinary: Operation) -> Operation:
         return list_snapshot
     if parameter(request.environ, AT) is None:
         return ordinary
-    return past.list_objects if parameter(request.environ, CHANGES) is None else restore.list_changes
+    return past.list_objects if parameter(request.environ, CHANGES) is None else restore_plans.list_changes
 
 
 def _without_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:

@@ -10,14 +10,16 @@ from collections.abc import Iterable, Iterator, Mapping
 from operator import attrgetter
 from typing import Any, NamedTuple
 
+from objstore.admin.buckets.part_copy import copy_in_parts
+from objstore.admin.buckets.s3_client import S3Client
 from objstore.client.account import Account, ListingEntry
 from objstore.client.errors import RequestRefused
 from objstore.client.location import RemoteLocation
 from objstore.client.transfer.merge_join import merge_join
-from objstore.client.transfer.object_info import head_object
-from objstore.client.transfer.server_copy import ServerCopier
+from objstore.client.transfer.object_info import fetch_segments, head_object
+from objstore.client.transfer.server_copy import ServerCopier, is_multipart_object
 from objstore.client.transfer.workers import JobResult, JobStatus
-from objstore.core.undo import CHANGES, IF_LATEST, NOW, RESTORE, SHOWN_AT, TRASH
+from objstore.core.undo import ALL, CHANGES, IF_LATEST, NOW, RESTORE, SHOWN_AT, SNAPSHOT
 from objstore.http.status import HTTPStatus
 
 DELETE, REVERT, UNDELETE, COPY, OVERWRITE = "delete", "revert", "undelete", "copy", "overwrite"
@@ -39,6 +41,7 @@ class RestoreStep(NamedTuple):
     expected: str
     time: str = ""
     etag: str = ""
+    is_manifest: bool = False
 
 
 def cluster_time(account: Account, where: RemoteLocation) -> str:
@@ -47,16 +50,18 @@ def cluster_time(account: Account, where: RemoteLocation) -> str:
     return headers[SHOWN_AT]
 
 
-def steps_to_time(account: Account, where: RemoteLocation, at: str) -> Iterator[RestoreStep]:
-    return map(_step, _rows(account, where, at, {CHANGES: ""}))
+def has_snapshot(account: Account, where: RemoteLocation, name: str) -> bool:
+    query = {CHANGES: ALL, SNAPSHOT: name, "prefix": where.name, "limit": "0"}
+    return any(Account(account.session, NOW).pages(f"/{where.container}", query, also=(HTTPStatus.NOT_FOUND,)))
 
 
-def steps_from_trash(account: Account, where: RemoteLocation) -> Iterator[RestoreStep]:
-    return map(_step, _rows(account, where, NOW, {CHANGES: TRASH}))
-
-
-def objects_at(account: Account, where: RemoteLocation, at: str) -> Iterator[RestoreStep]:
-    return map(_step, _rows(account, where, at, {}))
+def planned_steps(
+    account: Account, where: RemoteLocation, changes: str = "", *, at: str = NOW, snapshot: str = ""
+) -> Iterator[RestoreStep]:
+    """Yields the steps to the state of a time or a snapshot. `changes` is a value of the parameter CHANGES."""
+    query = {CHANGES: changes, "prefix": where.name, **({SNAPSHOT: snapshot} if snapshot else {})}
+    for rows, _ in Account(account.session, at).pages(f"/{where.container}", query):
+        yield from (_step(row) for row in rows if where.covers(row["name"]))
 
 
 def steps_into(
@@ -98,22 +103,29 @@ def execute(account: Account, bucket: str, step: RestoreStep) -> JobResult:
     return JobResult(JobStatus.COPIED, step.name, size_bytes=step.size_bytes)
 
 
-def execute_copy(
-    account: Account, copier: ServerCopier, bucket: str, to: RemoteLocation, step: RestoreStep
-) -> JobResult:
+def execute_copy(s3: S3Client, copier: ServerCopier, bucket: str, to: RemoteLocation, step: RestoreStep) -> JobResult:
     """Executes a step of steps_into()."""
-    there = head_object(account, to.child(step.name))
+    source, copy = RemoteLocation(bucket, step.name), to.child(step.name)
+    there = head_object(s3.account, copy)
     if (there.etag if there is not None else "") != step.expected:
         return JobResult(JobStatus.LEFT_OUT, step.name, why=CHANGED)
-    version = Account(account.session, version_id=step.version_id)
-    return copier.copy(RemoteLocation(bucket, step.name), to.child(step.name), there, version)
-
-
-def _rows(account: Account, where: RemoteLocation, at: str, query: Mapping[str, str]) -> Iterator[Mapping[str, Any]]:
-    for rows, _ in Account(account.session, at).pages(f"/{where.container}", {**query, "prefix": where.name}):
-        yield from (row for row in rows if where.covers(row["name"]))
+    version = Account(s3.account.session, version_id=step.version_id)
+    if not (step.is_manifest and is_multipart_object(fetch_segments(version, source))):
+        return copier.copy(source, copy, there, version)
+    copier.containers.ensure(copy.container, prefix=copy.name)
+    copy_in_parts(s3, source.path[1:], step.version_id, copy.path[1:], is_new=there is None)
+    return JobResult(JobStatus.COPIED, step.name, size_bytes=step.size_bytes)
 
 
 def _step(row: Mapping[str, Any]) -> RestoreStep:
     action, time = row.get("action", COPY), row.get("lost") or row["last_modified"]
-    return RestoreStep(action, row["name"], row["version_id"], row["bytes"], row.get("latest", ""), time, row["hash"])
+    return RestoreStep(
+        action,
+        row["name"],
+        row["version_id"],
+        row["bytes"],
+        row.get("latest", ""),
+        time,
+        row["hash"],
+        "slo_etag" in row,
+    )

@@ -15,7 +15,10 @@ from urllib.parse import unquote
 
 from objstore.cli.rescue.catalog import FoundObject, NotRescued, RescueCatalog
 from objstore.cli.rescue.stored_bodies import copy_stored, stored_etag, stored_size
+from objstore.core.names import RESERVED
 from objstore.core.stubs import Stub
+from objstore.core.version_names import inverted_id
+from objstore.object_layer.shared_bodies import BODY_OF
 from objstore.storage.metadata_merge import MANIFEST
 from objstore.wire.fragments import is_fragment_header
 
@@ -41,8 +44,13 @@ class ObjectBodies:
         self._catalog = catalog
 
     def followed(self, found: FoundObject) -> FoundObject:
-        """Returns the object to which a link leads, or the object itself. A stub gets its body."""
+        """Returns the object to which a link or a restored version leads, or the object itself, with its body."""
         for _ in range(_DEPTH_MAX):
+            if BODY_OF in found.headers:
+                key = found.path.rpartition(RESERVED)[0]
+                found = self._required(
+                    f"{key}{RESERVED}{inverted_id(found.headers[BODY_OF])}", "the version with its body"
+                )
             if _LINK not in found.headers:
                 return self._with_body(found)
             account = _unquoted(found.headers.get(f"{_LINK}-account", "")) or _account(found)

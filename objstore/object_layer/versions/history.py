@@ -21,6 +21,7 @@ from objstore.core.version_names import (
     AFTER_IDS,
     NULL,
     NULL_PARAMETER,
+    WRITTEN_PARAMETER,
     is_deleted,
     is_plain_time,
     parse_version_name,
@@ -43,11 +44,12 @@ _READ_COST = 200
 _LAST_CHARACTER = "\U0010ffff"
 
 
-class ListedVersion(NamedTuple):
+class HistoryEntry(NamedTuple):
     """A version or delete marker.
 
     id: Its id in the Swift API, which is `null` only for a current object that is not in the versions container.
-    written: When it was written, in the form of an id. A null version's id is the time of its last POST instead.
+    written: When it was written, in the form of an id. An object from before versioning has the time of
+    its last POST as its id.
     is_null: Whether S3 calls it `null`.
     restores: The id of the version that it restores, or ''.
     """
@@ -71,21 +73,27 @@ class KeyHistory:
     """
 
     name: str
-    versions: list[ListedVersion] = field(default_factory=list)
+    versions: list[HistoryEntry] = field(default_factory=list)
     current_id: str = ""
 
     @property
-    def current(self) -> ListedVersion | None:
+    def current(self) -> HistoryEntry | None:
         return next((version for version in self.versions if version.id == self.current_id), None)
 
-    def shows(self, version: ListedVersion) -> bool:
+    def shows(self, version_id: str) -> bool:
         """Returns whether readers see a version, or a restore of it."""
-        return (current := self.current) is not None and version.id in (current.id, current.restores)
+        return version_id == self.current_id or (
+            (current := self.current) is not None and current.restores == version_id
+        )
 
-    def version_at(self, at: Timestamp) -> ListedVersion | None:
+    def version_at(self, at: Timestamp) -> HistoryEntry | None:
         """Returns the version that the key had at a time, or None if it did not exist."""
         found = next((version for version in self.versions if version.written <= at.normal), None)
         return None if found is None or found.is_marker else found
+
+
+RowOfKey = Callable[[KeyHistory], Row | None]
+"""Returns the row that a listing shows for a key, if any."""
 
 
 class HistoryPage(NamedTuple):
@@ -111,7 +119,7 @@ class BucketHistory:
         found = self._grouped(current, versions).get(name) or KeyHistory(name)
         return self._completed(found) if len(versions) == self._size(_FEW_ROWS) else found
 
-    def page(self, selection: Selection, show: Callable[[KeyHistory], Row | None]) -> HistoryPage:
+    def page(self, selection: Selection, show: RowOfKey) -> HistoryPage:
         """Lists the keys for which show() returns a row, and the folders that contain such a key.
 
         A marker that is a folder skips it. A marker inside a folder does not, because a page can end there.
@@ -175,16 +183,15 @@ class BucketHistory:
             linked = version_of_row(row, self._bucket.container or "")
             history = found[row["name"]] = KeyHistory(row["name"], [], linked or NULL)
             if linked is None:
-                written = datetime.fromisoformat(row["last_modified"]).replace(tzinfo=UTC).timestamp()
-                history.versions.append(ListedVersion(NULL, Timestamp.from_seconds(written).normal, True, "", row))
+                put_s = datetime.fromisoformat(row["last_modified"]).replace(tzinfo=UTC).timestamp()
+                history.versions.append(HistoryEntry(NULL, f"{put_s:016.5f}", True, "", row))
         for row in versions:
             if (parsed := parse_version_name(row["name"])) is not None:
                 name, version_id = parsed
                 marks = pop_parameters(row, VERSION_PARAMETERS)
                 null, restores = marks.get(NULL_PARAMETER, ""), marks.get(RESTORED_PARAMETER, "")
-                version = ListedVersion(
-                    version_id, null if is_plain_time(null) else version_id, bool(null), restores, row
-                )
+                written = null if is_plain_time(null) else marks.get(WRITTEN_PARAMETER, version_id)
+                version = HistoryEntry(version_id, written, bool(null), restores, row)
                 (found.get(name) or found.setdefault(name, KeyHistory(name))).versions.append(version)
         return found
 

@@ -184,7 +184,7 @@ class KeyVersions:
                 at, changed = written_time(headers), {METADATA_CHANGED: headers.get(METADATA_CHANGED, at.normal)}
             # Expiry applies only to the current object. Like a DELETE, it leaves the versions in place.
             is_null = has_snapshots or keys.S3_REQUEST in self.environ
-            copy = ExactCopy(response, expires=False, is_null=is_null, headers=changed)
+            copy = ExactCopy(response, expires=False, is_null=is_null, keeps_write_time=True, headers=changed)
             name = version_of(self.path, at)
             result = self.store.write(self.environ, name, copy, Exactly(at))
         except InvalidTimestamp:
