@@ -5,8 +5,8 @@ from __future__ import annotations
 from contextlib import suppress
 from urllib.parse import quote, urlencode
 
-from objstore.admin.buckets.s3_client import S3Client, response_document
 from objstore.client.errors import ClientError
+from objstore.client.s3 import S3Client, response_document
 from objstore.s3.protocol.documents import Content, document
 
 _KEPT = (

@@ -11,10 +11,10 @@ from operator import attrgetter
 from typing import Any, NamedTuple
 
 from objstore.admin.buckets.part_copy import copy_in_parts
-from objstore.admin.buckets.s3_client import S3Client
 from objstore.client.account import Account, ListingEntry
 from objstore.client.errors import RequestRefused
 from objstore.client.location import RemoteLocation
+from objstore.client.s3 import S3Client
 from objstore.client.transfer.merge_join import merge_join
 from objstore.client.transfer.object_info import fetch_segments, head_object
 from objstore.client.transfer.server_copy import ServerCopier, is_multipart_object

@@ -7,13 +7,13 @@ import time
 from functools import partial
 
 from objstore.admin.buckets import restore
-from objstore.admin.buckets.s3_client import S3Client
 from objstore.cli.login import add_arguments as add_login
 from objstore.cli.moments import described, past_time
 from objstore.cli.objects.remote import bucket_place, with_account, with_s3
 from objstore.cli.objects.restore_plan import CONCURRENCY, add_plan_arguments, bucket_headers, run_plan
 from objstore.cli.terminal import USAGE, CommandError, Terminal
 from objstore.client.account import Account
+from objstore.client.s3 import S3Client
 from objstore.client.transfer.server_copy import ServerCopier
 from objstore.client.transfer.workers import Workers
 from objstore.core.lifecycle.rules import DAY_S
