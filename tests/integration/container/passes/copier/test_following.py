@@ -16,11 +16,15 @@ from objstore.core.timestamp import ZERO, Timestamp
 from objstore.db.container.broker import KIND
 from objstore.db.database import Databases
 from objstore.db.maintenance.reclaim import reclaim
+from objstore.peers.node_client import NodeClient
 from objstore.replication.buckets.state import ACCOUNT as STATE_ACCOUNT
+from objstore.wire.consistency.times import STALE_HEADERS
 from objstore.wire.container_update import ContainerUpdate
-from objstore.wire.row_feed import ALL_LANES, LARGE_BYTES
+from objstore.wire.row_feed import ALL_LANES, FEED, LARGE_BYTES
 from tests.support.copier import ACCOUNT
+from tests.support.database_replicas import Replicas
 from tests.support.lifecycle import expire, rule, tag
+from tests.support.sharding import Sharding
 
 WEEK_S = 7 * 86400
 
@@ -119,6 +123,35 @@ def test_a_minority_of_the_replicas_advances_nothing(world):
     status = world.status()
     assert status.recovery_point_s < started_s and "1 of 3 replicas" in status.error
     assert world.copy() == objects("k")
+
+
+def test_stale_replicas_are_sent_but_prove_no_recovery_point(world, monkeypatch):
+    world.replicate(world.rule())
+    world.copy()
+    started_s, ask = time.time(), NodeClient.request_all
+    world.write("k")
+
+    def as_stale(*arguments, **options):
+        return [replace(each, headers=each.headers | STALE_HEADERS) for each in ask(*arguments, **options)]
+
+    monkeypatch.setattr(NodeClient, "request_all", as_stale)
+    assert world.copy() == objects("k") and world.status().recovery_point_s < started_s
+
+
+def test_the_shards_of_a_bucket_are_followed(world):
+    world.replicate(world.rule())
+    with closing(Replicas(world.nodes, "container")) as databases:
+        Sharding(databases, f"{ACCOUNT}/{world.name}", ["m"]).begin().finish()
+    world.write("a", "z")
+    assert world.status().pending_count == 2
+    assert world.copy() == objects("a", "z") and version_status(world, "z") == COMPLETED
+
+
+@pytest.mark.parametrize("body", [b"", b"[]", b'{"cursors": {"a": "b"}}', b"[" * 100_000], ids=range(4))
+def test_a_container_server_refuses_a_malformed_query(world, body):
+    feed = world.replication.feed
+    path, members = feed._place(f"{ACCOUNT}/{world.name}")
+    assert feed.peers.request(members[0], FEED, path, (), body).status == 400
 
 
 def test_a_replica_with_a_new_id_causes_no_second_copy(world):
@@ -328,13 +361,14 @@ def test_a_target_with_another_endpoint_gets_everything_again(world):
     assert world.copy() + world.copy() == objects("k")
 
 
+@pytest.mark.parametrize("is_site", [False, True])
 @pytest.mark.parametrize("versioning", [None, "Enabled"])
-def test_lifecycle_waits_for_a_version_and_its_removals_stay_here(world, versioning):
+def test_lifecycle_waits_for_a_version_and_only_a_site_gets_its_removals(world, versioning, is_site):
     if versioning:
         world.set_versioning(world.name, versioning)
     noncurrent = "<NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>"
     world.set_rules(world.name, rule(expire(1) + noncurrent))
-    world.replicate(world.rule())
+    world.replicate(world.rule(is_site=is_site))
     world.write("k")
     world.run(world.name, days=3)
     assert world.keys(world.name) == ["k"]
@@ -344,7 +378,7 @@ def test_lifecycle_waits_for_a_version_and_its_removals_stay_here(world, version
         world.run(world.name, days)
     assert [each for each in world.versions(world.name) if each != "marker"] == []
     world.replication.resync(ACCOUNT, world.name, world.rules.destinations[0])
-    assert world.copy() == []
+    assert set(world.copy()) == {("k", kind) for kind in ["marker", "removal"][: is_site * (2 if versioning else 1)]}
 
 
 def test_nodes_share_a_busy_bucket_and_take_over_from_a_silent_one(world, monkeypatch):
