@@ -30,6 +30,7 @@ from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.client.dial import Route
 from tests.sim.faults import Faults
 from tests.sim.host import HOST
+from tests.sim.network import CALM
 from tests.sim.nodes import REPLICATORS
 from tests.sim.site import ACCOUNT, BUCKET, SimSite
 from tests.sim.world import SKEWS_S, World
@@ -86,7 +87,11 @@ class SitesScenario:
         self._prepare()
         observer = eventlet.spawn(self._observe)
         tasks = [partial(self._talk, site, number) for site in self._sites for number in range(_CLIENTS)]
-        for thread in [eventlet.spawn(task) for task in (*tasks, *self._faults())]:
+        clients = [eventlet.spawn(task) for task in tasks]
+        for thread in [eventlet.spawn(task) for task in self._faults()]:
+            thread.wait()
+        self._network.weather = CALM  # It would slow the remaining requests for many minutes.
+        for thread in clients:
             thread.wait()
         HOST.trace(f"heal; {len(self._confirmed)} of {len(self._changes)} changes were behind a recovery point")
         for site in self._sites:
