@@ -72,7 +72,7 @@ class SitesScenario:
             start(world)
         self._network = first.network
         Route.dial = lambda route, *address: first.network.dial(*address)
-        daemon.RingPlaces.signature = lambda *_: None  # It is made of real modification times.
+        daemon.ReplicaPlaces.signature = lambda *_: None  # It is made of real modification times.
         flow.BUSY_PAUSE_S, daemon.COORDINATE_S = 1.0, 4.0  # Polling would take most of a run's time.
         self._sites = SimSite("east", first), SimSite("west", second)
         self._changes: list[_Change] = []
