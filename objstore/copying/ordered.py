@@ -125,6 +125,10 @@ class OrderedTarget:
         self._store.close()
 
 
+class _LedgerFailed(ClientError):
+    """Unlike an unreadable body, this ends the work on the key, so that its versions stay in order."""
+
+
 class _KeyCopy:
     """The work on one key. A failure that leaves the outcome of a request open ends it with an exception."""
 
@@ -179,8 +183,10 @@ class _KeyCopy:
             found = [each for each in self._ids_with(record.etag) if each not in owned and each not in record.twins]
             if found:
                 self._acknowledge(record, StoredCopy(found[-1], record.etag))
-            else:
-                self._records.remove(record)
+                continue
+            self._records.remove(record)
+            for each in self._records if NULL in record.twins else ():
+                each.digest = "" if each.id == NULL else each.digest  # The write may have replaced this one.
 
     def _bring(self, version: ObjectVersion) -> bool:
         """Writes a version unless the store has it, updates its attributes, and returns whether anything changed."""
@@ -291,17 +297,20 @@ class _KeyCopy:
                     self._store.remove(self._key, record)
                 elif not record.is_marker:
                     self._store.delete(self._key)
+                self._recent = [each for each in self._recent if each.id != record.id]
             self._records.remove(record)
         return bool(doomed)
 
     def _restore_current(self) -> None:
-        """Writes the newest version again if a late or a removed one has left another version current."""
+        """Writes the newest version again if a late, removed or unacknowledged write has displaced it."""
         known = [each for each in self._records if each.id != ANNOUNCED]
         stored = [each for each in known if each.is_stored]
         newest = max(known, key=lambda each: each.ticks, default=None)
         if newest is None:
             return
-        if not stored or stored[-1].ticks < newest.ticks:
+        # A deletion without a response may have emptied a store without versions.
+        is_gone = not (self._is_versioned or self._recent or newest.is_marker)
+        if not stored or stored[-1].ticks < newest.ticks or not stored[-1].digest or is_gone:
             version: ObjectVersion | None
             if newest.is_marker:
                 version = ObjectVersion(self._key, newest.source_id, Timestamp(newest.ticks), VersionKind.MARKER)
@@ -332,7 +341,10 @@ class _KeyCopy:
     def _save(self) -> None:
         text = dump_records(self._records)
         if text != self._saved:
-            self._ledger.write(self._key, text)
+            try:
+                self._ledger.write(self._key, text)
+            except SourceUnavailable as error:
+                raise _LedgerFailed(str(error)) from None
             self._saved = text
 
 

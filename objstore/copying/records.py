@@ -18,7 +18,7 @@ class CopyRecord:
     """One write. The records of a key are kept in the order of the writes.
 
     source_id, ticks: The id and the time of the version in the source.
-    digest: See digest_of().
+    digest: The result of digest_of(), or '' if the copy must be written again.
     etag: The ETag in the target's listing, or MARKER.
     id: The id in the target. It is ANNOUNCED until the target has acknowledged the write, and SUPERSEDED if a target
         without versions has a newer version instead.

@@ -1,10 +1,12 @@
 """The targets that assign their own ids: MinIO, SeaweedFS, and objstore as a plain S3 store and as a Swift cluster."""
 
 import base64
+import json
 import os
 import zlib
 from contextlib import closing
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
@@ -16,6 +18,7 @@ from objstore.copying.version import Stamped
 from objstore.core.body_checksum import Checksum
 from objstore.core.encryption import SSE_C, SSE_KMS, ObjectEncryption
 from objstore.core.object_lock import Retention, parse_date
+from tests.integration.s3.test_replicas import CUSTOMER
 from tests.support.copying import MemoryLedger, MemorySource, Relay, TargetBucket, running_store
 from tests.support.importing import (
     RETENTION,
@@ -24,6 +27,8 @@ from tests.support.importing import (
     ok,
     put_setting,
 )
+from tests.support.replicas import OWNER, ReplicaBucket, site_with_own_secrets
+from tests.support.storage_nodes import StorageNodes
 
 pytestmark = pytest.mark.cluster
 MIB = 1 << 20
@@ -294,6 +299,30 @@ def test_the_check_names_what_is_wrong(copy):
     assert "a-wrong-secret" not in copy.reasons
     copy.relay.is_down = True
     assert copy(version, version) == "unavailable unavailable"
+
+
+@pytest.mark.long
+@all_stores
+def test_each_kind_of_local_object_arrives_or_is_refused(copy, tmp_path):
+    copy.create()
+    with StorageNodes(tmp_path, nodes=1) as nodes:
+        here = ReplicaBucket(site_with_own_secrets(nodes.proxy(), min_segment_size="1"))
+        copy.source, swift = here.source, partial(here.site.swift, OWNER, "PUT")
+        here.put(b"plain", "plain", x_amz_meta_colour="blue", x_amz_tagging="a=1")
+        here.put(b"kms", "kms", x_amz_server_side_encryption="aws:kms")
+        here.put(b"secret", "sse-c", **CUSTOMER)
+        here.upload(dict(enumerate(PARTS, 1)), "parts")
+        here.upload({1: b"tiny", 3: b"parts"}, "tiny")
+        segments = here.site.bucket()
+        swift(f"/{segments}/1", b"ab")
+        swift(f"/{here.name}/static", json.dumps([{"path": f"{segments}/1"}] * 2).encode(), "multipart-manifest=put")
+        swift(f"/{here.name}/link", x_symlink_target=f"{segments}/1")
+        bodies = {"plain": b"plain", "kms": b"kms", "parts": b"".join(PARTS), "tiny": b"tinyparts", "static": b"abab"}
+        changes = [here.source.versions(key)[0] for key in ("sse-c", "link", *bodies)]
+        for outcome in (" applied", " present"):
+            assert copy(*changes, options={"plaintext": "true"}) == "refused refused" + outcome * len(bodies)
+        assert {key: copy.current(key) for key in bodies} == bodies
+        assert [each for key in bodies for each in copy.missing(key)] == []
 
 
 @only_swift

@@ -31,7 +31,10 @@ def own_nodes(tmp_path_factory):
         yield nodes
 
 
-@pytest.fixture(scope="module", params=["objstore", pytest.param("minio", marks=pytest.mark.long)])
+@pytest.fixture(
+    scope="module",
+    params=["objstore", *(pytest.param(name, marks=pytest.mark.long) for name in ("minio", "seaweedfs"))],
+)
 def store(request, tmp_path_factory):
     with running_store(request.param, tmp_path_factory.mktemp(request.param)) as running:
         yield running
