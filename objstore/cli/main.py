@@ -69,9 +69,8 @@ COMMANDS = {
 }
 _OBJECT_COMMANDS = frozenset(
     {"bucket", "ls", "cp", "rm", "stat", "versions", "expire", "tag", "lock", "temp-url", "access", "share"}
-    | {"replicate"}
 )
-_UNRECORDED = _OBJECT_COMMANDS | {"status", "ready", "iam", "import"}
+_UNRECORDED = _OBJECT_COMMANDS | {"status", "ready", "iam", "import", "replicate"}
 """The commands without an audit record: health checks, and clients whose requests the proxy records."""
 _WITH_VARIABLES = frozenset({"up", "init"})
 """Commands that also take each option from the variable OBJSTORE_<OPTION>."""
@@ -81,7 +80,7 @@ _SUBCOMMANDS = {
     "bucket move": "move a bucket to another storage policy while clients use it",
     "replicate target": "add, list, change and remove the stores to which buckets may be replicated",
 }
-"""Actions of a command that have options of their own. Their modules are in cli/objects/."""
+"""Actions of a command that have options of their own. The modules of `bucket` are in cli/objects/."""
 _OWN_HELP = frozenset({"ls"})
 """Commands in which -h has another meaning. They offer only --help."""
 _EPILOG = """\
@@ -174,13 +173,15 @@ def _import_permanently(name: str) -> ModuleType:
 
 
 def _module_of(command: str) -> str:
+    if command == "replicate target":
+        return "objstore.cli.replicate.target"
     if command in _SUBCOMMANDS:
         return f"objstore.cli.objects.{command.replace(' ', '_')}"
     if command == "import":
         return "objstore.cli.importing.command"
     if command == "server":
         return "objstore.cli.minio.command"
-    if command in ("doctor", "iam", "rescue"):
+    if command in ("doctor", "iam", "replicate", "rescue"):
         return f"objstore.cli.{command}.command"
     return f"objstore.cli.{'objects' if command in _OBJECT_COMMANDS else 'cluster'}.{command.replace('-', '_')}"
 

@@ -24,7 +24,7 @@ def test_an_operator_adds_a_target_and_an_owner_replicates_a_bucket_to_it(cluste
     person.presses("backup")
     person.types("Bandwidth limit in MiB/s", "5")
     person.presses("Save")
-    person.sees("5 MiB/s")
+    person.sees("5.0 MiB/s")
     person.presses("Log out")
 
     for path in ("/original", "/original/<b>/old", "/original/other"):
@@ -47,7 +47,8 @@ def test_an_operator_adds_a_target_and_an_owner_replicates_a_bucket_to_it(cluste
     person.presses("Edit replication")
     person.sees("Everything acknowledged before")
     person.presses("Verify backup/duplicate")
-    person.sees("0 of 1 version missing")
+    person.sees("Verified at")
+    assert "0 of 1 version missing" in person.page()
     person.ticks("Copy permanent deletions")
     person.presses("Save")
     person.sees_no("Replication rules")

@@ -217,6 +217,16 @@ def test_the_status_names_an_object_that_fails(cluster, mc):
     assert "a//b" in json.dumps(mc("replicate backlog s/failing"))
 
 
+def test_an_import_reports_the_rules_of_its_source(cluster, mc):
+    mc("mb s/exported r/exported")
+    assert replicate(cluster, "add exported shared")[0] == 0
+    environ = {"OBJSTORE_SOURCE_ACCESS_KEY": ROOT[0], "OBJSTORE_SOURCE_SECRET_KEY": ROOT[1]}
+    root = cluster.directory.root
+    _, output, errors = objstore("import", cluster.endpoint, "exported=imported", "--cluster", root, environ=environ)
+    assert "use: objstore replicate add" in output + errors
+    assert "no replication rules" in replicate(cluster, "list imported")[1]
+
+
 def test_the_command_works_remotely_and_only_an_operator_names_an_address(cluster, remote, mc):
     mc("mb s/afar r/afar")
     for user, expected in (("admin:admin", 1), ("cluster:admin", 0)):

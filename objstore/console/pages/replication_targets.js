@@ -48,7 +48,7 @@ export function targetsView({ session }) {
             element("span", { class: "main-cell" }, open, element("span", { class: "faint" }, nameOf(`${where} (${target.kind})`))),
             element("span", { class: "number" }, target.bytes_per_s ? `${sizeText(target.bytes_per_s)}/s` : "No limit"),
             element("span", { class: "date" }, nameOf(target.accounts.join(", "))),
-            element("span", { class: "actions" }, element("button", { type: "button", class: "quiet", "aria-label": `Remove ${target.name}`, click: () => remove(target) }, "Remove")),
+            element("span", { class: "actions" }, element("button", { type: "button", class: "quiet", "aria-label": `Remove ${target.name}`, click: () => remove(target) }, icon("remove"))),
         ];
     }
 

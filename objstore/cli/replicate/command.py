@@ -12,8 +12,8 @@ from objstore.admin.buckets.replication import JsonObject, ReplicatedBucket, tar
 from objstore.cli.login import add_arguments as add_login
 from objstore.cli.objects.bucket_rules import check_options
 from objstore.cli.objects.remote import as_operator, bucket_name, printable, with_account
-from objstore.cli.objects.replicate_lines import comparison_lines, has_problem, rule_line, status_lines
-from objstore.cli.objects.replicate_target import TARGET_OPTIONS, add_target_options, target_fields
+from objstore.cli.replicate.lines import comparison_lines, has_problem, rule_line, status_lines
+from objstore.cli.replicate.target import TARGET_OPTIONS, add_target_options, target_fields
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.core.bucket_replication.rules import Destination, ReplicationRule
 
