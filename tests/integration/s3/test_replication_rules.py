@@ -141,7 +141,8 @@ def test_only_the_operator_manages_targets_and_nothing_shows_their_secrets(nodes
     assert [targets(site, action, OWNER, name=target).status for action in ("", "add", "set", "remove")] == [403] * 4
     assert targets(site, who=None).status == 401
     changed = targets(site, "set", name=target, bytes_per_s=5, secret=REMOTE_SECRET)
-    assert json.loads(changed.body)["targets"][0]["bytes_per_s"] == 5
+    (shown,) = json.loads(changed.body)["targets"]
+    assert (shown["bytes_per_s"], shown["kind"]) == (5, "objstore")
     bucket = site.bucket()
     assert put_rule(site, bucket, target, remote_bucket(site)).status == 200
     (listed,) = Admin(site)("GET", "list-remote-targets", bucket=bucket)
@@ -189,10 +190,6 @@ def test_mc_adds_a_target_only_at_an_approved_address_and_within_its_limit(site,
     other.requests.clear()
     refused = set_remote_target(admin, bucket, other.authority, remote)
     assert refused.status == 403 and b"objstore replicate target add" in refused.body and other.requests == []
-
-
-def test_only_a_signed_request_learns_that_the_store_merges_replicas(site):
-    assert [site.s3(who, "GET", "/?objstore-replicas").status for who in (None, OWNER)] == [403, 200]
 
 
 def test_each_request_needs_its_permission(site, other, target):

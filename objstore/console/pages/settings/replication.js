@@ -96,7 +96,7 @@ function statusBox(status, compare) {
         element("button", { type: "button", "aria-label": `${text} ${destination}`, disabled: status.is_paused, click: () => compare(subresource, status.arn) }, text),
     );
     const lines = (/** @type {unknown[]} */ texts, /** @type {string | null} */ kind) => texts.filter(Boolean).map((text) => element("p", { class: kind }, String(text)));
-    return ruleBox(`Status of ${destination}`, ...lines(notes, null), ...lines(problems, "wrong"), ...failures, element("div", { class: "bar" }, ...buttons));
+    return ruleBox(`Status of ${destination}`, element("div", { class: "fields across" }, ...lines(notes, null), ...lines(problems, "wrong"), ...failures), ...buttons);
 }
 
 /**
