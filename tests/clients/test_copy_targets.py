@@ -95,6 +95,7 @@ def test_versions_and_markers_arrive_in_order_and_once(copy):
     assert copy.missing() == []
 
 
+@pytest.mark.long
 @all_stores
 def test_names_headers_and_metadata_are_kept(copy):
     source, keys = copy.create(), ["a b+c%2F&=?.txt", "é/日本語", "k", "k2"]
@@ -111,6 +112,7 @@ def test_names_headers_and_metadata_are_kept(copy):
         assert [each.key for each in target.listing("k", after="k")] == ["k2"]
 
 
+@pytest.mark.long
 @s3_stores
 def test_parts_etags_and_checksums_are_kept(copy):
     source, crc = copy.create(), base64.b64encode(zlib.crc32(b"small").to_bytes(4, "big")).decode()
@@ -126,6 +128,7 @@ def test_parts_etags_and_checksums_are_kept(copy):
     assert shown.get("x-amz-checksum-crc32") == crc or copy.name == "seaweedfs"
 
 
+@pytest.mark.long
 @all_stores
 def test_a_late_version_does_not_become_current(copy):
     source = copy.create()
@@ -169,6 +172,7 @@ def test_a_lost_message_causes_neither_a_duplicate_nor_a_gap(copy, lost):
     assert copy.bodies() == [b"same"]
 
 
+@pytest.mark.long
 @all_stores
 def test_a_version_that_the_target_has_lost_is_sent_again(copy):
     source = copy.create()
@@ -198,6 +202,7 @@ def test_tags_and_locks_are_copied_also_when_they_change(copy):
     assert copy.bodies() == [b"newer"]
 
 
+@pytest.mark.long
 @s3_stores
 def test_a_retention_that_was_set_in_the_target_stays(copy):
     source = copy.create(is_locked=True)
@@ -209,6 +214,7 @@ def test_a_retention_that_was_set_in_the_target_stays(copy):
     assert lock_of(copy.client, copy.path())[1].startswith("2099")
 
 
+@pytest.mark.long
 @only_objstore
 def test_a_change_of_tags_without_a_response_is_corrected(copy):
     version = copy.create().put("k", b"x", tags=Stamped("a=1"))
@@ -219,6 +225,7 @@ def test_a_change_of_tags_without_a_response_is_corrected(copy):
     assert history(copy.client, copy.bucket)[0]["tags"] == {"a": "1"}
 
 
+@pytest.mark.long
 @all_stores
 def test_a_lock_that_the_target_cannot_keep_is_a_failure(copy):
     version = copy.create().put("k", b"x", hold=Stamped("ON"))
@@ -228,6 +235,7 @@ def test_a_lock_that_the_target_cannot_keep_is_a_failure(copy):
     assert copy.bodies() == [b"x"]
 
 
+@pytest.mark.long
 @all_stores
 def test_a_versioned_target_keeps_the_history_of_an_unversioned_source(copy):
     source = copy.create()
@@ -236,6 +244,7 @@ def test_a_versioned_target_keeps_the_history_of_an_unversioned_source(copy):
     assert copy.bodies() == [b"1", b"2", None]
 
 
+@pytest.mark.long
 @all_stores
 def test_an_unversioned_target_mirrors_an_unversioned_source(copy):
     source = copy.create(is_versioned=False)
@@ -249,6 +258,7 @@ def test_an_unversioned_target_mirrors_an_unversioned_source(copy):
     assert (copy.current(), copy.current("theirs"), copy.ledger) == (None, b"stays", {})
 
 
+@pytest.mark.long
 @all_stores
 def test_an_unversioned_target_has_the_current_version(copy):
     source = copy.create(is_versioned=False)
@@ -273,12 +283,14 @@ def test_a_bad_version_blocks_no_other(copy):
     assert not any(".." in line for line in copy.relay.writes)
 
 
+@pytest.mark.long
 @s3_stores
 def test_a_damaged_part_leaves_neither_a_version_nor_an_upload(copy):
     assert copy(copy.create().put("k", parts=[PARTS[0], b"x"], etag="0" * 32 + "-2")) == "refused"
     assert (copy.ids(), ok(copy.client.get(f"/{copy.bucket}", uploads="")).texts("Upload/Key")) == ([], [])
 
 
+@pytest.mark.long
 @s3_stores
 def test_encrypted_objects_are_encrypted_in_the_target(copy):
     source, encryption = copy.create(), ObjectEncryption(SSE_KMS, "a-key-of-the-source")
@@ -288,6 +300,7 @@ def test_encrypted_objects_are_encrypted_in_the_target(copy):
         assert ok(copy.client.head(copy.path(key))).headers["x-amz-server-side-encryption"] == "AES256"
 
 
+@pytest.mark.long
 @all_stores
 def test_the_check_names_what_is_wrong(copy):
     with copy.opened() as target, pytest.raises(ClientError, match=copy.bucket):

@@ -95,6 +95,7 @@ def sites(own_nodes, store):
         world.restart_daemon()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_versioned", [True, False])
 def test_a_deletion_is_not_lost_while_the_target_is_down(sites, is_versioned):
     """minio#13352, minio#18167"""
@@ -136,6 +137,7 @@ def test_a_full_copy_neither_revives_an_object_nor_loses_a_delete_marker(sites):
         assert raced and [there.bodies(key) for key in ("hidden", "removed", "racing")] == [[b"x", None], [], []]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_versioned", [True, False])
 def test_a_deletion_that_lost_a_race_is_not_replicated(sites, is_versioned):
     """ceph#20814"""
@@ -152,6 +154,7 @@ def test_a_deletion_that_lost_a_race_is_not_replicated(sites, is_versioned):
     assert sites.s3("GET", sites.name, "k").body == sites.there.current() == b"new"
 
 
+@pytest.mark.long
 def test_a_read_never_falls_back_to_the_target(sites):
     """minio#18506"""
     there = sites.there
@@ -168,6 +171,7 @@ def test_a_read_never_falls_back_to_the_target(sites):
     assert sites.versions(sites.name) == []
 
 
+@pytest.mark.long
 def test_progress_does_not_advance_past_a_failed_change(sites):
     """seaweedfs#3126"""
     there = sites.there
@@ -207,6 +211,7 @@ def test_a_vanished_body_blocks_no_later_change_and_is_reported(sites):
     assert failure.key == "k" and "deleted" in failure.reason
 
 
+@pytest.mark.long
 def test_the_status_is_not_caught_up_during_the_first_copy(sites):
     """ceph#29094"""
     there = sites.there
@@ -229,6 +234,7 @@ def test_the_status_is_not_caught_up_during_the_first_copy(sites):
     assert (there.current("a"), there.current("b"), sites.status().copying) == (b"x", b"x", "")
 
 
+@pytest.mark.long
 def test_changes_while_replication_is_disabled_are_not_missed(sites):
     """ceph#23574"""
     there = sites.there
@@ -250,6 +256,7 @@ def test_changes_while_replication_is_disabled_are_not_missed(sites):
     assert history(there.client, there.bucket)[-1]["tags"] == {"by": "me"}
 
 
+@pytest.mark.long
 def test_nothing_is_sent_at_rest(sites):
     """One half of rustfs#4120: neither a restart nor a comparison repeats a change."""
     sites.start()
