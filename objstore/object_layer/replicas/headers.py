@@ -26,6 +26,7 @@ from objstore.core.replicas import (
     TAGS_CHANGED,
 )
 from objstore.core.row_etag import STORAGE_CLASS, joined
+from objstore.core.stubs import STORED_CLASS
 from objstore.core.timestamp import ZERO, InvalidTimestamp, Timestamp
 from objstore.core.uploads import S3_ETAG
 from objstore.core.version_names import NULL, is_deleted
@@ -54,7 +55,6 @@ NATIVE = _POSTED | _WRITTEN
 _BY_STORE, _NOT_CHOSEN = "checksum-by-store", "; by=store"
 NATIVE_NAMES = frozenset({*NATIVE, _BY_STORE})
 REDIRECT, _STORED_REDIRECT = "x-amz-website-redirect-location", "x-object-sysmeta-objstore-website-redirect"
-_STORED_CLASS = "x-object-sysmeta-objstore-storage-class"
 _META = "x-object-meta-"
 _TAGS_PIECE = 4096
 
@@ -96,7 +96,7 @@ def described(key: str, version_id: str, headers: Mapping[str, str], *, is_versi
             for name, value in headers.items()
             if name.startswith(_META)
         },
-        storage_class=headers.get(_STORED_CLASS, ""),
+        storage_class=headers.get(STORED_CLASS, ""),
         tags=Stamped(encoded_tags(headers.get), changed(TAGS_CHANGED)),
         acl=Stamped("" if grants is None else grants.dump(), changed(ACL_CHANGED)),
         retention=Stamped(lock.retention, changed(RETENTION_CHANGED)),
@@ -124,7 +124,7 @@ def written_headers(version: ObjectVersion) -> dict[str, str]:
     optional = {
         ROW_ETAG: joined("", row),
         BODY_CHECKSUM: checksum,
-        _STORED_CLASS: version.storage_class,
+        STORED_CLASS: version.storage_class,
         _STORED_REDIRECT: version.headers.get(REDIRECT),
         **link,
     }

@@ -20,16 +20,18 @@ from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import UPLOAD_ID, hidden_container, is_id
 from objstore.core.version_names import LINK_TARGET, version_name, versions_container
 from objstore.daemon.pass_ import FAILURES
+from objstore.http.wsgi.environ import INFO
 from objstore.http.wsgi.internal_client import ListingFailed
 from objstore.http.wsgi.moves import MOVES, MoveService
+from objstore.object_layer.shared_bodies import BODY_OF
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import WRITTEN
 
 STAYED = "stayed"
 """The counter of the candidates that already have their class, or that only refer to other objects."""
-_REFERENCES = frozenset(
-    {LINK_TARGET, "x-object-sysmeta-objstore-body-of", "x-object-manifest", "x-static-large-object"}
-)
+NO_POLICY = "class_without_policy"
+"""The counter of the candidates whose class has lost its policy, or has none at this site."""
+_REFERENCES = frozenset({LINK_TARGET, BODY_OF, "x-object-manifest", "x-static-large-object"})
 _log = logging.getLogger("objstore.container-lifecycle")
 
 
@@ -47,7 +49,10 @@ def transition(remover: LifecycleRemover, bucket: LifecycleBucket, due: DueRemov
 
 
 def _transition(remover: LifecycleRemover, check: CandidateCheck) -> str:
-    bucket, due, rule = check.bucket, check.due, check.rule()
+    bucket, due, mapped = check.bucket, check.due, check.environ[INFO].storage_classes()
+    if not any(each.transitions[0].storage_class in mapped for each in due.rules):
+        return NO_POLICY
+    rule = check.rule()
     present, upload = check.stored.get(STORED_CLASS, STANDARD_CLASS), check.stored.get(UPLOAD_ID, "")
     wanted = next_class(rule, present)
     steps: list[tuple[str, str, Timestamp | None]] = []
@@ -66,6 +71,8 @@ def _transition(remover: LifecycleRemover, check: CandidateCheck) -> str:
         steps.append((bucket.name, due.key, timestamp_in(check.entry, WRITTEN)))
     if not steps:
         return STAYED
+    if wanted not in mapped:
+        return NO_POLICY
     check.check_bucket()
     moves: MoveService = check.environ[MOVES]
     for container, name, written in steps:
