@@ -13,6 +13,7 @@ from objstore.core.encryption import BUCKET_SYSMETA, SSE_C, BucketEncryption
 from objstore.core.info import ContainerInfo
 from objstore.core.names import RESERVED
 from objstore.core.object_lock import ON
+from objstore.core.policy import CLASS_NAME
 from objstore.core.reference_limits import Scope, combined, limit_of
 from objstore.object_layer.replicas.headers import NATIVE_NAMES, REDIRECT
 from objstore.s3.access.settings import access_of
@@ -34,7 +35,8 @@ def admitted(call: S3Call, info: ContainerInfo, version: ObjectVersion, *, is_si
     if info.has_legacy_versions and not is_site:
         raise S3Error("InvalidBucketState", "Replicas would bypass the container's archive. Use versioning instead.")
     tags.of_header(version.tags.value)
-    storage_classes.requested({"HTTP_X_AMZ_STORAGE_CLASS": version.storage_class})
+    if not CLASS_NAME.fullmatch(version.storage_class):  # A class without a policy in this cluster stays a label.
+        storage_classes.requested({"HTTP_X_AMZ_STORAGE_CLASS": version.storage_class})
     configuration = BucketEncryption.load(info.sysmeta.get(BUCKET_SYSMETA)) or BucketEncryption()
     if version.encryption is not None and version.encryption.mode == SSE_C == configuration.blocked and not is_site:
         raise S3Error("AccessDenied", "The bucket blocks objects with customer-provided keys.")

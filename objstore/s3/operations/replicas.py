@@ -31,6 +31,7 @@ from objstore.core.http.headers import BODY_CHECKSUM
 from objstore.core.names import quoted, wsgi_of
 from objstore.core.replicas import REPLICA, SITE_PEER
 from objstore.core.row_etag import joined
+from objstore.core.stubs import STORED_CLASS
 from objstore.core.uploads import CHECKSUM_PARAMETER, KEY, S3_ETAG, UPLOAD_ID, UploadState
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -271,6 +272,8 @@ class _EntryMerge:
                 raise S3Error("InvalidRequest", "The offset must be the start of a part.")
             if start >= offset:
                 headers = {KEY: quoted(version.key), **_PART_TYPE, **encryption, **_body_headers(part)}
+                if version.storage_class:
+                    headers[STORED_CLASS] = version.storage_class
                 put = partial(ObjectService.put_part, upload=upload.id, number=part.number, checksum=lambda: None)
                 self._send("PUT", headers, {keys.OBJECT_CALL: put, **self._input(part)})
             start += part.size_bytes
