@@ -155,6 +155,7 @@ def test_pairing_is_refused_with_itself_with_different_namesakes_and_with_a_used
     succeeds("user", "remove", second, "other:bob")
     assert "does not know" in refused("join", second, token, "--url", first.endpoint)
     succeeds("site", "join", second, token)
+    assert "at most 2 MiB/s" in succeeds("site", "limit", first, "--bandwidth", "2M")
     assert "already active" in refused("failover", first)
     assert "returns to the primary" in refused("failback", second)
     assert first.raw_request("POST", "/.objstore-site", b"guess")[0] == 403

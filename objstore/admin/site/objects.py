@@ -57,6 +57,18 @@ class SiteObjects:
             target = ReplicationTarget(name, OBJSTORE, url, key, secret, authorities=authorities, is_site=True)
             green.in_hub(partial(self._targets.change, lambda targets: targets.setdefault(name, target)))
 
+    def limit(self, pairing: SitePairing, bytes_per_s: int) -> None:
+        def change(targets: dict[str, ReplicationTarget]) -> None:
+            targets[pairing.target] = replace(targets[pairing.target], bytes_per_s=bytes_per_s)
+
+        self.register(pairing)
+        green.in_hub(partial(self._targets.change, change))
+
+    def bandwidth(self, pairing: SitePairing) -> int:
+        """Returns the limit in bytes per second, or 0."""
+        target = green.in_hub(self._targets.all).get(pairing.target)
+        return target.bytes_per_s if target else 0
+
     def follow(
         self, pairing: SitePairing, path: str, info: ContainerInfo, *, may_send: bool, refills: bool
     ) -> BucketProgress:

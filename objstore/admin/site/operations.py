@@ -12,6 +12,7 @@ from typing import Any
 
 from objstore.admin.site import channel
 from objstore.admin.site.channel import Message, SiteUnreachable
+from objstore.admin.site.objects import SiteObjects
 from objstore.admin.site.pairing import answer_invited, invite, join, leave, unpair
 from objstore.admin.site.roles import SiteRole
 from objstore.admin.site.status import describe, moment
@@ -19,12 +20,14 @@ from objstore.admin.site.store import SiteError, SiteReport, SiteStore, change_p
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.config.site import ACTIVE, CHECK_INTERVAL_S, INVITING, PAUSED, STANDBY, SitePairing
+from objstore.core.rate_limits import RateLimit
 
 ACTIONS = {
     "token": ("url", "ca_file", "allow_http"),
     "join": ("token", "url", "ca_file", "allow_http"),
     "failover": ("force", "timeout"),
     "failback": ("timeout",),
+    "limit": ("bandwidth",),
     "unpair": (),
 }
 """The fields that each action takes. ca_file has the content of the file."""
@@ -38,7 +41,7 @@ def site_status(directory: ClusterDirectory) -> dict[str, Any]:
     if not pairing.is_paired:
         return describe(pairing, SiteReport())
     with closing(SiteStore(directory)) as store:
-        return describe(pairing, store.report(pairing))
+        return describe(pairing, store.report(pairing)) | {"bandwidth": SiteObjects(store).bandwidth(pairing)}
 
 
 def act(directory: ClusterDirectory, request: Fields, author: str) -> dict[str, Any]:
@@ -51,6 +54,11 @@ def act(directory: ClusterDirectory, request: Fields, author: str) -> dict[str, 
         timeout_s = request.number("timeout", 1, _SWITCH_S_MAX) if "timeout" in request else SWITCH_S
         is_forced = "force" in request and request.truth("force")
         result["warnings"] = _switch(directory, author, timeout_s, is_back=action == "failback", is_forced=is_forced)
+    elif action == "limit":
+        if problem := RateLimit(bandwidth=request.number("bandwidth")).problem():
+            raise SiteError(problem)
+        with closing(SiteStore(directory)) as store:
+            SiteObjects(store).limit(_paired(directory), request.number("bandwidth"))
     elif action == "unpair":
         result["warnings"] = unpair(directory, author)
     else:
@@ -63,15 +71,20 @@ def act(directory: ClusterDirectory, request: Fields, author: str) -> dict[str, 
     return site_status(directory) | result
 
 
+def _paired(directory: ClusterDirectory) -> SitePairing:
+    pairing = read_pairing(directory)
+    if not pairing.is_paired:
+        raise SiteError("this cluster has no second site; pair one with: objstore site token")
+    return pairing
+
+
 def _switch(directory: ClusterDirectory, author: str, timeout_s: float, *, is_back: bool, is_forced: bool) -> list[str]:
     """Makes this site the active one, and returns warnings.
 
     is_back: This must be the primary site.
     is_forced: Go on although the other site has not confirmed that it has stopped and sent everything.
     """
-    pairing = read_pairing(directory)
-    if not pairing.is_paired:
-        raise SiteError("this cluster has no second site; pair one with: objstore site token")
+    pairing = _paired(directory)
     if pairing.role == ACTIVE:
         raise SiteError(f"this site is already active; run the command at the site to switch to, {pairing.other_url}")
     if is_back and not pairing.is_primary:

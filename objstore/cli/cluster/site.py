@@ -20,6 +20,7 @@ from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.local.servers import PROXY_NODE, scan_server
 from objstore.cluster.strict_json import Fields
 from objstore.core.errors import DomainError
+from objstore.core.sizes import describe_size, parse_size
 
 EXAMPLE = """\
 example:
@@ -42,6 +43,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--allow-http", action="store_true", help="accept a --url without TLS")
     parser.add_argument("--force", action="store_true", help="fail over even if changes may be missing")
     parser.add_argument("--timeout", metavar="SECONDS", type=int, help="the longest pause of writes (default: 120)")
+    parser.add_argument("--bandwidth", metavar="SIZE", type=parse_size, help="limit: bytes sent per second, or 0")
     parser.add_argument("--json", action="store_true", help="print one JSON object")
 
 
@@ -58,7 +60,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _request(arguments: argparse.Namespace, terminal: Terminal) -> dict[str, Any]:
-    action, names = arguments.action, ("token", "url", "ca_file", "allow_http", "force", "timeout")
+    action, names = arguments.action, ("token", "url", "ca_file", "allow_http", "force", "timeout", "bandwidth")
     given = {name: value for name in names if (value := getattr(arguments, name)) is not None and value is not False}
     if unused := sorted(given.keys() - operations.ACTIONS.get(action, ())):
         name = "TOKEN" if unused[0] == "token" else "--" + unused[0].replace("_", "-")
@@ -93,6 +95,8 @@ def _lines(action: str, result: Mapping[str, Any]) -> Iterator[str]:
         yield f"  objstore site join DIR {result['token']} --url URL"
         return
     yield f"Site:     {result['text']}"
+    if result.get("bandwidth"):
+        yield f"Limit:    this site sends at most {describe_size(result['bandwidth'])}/s"
     if action == "join":
         yield "The users admin:owner, admin:admin and cluster:admin get the keys that they have at the active site."
     if action == "status" and "recovery_point" in result:
