@@ -51,7 +51,7 @@ JUDGED = {
 """The mixes that check the responses to clients, and the script that the clients follow in each."""
 MIXES = (
     "plain", "deep", "accounts", "rsync", "policies", "lifecycle", "locks", "events", "lost-write", "versions",
-    "blackout", "sites", *JUDGED, *SCENARIOS,
+    "blackout", "sites", "sites-brief", *JUDGED, *SCENARIOS,
 )  # fmt: skip
 ERASURE_MIXES = (
     "plain",
@@ -154,9 +154,10 @@ def run_seed(
         elif mix in SCENARIOS:
             _start_strong(world := world_with(skews_s=(0.0,)), has_moves=False)
             outcome.problems += SCENARIOS[mix](FragmentScenario(world))
-        elif mix == "sites":
+        elif mix in ("sites", "sites-brief"):
             _report_rarely()
-            outcome.problems += SitesScenario(world_with, partial(_start_strong, has_moves=False), seed).run()
+            start = partial(_start_strong, has_moves=False)
+            outcome.problems += SitesScenario(world_with, start, seed, is_brief=mix != "sites").run()
         elif mix == "lifecycle":
             outcome.problems += LifecycleScenario(world_with()).run(seed)
         else:
