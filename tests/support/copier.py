@@ -45,7 +45,7 @@ class MemoryTarget:
 
     def __init__(self):
         self.held, self.bodies, self.applied, self.refused = {}, {}, [], set()
-        self.is_down = False
+        self.is_down, self.expirations = False, []
 
     def check(self):
         if self.is_down:
@@ -117,7 +117,9 @@ class CopierWorld(LifecycleWorld):
 
     def new_daemon(self, name, **settings):
         settings = ContainerCopierSettings.from_pairs({key: str(value) for key, value in settings.items()})[0]
-        return CopierNode(name, settings, self.client, lambda *_: self.target, self, spawn=None)
+        daemon = CopierNode(name, settings, self.client, lambda *_: self.target, self, spawn=None)
+        daemon.context.expirations = lambda *_: self.target.expirations
+        return daemon
 
     def signature(self, flow):
         return None

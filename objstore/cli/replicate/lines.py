@@ -60,6 +60,8 @@ def comparison_lines(status: JsonObject, field: str) -> list[str]:
     lines = [f"{status['destination']}: versions compared: {found['checked_count']}; {result}"]
     if field != "repair":
         lines += _first([_version(*each) for each in found["missing"]], missing_count)
+    if found.get("expired_count"):
+        lines.append(f"  absent, but old enough for the target's own lifecycle rules: {found['expired_count']}")
     if found["extra_count"]:
         lines.append(f"  keys that exist only at the target, and stay there: {found['extra_count']}")
     return lines + (status_lines(status) if field == "repair" else [])

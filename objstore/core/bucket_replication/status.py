@@ -25,6 +25,7 @@ class BucketComparison:
     marker: The last key that has been compared.
     checked_count: The versions in the source.
     missing_count, missing_bytes: Those of them that the rules want and the destination lacks.
+    expired_count: Those that it lacks and that its own lifecycle rules may have removed. Only a resync copies them.
     extra_count: The keys that only the destination has. They are never deleted.
     missing: The first missing versions, each as a key and a version id.
     ended_s: None while the comparison runs.
@@ -36,6 +37,7 @@ class BucketComparison:
     checked_count: int = 0
     missing_count: int = 0
     missing_bytes: int = 0
+    expired_count: int = 0
     extra_count: int = 0
     missing: tuple[tuple[str, str], ...] = ()
     ended_s: float | None = None

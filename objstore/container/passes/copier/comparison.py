@@ -8,13 +8,16 @@ from __future__ import annotations
 
 import math
 import os.path
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
+from functools import cache
 from heapq import merge
 from itertools import groupby, islice
 from urllib.parse import urlencode
 
 from objstore.authz.operation import S3Request
+from objstore.container.passes.copier.expirations import RemoteExpiration, may_have_expired
 from objstore.container.passes.copier.nominations import is_for_site
 from objstore.container.passes.copier.sender import FlowSender
 from objstore.copying.comparison import missing_from
@@ -40,6 +43,7 @@ class ComparisonRun:
 
     is_resync: Every version counts as new, so that existing objects and replicas are wanted too.
     before_s: Later versions are left out, because their rows are still being followed.
+    expirations: Returns the destination's lifecycle rules. What they may have removed does not count as missing.
     """
 
     def __init__(
@@ -52,8 +56,9 @@ class ComparisonRun:
         *,
         is_resync: bool = False,
         before_s: float = math.inf,
+        expirations: Callable[[], Sequence[RemoteExpiration]] = tuple,
     ) -> None:
-        self.state = state
+        self.state, self._expirations = state, cache(expirations)
         self._sender, self._rules, self._is_resync, self._before_s = sender, rules, is_resync, before_s
         prefix, target = os.path.commonprefix([rule.prefix or "" for rule in rules.enabled]), sender.target()[1]
         self._facts = target.check()
@@ -63,17 +68,25 @@ class ComparisonRun:
 
     def next_page(self, now_s: float) -> list[Nomination]:
         """Compares the next keys, updates `state`, and returns what is missing."""
-        state, candidates, key_count, checked, extra, key = self.state, [], 0, 0, 0, self.state.marker
+        state, candidates, counts, key = self.state, [], Counter[str](), self.state.marker
         for key, group in islice(self._keys, PAGE_KEYS):
             listed = list(group)
-            own = [each for each, is_own in listed if is_own]
-            key_count, checked, extra = key_count + 1, checked + len(own), extra + (not own)
-            if wanted := list(filter(self._may_be_wanted, own)):
-                lacking = missing_from([each for each, is_own in listed if not is_own], wanted, self._facts)
-                candidates += [Nomination(key, each.id, each.size_bytes, is_new=self._is_resync) for each in lacking]
-        ended_s = now_s if key_count < PAGE_KEYS else None
-        checked, extra = state.checked_count + checked, state.extra_count + extra
-        self.state = replace(state, marker=key, checked_count=checked, extra_count=extra, ended_s=ended_s)
+            own, held = ([each for each, is_own in listed if is_own == side] for side in (True, False))
+            counts.update(keys=1, checked=len(own), extra=not own)
+            wanted = list(filter(self._may_be_wanted, own))
+            for each in missing_from(held, wanted, self._facts) if wanted else ():
+                if may_have_expired(each, held, self._expirations(), now_s, is_versioned=self._facts.is_versioned):
+                    counts["expired"] += 1
+                else:
+                    candidates.append(Nomination(key, each.id, each.size_bytes, is_new=self._is_resync))
+        self.state = replace(
+            state,
+            marker=key,
+            checked_count=state.checked_count + counts["checked"],
+            extra_count=state.extra_count + counts["extra"],
+            expired_count=state.expired_count + counts["expired"],
+            ended_s=now_s if counts["keys"] < PAGE_KEYS else None,
+        )
         return candidates
 
     def confirmed(self, candidates: list[Nomination]) -> list[Nomination]:

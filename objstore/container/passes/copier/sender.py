@@ -10,6 +10,7 @@ from functools import partial
 from typing import Protocol
 
 from objstore.client.errors import ClientError
+from objstore.container.passes.copier.expirations import RemoteExpiration, expirations_at
 from objstore.container.passes.copier.nominations import deletion_of, is_behind_row, wanted_form
 from objstore.container.passes.copier.settings import ContainerCopierSettings
 from objstore.copying.ledger import StoredLedger
@@ -63,6 +64,7 @@ class CopierContext:
     connect: Opens the Target of a flow. It raises ClientError.
     meter: Is called with a target and a number of bytes, and waits for the target's bandwidth limit.
     counts: The counters since the daemon last collected them.
+    expirations: Reads the lifecycle rules of a target's bucket. It raises ClientError.
     """
 
     settings: ContainerCopierSettings
@@ -71,6 +73,7 @@ class CopierContext:
     connect: Connect
     meter: Callable[[ReplicationTarget, int], None]
     counts: Counter[str] = field(default_factory=Counter)
+    expirations: Callable[[ReplicationTarget, str], Sequence[RemoteExpiration]] = expirations_at
 
 
 class FlowSender:

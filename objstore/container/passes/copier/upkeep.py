@@ -6,6 +6,7 @@ import logging
 import math
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 
 from objstore.container.passes.copier.comparison import ComparisonRun
 from objstore.container.passes.copier.flow import FlowCopier
@@ -113,7 +114,10 @@ class FlowUpkeep:
             point_s = copier.progress and copier.progress.point_s
             before_s = (point_s or 0.0) if is_repair and not goal else math.inf
             options = copier.context.client, copier.sender, copier.flow, rules, state
-            run = ComparisonRun(*options, is_resync=copier.flow.resync in goal, before_s=before_s)
+            remote = partial(copier.context.expirations, copier.sender.target()[0], copier.flow.target_bucket)
+            run = ComparisonRun(
+                *options, is_resync=copier.flow.resync in goal, before_s=before_s, expirations=tuple if goal else remote
+            )
             known = self._runs[is_repair] = rules, run
         return known[1]
 
