@@ -137,8 +137,8 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Changes of {{ $labels.bucket }} do not reach {{ $labels.destination }}"
-          description: The command `objstore replicate status` shows the recovery point and the failed objects.
+          summary: "Changes of replicated buckets do not reach the target {{ $labels.target }}"
+          description: The command `objstore status` names the buckets.
           page: doc/operations/health.md
       - alert: ObjstoreQuarantine
         expr: delta(objstore_quarantined_items[1d]) > 0

@@ -108,7 +108,7 @@ def test_a_deletion_outlasts_an_outage_that_is_longer_than_reclaim_age(tmp_path)
         with build_opener(ProxyHandler({})).open(
             Request(f"http://{server.ip}:{server.port}/metrics", None, token)
         ) as page:
-            assert b'pending_operations{bucket="AUTH_admin/box",destination="second/box"} 1' in page.read()
+            assert b'pending_operations{target="second"} 1' in page.read()
         # The reclaim horizon advances after two passes that are an hour apart.
         for ahead_s in (8 * DAY_S, 8 * DAY_S + 7200):
             source.stop()

@@ -105,9 +105,9 @@ EVENT_METRICS = tuple(
     )
 )
 BUCKET_REPLICATION_METRICS = tuple(
-    MetricDefinition(f"objstore_bucket_replication_{name}", "gauge", text, ("bucket", "destination"))
+    MetricDefinition(f"objstore_bucket_replication_{name}", "gauge", text, ("target",))
     for name, text in (
-        ("pending_operations", "Number of changes that are not at a destination yet. One node reports it."),
+        ("pending_operations", "Number of changes that are not at a target yet. Each bucket counts on one node."),
         ("pending_bytes", "Size of those changes."),
         ("failed_operations", "Number of changes that have failed and are being retried."),
         ("behind_seconds", "Time for which changes have been pending, or 0."),
@@ -255,10 +255,14 @@ def _event_families(known: Mapping[str, Any]) -> list[MetricFamily]:
 
 def _bucket_replication_families(known: Mapping[str, Any]) -> list[MetricFamily]:
     families = [MetricFamily(each) for each in BUCKET_REPLICATION_METRICS]
+    by_target: dict[str, list[tuple[float, ...]]] = {}
     for lag in replication_lags(known, time.time()):
         values = lag.pending_count, lag.pending_bytes, lag.failed_count, lag.behind_s
-        for family, value in zip(families, values, strict=True):
-            family.add(value, lag.bucket, lag.destination)
+        by_target.setdefault(lag.destination.partition("/")[0], []).append(values)
+    for target, rows in by_target.items():
+        *amounts, behind = zip(*rows, strict=True)
+        for family, value in zip(families, (*map(sum, amounts), max(behind)), strict=True):
+            family.add(value, target)
     return families
 
 
