@@ -103,9 +103,9 @@ class ReplicationState:
 
     def registry(self) -> tuple[list[ReplicationFlow], dict[str, CopierHeartbeat]]:
         """Returns all flows, and the heartbeats by node."""
-        rows = [(*name.split("/")[:2], content) for name, content in self._rows(_REGISTRY, "")]
-        flows = [_value(ReplicationFlow, content) for kind, _, content in rows if kind == "flow"]
-        return flows, {name: _value(CopierHeartbeat, content) for kind, name, content in rows if kind == "node"}
+        rows = [(name.split("/"), content) for name, content in self._rows(_REGISTRY, "")]
+        flows = [_value(ReplicationFlow, content) for name, content in rows if name[0] == "flow"]
+        return flows, {name[1]: _value(CopierHeartbeat, content) for name, content in rows if name[0] == "node"}
 
     def heartbeats(self) -> list[CopierHeartbeat]:
         return [_value(CopierHeartbeat, content) for _, content in self._rows(_REGISTRY, "node/")]
