@@ -1317,6 +1317,7 @@ NAMES: dict[str, dict[str, str]] = {
         "CONFIRMED_AT_ONCE": "objstore.object.passes.replicate.handoff:CONFIRMED_AT_ONCE",
         "CatchUpJob": "ObjectBackfillJob",
         "CompareJob": "ObjectTokenCheckJob",
+        "ReplicationRules": "HandoffOptions",
         "SurveyJob": "DigestExchangeJob",
     },
     "objstore.object.passes.replicate.timeouts": {"Absences": "TimedOutServers"},

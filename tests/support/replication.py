@@ -20,7 +20,7 @@ from objstore.http.client.api import ConnectionPool
 from objstore.http.server.listener import Server
 from objstore.object.app import build
 from objstore.object.passes.local_rings import LocalServer, ObjectRings
-from objstore.object.passes.replicate.daemon import ObjectReplicator, ReplicationRules
+from objstore.object.passes.replicate.daemon import HandoffOptions, ObjectReplicator
 from objstore.object.passes.replicate.transfer import ObjectTransfers
 from objstore.object.settings import ObjectServerSettings
 from objstore.peers.exchange import BackendCaller
@@ -71,7 +71,7 @@ def assemble(devices, cluster, clock, port, *, rsync=None, timeout_s=60.0, **rul
         ),
         threads=threads,
         clock=clock,
-        rules=ReplicationRules(**rules),
+        rules=HandoffOptions(**rules),
         random=random.Random(1),
     )
 

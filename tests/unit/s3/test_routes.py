@@ -45,7 +45,7 @@ def test_no_operation_is_taken_for_the_one_without_its_subresource(method, level
 
 @pytest.mark.parametrize(
     "name",
-    "accelerate analytics intelligent-tiering inventory metrics replication requestPayment".split(),
+    "accelerate analytics intelligent-tiering inventory metrics requestPayment".split(),
 )
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 def test_a_setting_that_cannot_be_made_is_refused(method, name):

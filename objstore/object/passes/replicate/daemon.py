@@ -106,7 +106,7 @@ ReplicateJob = (
 
 
 @dataclass(frozen=True, slots=True)
-class ReplicationRules:
+class HandoffOptions:
     """The options for handoffs.
 
     handoffs_first: Whether handoff partitions are replicated before all others.
@@ -136,7 +136,7 @@ class ObjectReplicator:
     deliverer: ObjectTransfers
     threads: DeviceThreads
     clock: Clock
-    rules: ReplicationRules = ReplicationRules()
+    rules: HandoffOptions = HandoffOptions()
     random: random.Random = field(default_factory=random.Random)
     memory: Path | None = None
     catching_up: Mapping[int, Backfill] = field(default_factory=dict)

@@ -11,7 +11,7 @@ from objstore.daemon.context import DaemonContext
 from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import current_traffic
 from objstore.object.passes.local_rings import LocalServer, ObjectRings
-from objstore.object.passes.replicate.daemon import ObjectReplicator, ReplicationRules
+from objstore.object.passes.replicate.daemon import HandoffOptions, ObjectReplicator
 from objstore.object.passes.replicate.settings import ObjectReplicatorSettings
 from objstore.object.passes.replicate.transfer import ObjectTransfers
 from objstore.peers.exchange import BackendCaller
@@ -82,7 +82,7 @@ def factory(surroundings: DaemonContext[ObjectReplicatorSettings]) -> ObjectRepl
         deliverer,
         threads,
         surroundings.clock,
-        ReplicationRules(settings.handoffs_first, settings.handoff_delete),
+        HandoffOptions(settings.handoffs_first, settings.handoff_delete),
         fs=fs,
         memory=settings.recon_directory,
         catching_up={policy.index: backfill_for(policy.index) for policy in cluster.policies},
