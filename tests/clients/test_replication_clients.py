@@ -128,7 +128,7 @@ def test_mc_gets_the_same_results_from_both_stores(cluster, remote, mc, tmp_path
     results = {}
     mc("mb r/plain")
     with running_minio(str(tools.from_conda_forge("minio", MINIO)), tmp_path, ROOT, "localhost") as minio:
-        for store, address in {"minio": minio, "objstore": cluster.address}.items():
+        for store, address in {"theirs": minio, "ours": cluster.address}.items():
             source = "{}:{}".format(*address)
             mc(f"mb --with-versioning s/src r/{store}", source)
             mc("mb --with-lock s/locked", source)
@@ -136,7 +136,7 @@ def test_mc_gets_the_same_results_from_both_stores(cluster, remote, mc, tmp_path
             results[store] = [rules_in(mc(line, source)) for line in lines]
     compared = zip(SCRIPT.strip().splitlines(), *results.values(), strict=True)
     assert {line: (theirs, ours) for line, theirs, ours in compared if theirs != ours} == DIFFERENCES
-    assert [len(each) for each in results["objstore"] if isinstance(each, list)] == [3, 3, 1]
+    assert [len(each) for each in results["ours"] if isinstance(each, list)] == [3, 3, 1]
 
 
 def test_mc_shows_the_status_and_resyncs_and_imports_rules(cluster, mc, tmp_path):

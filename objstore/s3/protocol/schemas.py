@@ -40,6 +40,7 @@ _ALL_VERSIONS = Unsupported(
     "removing all versions at once; use NoncurrentVersionExpiration (in mc: --noncurrent-expire-days)", ("false",)
 )
 _STATUS = _texts("Status")
+_NOT = Unsupported("negated filters")
 _DIRECTORY_BUCKETS = Unsupported("directory buckets")
 
 SCHEMAS: Mapping[str, Schema] = {
@@ -109,7 +110,7 @@ SCHEMAS: Mapping[str, Schema] = {
         "Role": TEXT,
         "Rule*": {
             **_texts("ID Priority Status Prefix"),
-            "Filter": {"Prefix": TEXT, "Tag": _TAG, "And": {"Prefix": TEXT, "Tag*": _TAG}},
+            "Filter": {"Prefix": TEXT, "Tag": _TAG, "Not": _NOT, "And": {"Prefix": TEXT, "Tag*": _TAG, "Not": _NOT}},
             "DeleteMarkerReplication": _STATUS,
             "DeleteReplication": _STATUS,  # This is MinIO's.
             "ExistingObjectReplication": _STATUS,
