@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from objstore.copying.stores import TargetFacts
 from objstore.copying.version import ListedObject
+from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.core.version_names import NULL
 
 
@@ -19,9 +20,8 @@ def missing_from(
     seems to lack versions, which apply() then reports as present.
     """
     if facts.keeps_ids:
-        ids = {each.id for each in held}
-        newest_null = max((each.ticks for each in held if each.id == NULL), default=-1)
-        return [each for each in wanted if (each.id not in ids if each.id != NULL else newest_null < each.ticks)]
+        ids, null = {each.id for each in held}, next((each for each in held if each.id == NULL), None)
+        return [each for each in wanted if not (each.id in ids if each.id != NULL else _covers(null, each))]
     # A target that has no object has nothing to hide.
     if all(each.is_marker for each in wanted) and all(each.is_marker for each in held):
         return []
@@ -41,3 +41,11 @@ def missing_from(
         else:
             missing.append(version)
     return missing[::-1]
+
+
+def _covers(held: ListedObject | None, wanted: ListedObject) -> bool:
+    """Returns whether a null version is the wanted one or a newer one. S3's listings have only whole seconds."""
+    if held is None:
+        return False
+    lead_s = held.ticks // TICKS_PER_SECOND - wanted.ticks // TICKS_PER_SECOND
+    return lead_s > 0 or (lead_s == 0 and held.etag == wanted.etag)

@@ -288,9 +288,9 @@ class _KeyCopy:
         return has_changed
 
     def _remove(self, removal: ObjectVersion) -> bool:
-        doomed = [each for each in self._records if each.source_id == removal.id and each.id != ANNOUNCED]
-        doomed = [each for each in doomed if removal.id != NULL or each.ticks <= removal.time.ticks]
-        for record in doomed:
+        removed = [each for each in self._records if each.source_id == removal.id and each.id != ANNOUNCED]
+        removed = [each for each in removed if removal.id != NULL or each.ticks <= removal.time.ticks]
+        for record in removed:
             # The id `null` may have passed to another writer's object.
             if record.is_stored and (record.id != NULL or record.id in self._ids_with(record.etag)):
                 if record.id != NULL or self._is_versioned:
@@ -299,7 +299,7 @@ class _KeyCopy:
                     self._store.delete(self._key)
                 self._recent = [each for each in self._recent if each.id != record.id]
             self._records.remove(record)
-        return bool(doomed)
+        return bool(removed)
 
     def _restore_current(self) -> None:
         """Writes the newest version again if a late, removed or unacknowledged write has displaced it."""

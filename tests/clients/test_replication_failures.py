@@ -122,14 +122,14 @@ def test_a_full_copy_neither_revives_an_object_nor_loses_a_delete_marker(sites):
     sites.create()
     sites.delete("removed", versionId=sites.write("hidden", "removed"))
     sites.delete("hidden")
-    doomed = sites.write("racing")
+    racing = sites.write("racing")
     sites.replicate(sites.rule(copies_existing=True))
     raced = []
 
     def delete_after_the_listing(environ):
         if "racing" in environ["PATH_INFO"] and not raced:
             raced.append(True)
-            sites.delete("racing", versionId=doomed)
+            sites.delete("racing", versionId=racing)
 
     sites.pipeline.faults.append(delete_after_the_listing)
     for step in (sites.settle, sites.resync):
@@ -257,10 +257,11 @@ def test_changes_while_replication_is_disabled_are_not_missed(sites):
 
 
 @pytest.mark.long
-def test_nothing_is_sent_at_rest(sites):
+@pytest.mark.parametrize("is_versioned", [True, False])
+def test_nothing_is_sent_at_rest(sites, is_versioned):
     """One half of rustfs#4120: neither a restart nor a comparison repeats a change."""
-    sites.start()
-    sites.write("k", "k", tags="a=1")
+    sites.start(is_versioned=is_versioned)
+    sites.write("k", "k", "kept", tags="a=1")
     sites.delete("k")
     sites.settle()
     sites.there.relay.writes.clear()

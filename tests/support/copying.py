@@ -149,7 +149,7 @@ class Relay(socketserver.ThreadingTCPServer):
         self.server_close()
 
     def finish_request(self, request, _):
-        is_doomed = False
+        is_cut = False
         with suppress(OSError), socket.create_connection(self.upstream) as server, selectors.PollSelector() as both:
             for each in (request, server):
                 each.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -157,7 +157,7 @@ class Relay(socketserver.ThreadingTCPServer):
             while not self._is_closed:
                 for ready in [key.fileobj for key, _ in both.select(0.02)]:
                     data = ready.recv(1 << 20)
-                    if not data or self.is_down or (ready is server and is_doomed):
+                    if not data or self.is_down or (ready is server and is_cut):
                         return
                     if ready is server:
                         request.sendall(data)
@@ -166,7 +166,7 @@ class Relay(socketserver.ThreadingTCPServer):
                         self.loses_request = None
                         return
                     if self.loses_response and self.loses_response in data:
-                        self.loses_response, is_doomed = None, True
+                        self.loses_response, is_cut = None, True
                     if data.startswith((b"PUT /", b"POST /", b"DELETE /")):
                         self.writes.append(data.partition(b" HTTP/")[0].decode())
                     server.sendall(data)

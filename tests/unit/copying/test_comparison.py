@@ -19,8 +19,11 @@ def listed(text):
     ("facts", "held", "wanted", "missing"),
     [
         (PEER, "1:a", "3:- 2:a 1:a", "3 2"),
-        (PEER, "null:a:5", "null:b:6", "null"),
-        (PEER, "null:a:7", "null:b:6", ""),
+        (PEER, "null:a:100000", "null:a:199999", ""),
+        (PEER, "null:a:100000", "null:b:199999", "null"),
+        (PEER, "null:a:100000", "null:a:200000", "null"),
+        (PEER, "null:a:200000", "null:b:199999", ""),
+        (PEER, "", "null:a", "null"),
         (VERSIONED, "x:a", "3:- 2:a 1:a", "3 2"),
         (VERSIONED, "z:theirs y:- x:a", "2:- 1:a", ""),
         (VERSIONED, "x:other-parts", "1:a-2", ""),
