@@ -173,8 +173,8 @@ class ReplicationRules:
             same_filter = by_filter.get((rule.destination, rule.prefix or "", rule.tags), now_s)
             return min(by_id.get((rule.destination, rule.id), now_s), same_filter)
 
-        dated = [replace(rule, since_s=since_s(rule)) for rule in self.rules]
-        return ReplicationRules([*dated, *(rule for rule in old if rule.is_site)], self.role)
+        timestamped = [replace(rule, since_s=since_s(rule)) for rule in self.rules]
+        return ReplicationRules([*timestamped, *(rule for rule in old if rule.is_site)], self.role)
 
     def dump(self) -> str:
         rules = [
