@@ -128,7 +128,7 @@ def test_mc_gets_the_same_results_from_both_stores(cluster, remote, mc, tmp_path
     results = {}
     mc("mb r/plain")
     with running_minio(str(tools.from_conda_forge("minio", MINIO)), tmp_path, ROOT, "localhost") as minio:
-        for store, address in {"minio": minio, "objstore": cluster.address}.items():
+        for store, address in {"theirs": minio, "ours": cluster.address}.items():
             source = "{}:{}".format(*address)
             mc(f"mb --with-versioning s/src r/{store}", source)
             mc("mb --with-lock s/locked", source)
@@ -136,7 +136,7 @@ def test_mc_gets_the_same_results_from_both_stores(cluster, remote, mc, tmp_path
             results[store] = [rules_in(mc(line, source)) for line in lines]
     compared = zip(SCRIPT.strip().splitlines(), *results.values(), strict=True)
     assert {line: (theirs, ours) for line, theirs, ours in compared if theirs != ours} == DIFFERENCES
-    assert [len(each) for each in results["objstore"] if isinstance(each, list)] == [3, 3, 1]
+    assert [len(each) for each in results["ours"] if isinstance(each, list)] == [3, 3, 1]
 
 
 def test_mc_shows_the_status_and_resyncs_and_imports_rules(cluster, mc, tmp_path):
@@ -215,6 +215,16 @@ def test_the_status_names_an_object_that_fails(cluster, mc):
         "failed, and being retried: 1" in (printed := replicate(cluster, "status failing")[1]) and "a//b: " in printed
     )
     assert "a//b" in json.dumps(mc("replicate backlog s/failing"))
+
+
+def test_an_import_reports_the_rules_of_its_source(cluster, mc):
+    mc("mb s/exported r/exported")
+    assert replicate(cluster, "add exported shared")[0] == 0
+    environ = {"OBJSTORE_SOURCE_ACCESS_KEY": ROOT[0], "OBJSTORE_SOURCE_SECRET_KEY": ROOT[1]}
+    root = cluster.directory.root
+    _, output, errors = objstore("import", cluster.endpoint, "exported=imported", "--cluster", root, environ=environ)
+    assert "use: objstore replicate add" in output + errors
+    assert "no replication rules" in replicate(cluster, "list imported")[1]
 
 
 def test_the_command_works_remotely_and_only_an_operator_names_an_address(cluster, remote, mc):
