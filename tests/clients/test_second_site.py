@@ -226,6 +226,8 @@ def test_failover_and_failback_under_load_lose_no_acknowledged_write_setting_or_
         first.crash()
         second.start()
 
+        eventually(lambda: "objstore site status" in objstore("status", second.directory.root)[1], "status warns")
+        assert objstore("site", "status", second.directory.root)[0] == 3
         assert "nothing was switched" in refused("failover", second)
         assert "may be missing here until it returns" in succeeds("site", "failover", second, "--force")
         assert_has_versions(there, before)

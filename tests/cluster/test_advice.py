@@ -229,6 +229,8 @@ SHOWING = {
     "doctor: taken port": ("doctor", "find the process with", port_in_use, f"pid={os.getpid()},"),
 }
 EVENTS = "objstore events list"
+SITE = "objstore site status"
+"""tests/clients/test_second_site.py runs it, because it needs two clusters."""
 
 
 @pytest.fixture
@@ -280,7 +282,12 @@ def doctor_fixes():
 @pytest.mark.parametrize("tool", ["status", "doctor"])
 def test_every_advised_command_is_in_the_tables(tool):
     fixes = [*STEPS.values(), *DRIVE_STEPS.values()] if tool == "status" else list(doctor_fixes())
-    known = [EVENTS, *OF_THE_MACHINE, *(row[1] for row in (*REPAIRS.values(), *SHOWING.values()) if row[0] == tool)]
+    known = [
+        EVENTS,
+        SITE,
+        *OF_THE_MACHINE,
+        *(row[1] for row in (*REPAIRS.values(), *SHOWING.values()) if row[0] == tool),
+    ]
     with_command = [fix for fix in fixes if COMMAND.search(fix)]
     assert len(with_command) > 5 and [fix for fix in with_command if not any(each in fix for each in known)] == []
 

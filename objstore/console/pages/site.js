@@ -53,7 +53,7 @@ export function siteView(administration) {
      * @param {string} title
      */
     function pair(action, title) {
-        const url = element("input", { required: true, type: "url", placeholder: "https://HOST:PORT" });
+        const url = element("input", { required: true, type: "url" });
         const token = element("input", { required: true, autocomplete: "off", spellcheck: "false" });
         const fields = [element("label", {}, "This site's endpoint, as the other reaches it", url)];
         if (action === "token") {
