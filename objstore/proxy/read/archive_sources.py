@@ -9,7 +9,7 @@ from objstore.ring.model import ReplicaLocation
 from objstore.wire.fragments import FRAGMENT_INDEX, OBJECT_RANGE
 
 
-class RemoteSource:
+class RemoteArchive:
     """The unread part of a server's response, which is the archive from `position` up to but excluding `stop`."""
 
     __slots__ = ("_buffer", "_exchange", "_position", "_stop", "index", "node")
@@ -44,7 +44,7 @@ class RemoteSource:
             self._exchange.connection.release()
 
 
-class LocalSource:
+class LocalArchive:
     """An archive on this node, which is either in memory or an open file."""
 
     __slots__ = ("_body", "_buffer", "file", "index", "node")
@@ -70,7 +70,7 @@ class LocalSource:
             self.file.close()
 
 
-ArchiveSource = RemoteSource | LocalSource
+ArchiveSource = RemoteArchive | LocalArchive
 
 
 def source_of(exchange: BackendExchange) -> ArchiveSource | None:
@@ -88,5 +88,5 @@ def source_of(exchange: BackendExchange) -> ArchiveSource | None:
         return None
     connection: object = exchange.connection
     if isinstance(connection, LocalResponse):
-        return LocalSource(exchange.node, int(index), connection)
-    return RemoteSource(exchange, int(index), int(first), int(first) + head.length)
+        return LocalArchive(exchange.node, int(index), connection)
+    return RemoteArchive(exchange, int(index), int(first), int(first) + head.length)
