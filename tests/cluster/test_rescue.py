@@ -153,12 +153,13 @@ def test_versions(original, tmp_path):
     assert files_in(out / "AUTH_admin") == {"versioned/key": b"current", "versioned/multipart": b"part"}
     assert not (out / ".versions").exists()
     code, output, _ = rescue(out, original, "a", "--bucket", "versioned", "--versions")
-    assert code == 0 and "copied 3 objects" in output and "2 were there already" in output
+    assert code == 0 and "copied 4 objects" in output and "2 were there already" in output
     older = sorted(files_in(out / ".versions" / "AUTH_admin" / "versioned").items())
     assert [(Path(name).parts[0], body) for name, body in older] == [
         ("deleted", b"before"),
         ("key", b"null"),
         ("key", b"old"),
+        ("key", b"current"),  # The restored version, whose body the link has led to.
     ]
 
 
