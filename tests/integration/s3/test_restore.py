@@ -15,7 +15,7 @@ from tests.support.object_filters import fails
 from tests.support.object_lock import LockedBucket, hold, retained
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import Upload
-from tests.support.storage_nodes import StorageNodes
+from tests.support.storage_nodes import FILES, StorageNodes
 
 BODY = b"0123456789" * 100
 TAGS = b"<Tagging><TagSet><Tag><Key>later</Key><Value>tag</Value></Tag></TagSet></Tagging>"
@@ -90,7 +90,7 @@ def described(reply):
 
 @pytest.fixture
 def nodes_of_kind(nodes, tmp_path, kind):
-    other = {"erasure coding": {"scheme": ErasureScheme(2, 2)}, "files": {"engine": "files"}}.get(kind)
+    other = {"erasure coding": {"scheme": ErasureScheme(2, 2)}, "files": {"engine": FILES}}.get(kind)
     with StorageNodes(tmp_path, **other) if other else nullcontext(nodes) as running:
         yield running
 
