@@ -44,7 +44,7 @@ class RemoteArchive:
             self._exchange.connection.release()
 
 
-class LocalArchive:
+class OpenedArchive:
     """An archive on this node, which is either in memory or an open file."""
 
     __slots__ = ("_body", "_buffer", "file", "index", "node")
@@ -70,7 +70,7 @@ class LocalArchive:
             self.file.close()
 
 
-ArchiveSource = RemoteArchive | LocalArchive
+ArchiveSource = RemoteArchive | OpenedArchive
 
 
 def source_of(exchange: BackendExchange) -> ArchiveSource | None:
@@ -88,5 +88,5 @@ def source_of(exchange: BackendExchange) -> ArchiveSource | None:
         return None
     connection: object = exchange.connection
     if isinstance(connection, LocalResponse):
-        return LocalArchive(exchange.node, int(index), connection)
+        return OpenedArchive(exchange.node, int(index), connection)
     return RemoteArchive(exchange, int(index), int(first), int(first) + head.length)
