@@ -49,6 +49,7 @@ COMMANDS = {
     "traffic": "show or change the authentication and encryption of the traffic between servers",
     "policy": "list, recommend and add storage policies, with replicas or erasure coding",
     "engine": "show the storage engine of each policy, or convert a running cluster to another",
+    "site": "pair the cluster with a second site, and fail over or back",
     "events": "add, list, test and remove the targets of bucket notifications",
     "config": "check every configuration file of a cluster, or locate the samples",
     "service": "write a systemd unit that runs the node",
@@ -56,9 +57,13 @@ COMMANDS = {
     "ls": "list containers, or the objects in a container",
     "cp": "copy files and directories into a cluster, out of it, or within it",
     "import": "copy buckets with their versions and settings from another S3 or Swift store",
+    "replicate": "copy a bucket continuously to another store; show and verify its state",
     "rm": "delete objects, or containers with all their contents",
     "stat": "show the metadata of an account, a container or an object",
     "versions": "list the versions of an object, or restore one",
+    "restore": "return a versioned bucket to an earlier state",
+    "trash": "list, restore or purge deleted and overwritten objects",
+    "snapshot": "create, list, delete and schedule the snapshots of a bucket",
     "expire": "set or clear the expiry time of an object",
     "tag": "show, add, change and remove the tags of an object or a container",
     "lock": "show or change the retention and the legal hold of an object",
@@ -68,8 +73,9 @@ COMMANDS = {
 }
 _OBJECT_COMMANDS = frozenset(
     {"bucket", "ls", "cp", "rm", "stat", "versions", "expire", "tag", "lock", "temp-url", "access", "share"}
+    | {"snapshot", "restore", "trash"}
 )
-_UNRECORDED = _OBJECT_COMMANDS | {"status", "ready", "iam", "import"}
+_UNRECORDED = _OBJECT_COMMANDS | {"status", "ready", "iam", "import", "replicate"}
 """The commands without an audit record: health checks, and clients whose requests the proxy records."""
 _WITH_VARIABLES = frozenset({"up", "init"})
 """Commands that also take each option from the variable OBJSTORE_<OPTION>."""
@@ -77,8 +83,9 @@ _SUBCOMMANDS = {
     "bucket events": "show, set and remove the notification rules of a bucket",
     "bucket lifecycle": "show, set, remove and preview the lifecycle rules of a bucket",
     "bucket move": "move a bucket to another storage policy while clients use it",
+    "replicate target": "add, list, change and remove the stores to which buckets may be replicated",
 }
-"""Actions of a command that have options of their own. Their modules are in cli/objects/."""
+"""Actions of a command that have options of their own. The modules of `bucket` are in cli/objects/."""
 _OWN_HELP = frozenset({"ls"})
 """Commands in which -h has another meaning. They offer only --help."""
 _EPILOG = """\
@@ -171,13 +178,15 @@ def _import_permanently(name: str) -> ModuleType:
 
 
 def _module_of(command: str) -> str:
+    if command == "replicate target":
+        return "objstore.cli.replicate.target"
     if command in _SUBCOMMANDS:
         return f"objstore.cli.objects.{command.replace(' ', '_')}"
     if command == "import":
         return "objstore.cli.importing.command"
     if command == "server":
         return "objstore.cli.minio.command"
-    if command in ("doctor", "iam", "rescue"):
+    if command in ("doctor", "iam", "replicate", "rescue"):
         return f"objstore.cli.{command}.command"
     return f"objstore.cli.{'objects' if command in _OBJECT_COMMANDS else 'cluster'}.{command.replace('-', '_')}"
 

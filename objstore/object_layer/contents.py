@@ -14,13 +14,16 @@ from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import (
     DELETED_PARAMETER,
     DELETED_TYPE,
+    EXPIRED_PARAMETER,
     NULL_MARK,
     NULL_PARAMETER,
     NULL_WRITTEN,
+    WRITTEN_PARAMETER,
     is_deleted,
 )
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.subrequest import BytesInput, IteratorInput, SubResponse
 from objstore.object_layer.links import (
     ALLOW_RESERVED,
@@ -143,14 +146,15 @@ class VersionLink:
 
 @dataclass(frozen=True, slots=True)
 class DeleteMarker:
-    """A delete marker. With `is_null`, it is the null version in S3."""
+    """A delete marker. With `is_null`, it is the null version in S3. With `is_expired`, it is not replicated."""
 
     is_null: bool = False
+    is_expired: bool = False
     is_repeatable = True
 
     def request(self, environ: Environ, name: ClientPath) -> Environ:
         put = internal_environ(environ, "PUT", path_of(name))
-        _set_content_type(put, DELETED_TYPE + DELETED_PARAMETER)
+        _set_content_type(put, DELETED_TYPE + DELETED_PARAMETER + (EXPIRED_PARAMETER if self.is_expired else ""))
         if self.is_null:
             mark_null(put, EMPTY_ETAG)
         return put
@@ -158,13 +162,15 @@ class DeleteMarker:
 
 @dataclass(frozen=True, slots=True)
 class EmptyRecord:
-    """An object that consists of these headers."""
+    """An object that consists of these headers. With a `condition`, its write is conditional."""
 
     headers: Mapping[str, str]
+    condition: BeforeCommit | None = None
     is_repeatable = True
 
     def request(self, environ: Environ, name: ClientPath) -> Environ:
-        return internal_environ(environ, "PUT", path_of(name), **self.headers)
+        put = internal_environ(environ, "PUT", path_of(name), **self.headers)
+        return put if self.condition is None else put | {keys.CONDITION: self.condition}
 
 
 @dataclass(frozen=True, slots=True)
@@ -177,6 +183,7 @@ class ExactCopy:
     is_null: The copy is the null version in S3.
     is_new_object: The default encryption of the copy's container applies.
     headers: Further headers, which override those of the original.
+    keeps_write_time: The copy's row has the time of the original's PUT if a POST has followed that.
     """
 
     found: SubResponse
@@ -184,6 +191,7 @@ class ExactCopy:
     is_null: bool = False
     is_new_object: bool = False
     headers: Mapping[str, str] = field(default_factory=dict)
+    keeps_write_time: bool = False
     is_repeatable = False
 
     def request(self, environ: Environ, name: ClientPath) -> Environ:
@@ -193,10 +201,15 @@ class ExactCopy:
             put[TAKES_DEFAULT] = True
         if not self.expires:
             put.pop("HTTP_X_DELETE_AT", None)
+        written, etag = headers.get(WRITTEN, "").partition("_")[0], headers.get("etag", "").strip('"')
+        is_posted = written not in ("", headers.get("x-timestamp"))
         if self.is_null:
-            if (written := headers.get(WRITTEN, "").partition("_")[0]) not in ("", headers["x-timestamp"]):
+            if is_posted:
                 put.setdefault(environ_key(NULL_WRITTEN), written)
-            mark_null(put, headers.get("etag", "").strip('"'))
+            mark_null(put, etag)
+        elif self.keeps_write_time and is_posted:
+            row = environ_key(OVERRIDE_ETAG)
+            put[row] = joined(put.get(row) or etag, [(WRITTEN_PARAMETER, written)])
         return put
 
 
@@ -210,9 +223,7 @@ def mark_null(put: Environ, etag: str) -> None:
 def copy_into_put(put: Environ, found: SubResponse) -> None:
     """Copies the body and all metadata of an object into the environ of a PUT."""
     headers = found.headers
-    for name, value in headers.items():
-        if name not in _NOT_COPIED and not name.startswith("x-backend-"):
-            put.setdefault(environ_key(name), value)
+    copy_metadata(put, headers)
     _set_content_type(put, headers.get("content-type", ""))
     link = {stored: headers[shown] for shown, stored in LINK_HEADERS.items() if shown in headers}
     if link:
@@ -220,9 +231,16 @@ def copy_into_put(put: Environ, found: SubResponse) -> None:
     length = int(headers.get("content-length", "0"))
     put["CONTENT_LENGTH"] = str(length)
     put["wsgi.input"] = IteratorInput(found.body, length) if length else BytesInput()
-    # The metadata was accepted before, possibly through S3, which allows longer values than the cluster's limit.
-    put[keys.META_VALUE_LENGTH] = _META_BYTES_MAX
     put["HTTP_ETAG"] = headers.get("etag", "").strip('"')
+
+
+def copy_metadata(write: Environ, headers: Mapping[str, str]) -> None:
+    """Copies the metadata in an object's response headers into the environ of a PUT or POST."""
+    for name, value in headers.items():
+        if name not in _NOT_COPIED and not name.startswith("x-backend-"):
+            write.setdefault(environ_key(name), value)
+    # The metadata was accepted before, possibly through S3, which allows longer values than the cluster's limit.
+    write[keys.META_VALUE_LENGTH] = _META_BYTES_MAX
 
 
 def _set_content_type(put: Environ, stored: str) -> None:

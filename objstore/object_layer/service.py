@@ -7,6 +7,7 @@ A container's settings select the rules that a change passes, from the outside i
     conditions.py   evaluates its conditions
     locks.py        gives a new version its lock
     versions/       keeps the old object as a version; so does legacy.py in a container with an archive
+    replicas/       merges the versions of another cluster instead
     store.py        executes the steps
 """
 
@@ -18,31 +19,37 @@ from functools import partial
 
 from objstore.authz.check import denial
 from objstore.authz.object_lock import lock_refusal
+from objstore.authz.snapshots import snapshot_refusal
 from objstore.core.body_checksum import Checksum
 from objstore.core.errors import BadRequest
 from objstore.core.events.rules import NOTIFICATIONS
 from objstore.core.events.watchers import WATCHED
 from objstore.core.names import ClientPath
 from objstore.core.object_lock import LockRefused
+from objstore.core.snapshots import READS_SNAPSHOT, SnapshotRefused
+from objstore.core.undo import AT, CHANGES
 from objstore.core.uploads import BUCKET_FLAG, UPLOAD_ID
 from objstore.core.version_names import NULL, parse_id
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, WSGIApp
 from objstore.http.wsgi.internal_client import InternalClient
+from objstore.http.wsgi.query import parameter
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer import events, legacy, listings, locks, optional_events
+from objstore.object_layer import events, legacy, listings, locks, optional_events, restore_plans
 from objstore.object_layer.conditions import conditional
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.order import Order
 from objstore.object_layer.parts import PartCleanup, UploadedObject, uploaded_object
+from objstore.object_layer.replicas.merge import IncomingReplica, ReplicaMerge
 from objstore.object_layer.request import ObjectRequest, is_enabled
+from objstore.object_layer.snapshots.reads import list_snapshot
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.subrequests import internal_environ, path_of
 from objstore.object_layer.uploads import StoredUpload, UploadContainer
-from objstore.object_layer.versions import deletions, reads, writes
+from objstore.object_layer.versions import deletions, past, reads, restore, writes
 from objstore.object_layer.versions.key import with_version
 from objstore.runtime.clock import Clock
 from objstore.wire.object_change import REPLACED_UPLOAD
@@ -61,41 +68,47 @@ class ObjectService:
     """
 
     def __init__(self, app: WSGIApp, clock: Clock, page_rows: int = 0, own_policies: Container[int] = ()) -> None:
-        self._store = ObjectStore(app, clock, page_rows)
-        self._parts = PartCleanup(self._store)
+        self.store = ObjectStore(app, clock, page_rows)
+        self._parts = PartCleanup(self.store)
         self._own_policies = own_policies
 
     def get(self, request: ObjectRequest) -> SubResponse:
         """Executes a GET or a HEAD."""
+        if request.environ.get("QUERY_STRING") and parameter(request.environ, AT) is not None:
+            return responding(partial(past.get, self.get), self.store, request)
         sysmeta = request.info.sysmeta
         if NOTIFICATIONS in sysmeta or WATCHED in sysmeta:
-            return optional_events.accessed(request, partial(self._read, request), self._store.clock)
+            return optional_events.accessed(request, partial(self._read, request), self.store.clock)
         return self._run(request, locks.get, reads.get, _without_versions)
 
     def put(self, request: ObjectRequest) -> SubResponse:
-        return self._change(request, lambda: self._run(request, locks.put, writes.put, legacy.put))
+        return self.change(request, lambda: self._run(request, locks.put, writes.put, legacy.put))
 
     def post(self, request: ObjectRequest) -> SubResponse:
         return self._run(request, locks.post, writes.post, _without_versions)
 
     def delete(self, request: ObjectRequest) -> SubResponse:
-        return self._change(request, lambda: self._run(request, locks.delete, deletions.delete, legacy.delete))
+        return self.change(request, lambda: self._run(request, locks.delete, deletions.delete, legacy.delete))
 
     def expire(self, request: ObjectRequest, order: Order) -> SubResponse:
         """Executes a lifecycle rule's DELETE. `order` is the tombstone's, unless a delete marker determines that."""
-        self._store.apply_order(request.environ, order)
+        self.store.apply_order(request.environ, order)
         return self.delete(request._replace(is_expiry=True))
+
+    def merge(self, request: ObjectRequest, replica: IncomingReplica) -> SubResponse:
+        """Merges a version from another cluster. The caller has checked the sender's main permission."""
+        return responding(lambda _, request: ReplicaMerge(self, request, replica).run(), self.store, request)
 
     def note_bucket_change(self, environ: Environ, bucket: ClientPath) -> None:
         """Reports that a PUT has created a bucket, or that a DELETE has removed it."""
-        optional_events.note_bucket_change(environ, bucket, self._store.clock)
+        optional_events.note_bucket_change(environ, bucket, self.store.clock)
 
     def list_objects(self, request: ObjectRequest) -> SubResponse:
         """Executes the GET of a bucket."""
-        return responding(listings.of_objects, self._store, request)
+        return responding(_listing_of(request, listings.of_objects), self.store, request)
 
     def list_versions(self, request: ObjectRequest) -> SubResponse:
-        return responding(listings.of_versions, self._store, request)
+        return responding(_listing_of(request, listings.of_versions), self.store, request)
 
     # Multipart uploads. These operations raise OperationRefused, and are requested with OBJECT_CALL.
 
@@ -109,7 +122,7 @@ class ObjectService:
 
     def create_upload(self, request: ObjectRequest) -> SubResponse:
         """Stores the request's metadata as a new upload. The header UPLOAD_ID of the response has its id."""
-        upload = self._upload(request, self._store.new_upload_id())
+        upload = self._upload(request, self.store.new_upload_id())
         response = upload.create()
         response.header_list.append((UPLOAD_ID, upload.id))
         return response
@@ -156,17 +169,20 @@ class ObjectService:
         elif request.version_id:
             operation = _without_versions
         else:
-            return self._store.forward(request.environ)
-        return responding(operation, self._store, request)
+            return self.store.forward(request.environ)
+        return responding(operation, self.store, request)
 
-    def _change(self, request: ObjectRequest, execute: Callable[[], SubResponse]) -> SubResponse:
+    def change(self, request: ObjectRequest, execute: Callable[[], SubResponse]) -> SubResponse:
         """Executes a PUT or DELETE with its event, and then releases the parts of the object that it has replaced."""
         environ, path, info = request.environ, request.path, request.info
+        if environ.get("QUERY_STRING") and (problem := restore.parameter_problem(request)):
+            return request.respond(page(HTTPStatus.BAD_REQUEST, problem))
         if WATCHED in info.sysmeta or optional_events.is_long_upload(environ):
-            execute = partial(optional_events.watched, request, execute, self._read, self._store.clock)
+            execute = partial(optional_events.watched, request, execute, self._read, self.store.clock)
         if NOTIFICATIONS in info.sysmeta:
-            execute = partial(events.notified, request, execute, self._read, self._store.clock)
-        if not info.sysmeta.get(BUCKET_FLAG) or (is_enabled(info) and not request.version_id):
+            execute = partial(events.notified, request, execute, self._read, self.store.clock)
+        is_of_version = request.version_id and environ["REQUEST_METHOD"] == "DELETE"
+        if not info.sysmeta.get(BUCKET_FLAG) or (is_enabled(info) and not is_of_version):
             return execute()  # The bucket has had no uploads, or the old object remains as a version.
         # With versions or during a move, the write itself does not meet the object that it removes.
         is_direct = not (request.has_versions or info.has_legacy_versions or info.is_moving)
@@ -224,10 +240,20 @@ def responding(operation: Operation, store: ObjectStore, request: ObjectRequest)
         return operation(store, request)
     except LockRefused as error:
         return request.respond(lock_refusal(error))
+    except SnapshotRefused as error:
+        return request.respond(snapshot_refusal(error))
     except BadRequest as error:
         return request.respond(page(HTTPStatus.BAD_REQUEST, error.reason))
     except OperationRefused as refused:
         return request.respond(refused.response)
+
+
+def _listing_of(request: ObjectRequest, ordinary: Operation) -> Operation:
+    if READS_SNAPSHOT in request.environ:
+        return list_snapshot
+    if parameter(request.environ, AT) is None:
+        return ordinary
+    return past.list_objects if parameter(request.environ, CHANGES) is None else restore_plans.list_changes
 
 
 def _without_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:

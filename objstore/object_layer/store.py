@@ -8,16 +8,20 @@ passes the filters behind versioned_writes, so that encryption, the access log a
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from objstore.authz.object_lock import ROLLS_BACK
 from objstore.authz.original_time import take_original_time
+from objstore.authz.removal import KEEPS_CONTENT
 from objstore.core import uploads
+from objstore.core.encryption import ENCRYPTION
+from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import CHOSEN_ID, ID_TAKEN
+from objstore.core.undo import parse_at
+from objstore.core.version_names import CHOSEN_ID, ID_TAKEN, follow_up_timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import ConflictRule, Environ, WSGIApp
@@ -26,14 +30,15 @@ from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse, call
-from objstore.object_layer.contents import WriteContent
+from objstore.object_layer.contents import WriteContent, copy_metadata
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
-from objstore.object_layer.order import AsNewVersion, Committing, Order, next_version_id, timestamp_for
+from objstore.object_layer.links import SYSMETA
+from objstore.object_layer.order import AsNewVersion, Committing, Exactly, Order, next_version_id, timestamp_for
 from objstore.object_layer.request import version_of
-from objstore.object_layer.subrequests import internal_environ, list_rows, path_of, read_current
+from objstore.object_layer.subrequests import internal_environ, list_rows, path_of
 from objstore.runtime.clock import Clock
 from objstore.wire.consistency.times import timestamp_in
-from objstore.wire.object_read import CHANGED
+from objstore.wire.object_read import CHANGED, OPEN_EXPIRED
 
 _ID_ATTEMPTS = 3
 """How many ids a new version tries if other writes have chosen the same ones."""
@@ -134,9 +139,14 @@ class ObjectStore:
         response.discard()
         return _state_of(response)
 
-    def open(self, environ: Environ, name: ClientPath) -> NameState:
-        """Works like head(), but the response has the body, and the caller must close it."""
-        return _state_of(read_current(self.app, environ, path_of(name)))
+    def open(
+        self, environ: Environ, name: ClientPath, span: range | None = None, *, if_expired: bool = False
+    ) -> NameState:
+        """Works like head(), but the response has the body or a range of it, and the caller must close it."""
+        more = {} if span is None else {"range": f"bytes={span.start}-{span.stop - 1}"}
+        more |= {OPEN_EXPIRED: "true"} if if_expired else {}
+        get = internal_environ(environ, "GET", path_of(name), "symlink=get", x_newest="true", **more)
+        return _state_of(call(self.app, get))
 
     def rows(
         self,
@@ -179,6 +189,15 @@ class ObjectStore:
         result = self._send(put, order)
         return Refused(result.response) if refusals else result
 
+    def post(
+        self, environ: Environ, name: ClientPath, headers: Mapping[str, str], order: Order, facts: Environ
+    ) -> WriteResult:
+        """Replaces the metadata of an object or of a symlink itself. `facts` are further environ entries."""
+        post = internal_environ(environ, "POST", path_of(name)) | facts
+        result = self._send(post | {environ_key(header): value for header, value in headers.items()}, order)
+        is_applied = result.response.status in (HTTPStatus.ACCEPTED, HTTPStatus.TEMPORARY_REDIRECT)
+        return Applied(result.response) if is_applied else result
+
     def add_version(
         self, environ: Environ, key: ClientPath, content: WriteContent, at: Timestamp
     ) -> tuple[Timestamp, WriteResult]:
@@ -217,6 +236,10 @@ class ObjectStore:
             return []
         return [Timestamp(ticks) for ticks in range(wanted.ticks, min(wanted.ticks + _ORIGINAL_IDS, now.ticks))]
 
+    def time_named(self, text: str) -> Timestamp:
+        """Returns the time at which a client reads, which may be `now`. Raises BadRequest."""
+        return parse_at(text, self.clock.now())
+
     def new_upload_id(self) -> str:
         return uploads.new_id(self.clock.now(), os.urandom(8))
 
@@ -247,6 +270,17 @@ class ObjectStore:
         if rolls_back:
             delete[ROLLS_BACK] = True
         return self._send(delete, order)
+
+    def touch(self, environ: Environ, name: ClientPath, found: NameState) -> WriteResult:
+        """Repeats an object's metadata in a conditional POST, which conflicts if the object has changed since `found`.
+
+        Clients see no change, but a conditional write that has read the object before has to read it again.
+        """
+        post = internal_environ(environ, "POST", path_of(name))
+        posted = (pair for pair in found.headers.items() if not pair[0].startswith(SYSMETA) or pair[0] == ENCRYPTION)
+        copy_metadata(post, dict(posted))
+        post |= {keys.CONDITION: lambda: None, KEEPS_CONTENT: True}
+        return self._send(post, Exactly(follow_up_timestamp(found.changed)))
 
     def delete_as_client(self, environ: Environ, order: Order) -> WriteResult:
         """Executes a client's own DELETE, with its permissions and its condition."""
@@ -299,8 +333,9 @@ def check_before_commit(
 
 
 def _state_of(response: SubResponse) -> NameState:
-    if response.status != HTTPStatus.OK:
+    is_there = response.status in (HTTPStatus.OK, HTTPStatus.PARTIAL_CONTENT)
+    if not is_there:
         response.discard()
         if response.status != HTTPStatus.NOT_FOUND:
             raise StoreUnavailable("The object or one of its versions could not be read.")
-    return NameState(response.status == HTTPStatus.OK, response.headers, response)
+    return NameState(is_there, response.headers, response)

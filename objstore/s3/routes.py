@@ -27,6 +27,10 @@ from objstore.s3.operations import (
     notifications,
     object_lock,
     objects,
+    replicas,
+    replication,
+    replication_status,
+    snapshots,
     tagging,
     unconfigured,
     versions,
@@ -54,6 +58,8 @@ TABLES: tuple[Mapping[Route, Operation], ...] = (
     lifecycle.OPERATIONS,
     notifications.OPERATIONS,
     watching.OPERATIONS,
+    replication.OPERATIONS,
+    replication_status.OPERATIONS,
     bucket_encryption.OPERATIONS,
     bucket_logging.OPERATIONS,
     versions.OPERATIONS,
@@ -62,7 +68,9 @@ TABLES: tuple[Mapping[Route, Operation], ...] = (
     uploads.OPERATIONS,
     parts.OPERATIONS,
     completion.OPERATIONS,
+    snapshots.OPERATIONS,
     tagging.OPERATIONS,
+    replicas.OPERATIONS,
     unconfigured.OPERATIONS,
     website.OPERATIONS,
 )
@@ -99,6 +107,9 @@ FEATURES = {
     "x-amz-object-lock-event-hold": Feature("event holds", (), ("OFF",)),
     "x-amz-object-lock-event-hold-duration-days": Feature("event holds"),
     "x-amz-object-lock-event-hold-duration-years": Feature("event holds"),
+    "x-amz-objstore-at": Feature(
+        "an earlier time in this operation", (("GET", "object", ""), ("HEAD", "object", ""), ("GET", "bucket", ""))
+    ),
     "x-amz-rename-source": Feature("RenameObject"),
     "x-amz-write-offset-bytes": Feature("appending to an object"),
 }

@@ -56,8 +56,10 @@ def fill_by_s3(cluster):
     s3("PUT", "/versioned")
     s3("PUT", "/versioned/key", b"null")
     s3("PUT", "/versioned?versioning", b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
-    for key, body in ("key", b"old"), ("key", b"current"), ("deleted", b"before"):
+    restored = s3("PUT", "/versioned/key", b"current")[0]["x-amz-version-id"]
+    for key, body in ("key", b"old"), ("deleted", b"before"):
         s3("PUT", f"/versioned/{key}", body)
+    assert cluster.request("PUT", "/versioned/key", query=f"?version-id={restored}&restore")[0] == 201
     s3("DELETE", "/versioned/deleted")
     for key in "multipart", "unfinished":
         upload = fromstring(s3("POST", f"/versioned/{key}?uploads")[1]).findtext("{*}UploadId")
@@ -151,12 +153,13 @@ def test_versions(original, tmp_path):
     assert files_in(out / "AUTH_admin") == {"versioned/key": b"current", "versioned/multipart": b"part"}
     assert not (out / ".versions").exists()
     code, output, _ = rescue(out, original, "a", "--bucket", "versioned", "--versions")
-    assert code == 0 and "copied 3 objects" in output and "2 were there already" in output
+    assert code == 0 and "copied 4 objects" in output and "2 were there already" in output
     older = sorted(files_in(out / ".versions" / "AUTH_admin" / "versioned").items())
     assert [(Path(name).parts[0], body) for name, body in older] == [
         ("deleted", b"before"),
         ("key", b"null"),
         ("key", b"old"),
+        ("key", b"current"),  # The restored version, whose body the link has led to.
     ]
 
 

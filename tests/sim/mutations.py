@@ -51,7 +51,7 @@ from objstore.storage.packed.recovery import Recovery
 from objstore.storage.promises import WriteAdmission
 from objstore.storage.reclaim import CleaningRules
 from objstore.wire.consistency.times import DatabaseDigest
-from tests.sim import buckets, fragment_mutations, lifecycle, version_mutations
+from tests.sim import buckets, classes, fragment_mutations, lifecycle, site_mutations, snapshots, version_mutations
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST
 
@@ -306,9 +306,12 @@ MUTATIONS: dict[str, Callable[[], None]] = {
     "events stored later": _events_stored_later,
     "intents ignored": _intents_ignored,
     **lifecycle.MUTATIONS,
+    **site_mutations.MUTATIONS,
     **fragment_mutations.MUTATIONS,
     **buckets.MUTATIONS,
+    **classes.MUTATIONS,
     **version_mutations.MUTATIONS,
+    **snapshots.MUTATIONS,
     "one answer": _one_answer,
     "clocks trusted": _clocks_trusted,
     "containers trust clocks": _containers_trust_clocks,

@@ -17,7 +17,7 @@ import eventlet
 
 from objstore.core.policy import ErasureScheme
 from objstore.replication import backfill
-from tests.sim import blackout, buckets, growing, lost_write, moving, rsync
+from tests.sim import blackout, buckets, classes, growing, lost_write, moving, rsync
 from tests.sim.checks import Checks
 from tests.sim.clients import ACCOUNT, Clients
 from tests.sim.conversation import Conversation, Script, churn, race, script
@@ -36,6 +36,8 @@ from tests.sim.nodes import DAEMONS, RECONCILER, REPLICATORS, SERVER_SETTINGS
 from tests.sim.policy_split import PolicySplit
 from tests.sim.reads import converse
 from tests.sim.reaped import Reaped
+from tests.sim.sites import SitesScenario
+from tests.sim.snapshots import SnapshotClients
 from tests.sim.troubles import Troubles
 from tests.sim.versions import VersioningClients
 from tests.sim.world import World
@@ -45,14 +47,23 @@ from tests.support.memory_files import MEMORY, has_attributes
 ROUNDS_AT_LEAST, ROUNDS_AT_MOST = 2, 7
 JUDGED = {
     "reads": script, "churn": churn, "race": race, "moves": moving.script, "growth": growing.script,
-    "buckets": buckets.script,
+    "buckets": buckets.script, "classes": buckets.script,
 }  # fmt: skip
 """The mixes that check the responses to clients, and the script that the clients follow in each."""
 MIXES = (
     "plain", "deep", "accounts", "rsync", "policies", "lifecycle", "locks", "events", "lost-write", "versions",
-    "blackout", *JUDGED, *SCENARIOS,
+    "snapshots", "blackout", "sites", "sites-brief", *JUDGED, *SCENARIOS,
 )  # fmt: skip
-ERASURE_MIXES = ("plain", "accounts", "locks", "versions", *(mix for mix in JUDGED if mix != "growth"), *SCENARIOS)
+ERASURE_MIXES = (
+    "plain",
+    "accounts",
+    "locks",
+    "versions",
+    "snapshots",
+    "sites",
+    *(mix for mix in JUDGED if mix != "growth"),
+    *SCENARIOS,
+)
 """The mixes that can run on an erasure-coded policy. The others aim at mechanisms of replication."""
 _CHANGES = {moving.script: moving.Change, growing.script: growing.Growth}
 """The change of the rings that accompanies a script."""
@@ -124,14 +135,16 @@ def run_seed(
     HOST.trace = lambda text: outcome.trace.append(f"{HOST.now_s:.5f} {text.replace(place, '')}")
     world_with = partial(World, root, engine=engine, scheme=scheme)
     try:
-        if mix == "buckets":
-            _move_buckets(world_with(2, skews_s=(0.0,)), outcome, troubles)
+        if mix in ("buckets", "classes"):
+            _move_buckets(world_with(2, skews_s=(0.0,)), outcome, troubles, mix)
         elif mix in JUDGED:
             _converse(world_with(skews_s=(0.0,)), outcome, troubles, JUDGED[mix])
         elif mix == "locks":
             _lock(world_with(skews_s=(0.0,)), outcome, troubles)
         elif mix == "versions":
             _write_versions(world_with(skews_s=(0.0,)), outcome, troubles)
+        elif mix == "snapshots":
+            _write_versions(world_with(skews_s=(0.0,)), outcome, troubles, SnapshotClients)
         elif mix == "events":
             scenario = EventScenario(world_with(skews_s=(0.0,)))
             outcome.problems += scenario.play(clients, requests, faults)
@@ -145,6 +158,10 @@ def run_seed(
         elif mix in SCENARIOS:
             _start_strong(world := world_with(skews_s=(0.0,)), has_moves=False)
             outcome.problems += SCENARIOS[mix](FragmentScenario(world))
+        elif mix in ("sites", "sites-brief"):
+            _report_rarely()
+            start = partial(_start_strong, has_moves=False)
+            outcome.problems += SitesScenario(world_with, start, seed, is_brief=mix != "sites").run()
         elif mix == "lifecycle":
             outcome.problems += LifecycleScenario(world_with()).run(seed)
         else:
@@ -242,10 +259,12 @@ def _lock(world: World, outcome: Outcome, names: Sequence[str]) -> None:
     outcome.problems += clients.problems()
 
 
-def _write_versions(world: World, outcome: Outcome, names: Sequence[str]) -> None:
+def _write_versions(
+    world: World, outcome: Outcome, names: Sequence[str], kind: type[VersioningClients] = VersioningClients
+) -> None:
     _report_rarely()
     _start_strong(world, has_moves="moved" in names)
-    clients, troubles = VersioningClients(world, outcome.seed), Troubles(world, outcome.seed)
+    clients, troubles = kind(world, outcome.seed), Troubles(world, outcome.seed)
     clients.prepare()
     troubles.begin(names)
     clients.run()
@@ -258,9 +277,10 @@ def _write_versions(world: World, outcome: Outcome, names: Sequence[str]) -> Non
     outcome.unanswered = sum(not each.status for each in clients.exchanges)
 
 
-def _move_buckets(world: World, outcome: Outcome, names: Sequence[str]) -> None:
+def _move_buckets(world: World, outcome: Outcome, names: Sequence[str], mix: str) -> None:
     _start_strong(world, has_moves="moved" in names)
-    operations, problems, outcome.kinds = buckets.BucketMoves(world, outcome.seed, names).run()
+    scenario = buckets.BucketMoves if mix == "buckets" else classes.ClassChanges
+    operations, problems, outcome.kinds = scenario(world, outcome.seed, names).run()
     for operation in operations:
         HOST.trace(f"told {operation}")
     outcome.problems += problems

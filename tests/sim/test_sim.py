@@ -303,6 +303,20 @@ def test_s3_clients_with_wrong_clocks_see_no_impossible_version(faults, options)
 
 
 @pytest.mark.long
+@pytest.mark.parametrize(
+    ("faults", "options"), [("none", "--engine packed"), ("3", "--engine packed"), ("interrupted", "--scheme 2+2")]
+)
+def test_snapshots_have_the_right_versions_and_never_change(faults, options):
+    seeds_pass(1, 20, "--mix", "snapshots", "--faults", faults, *options.split())
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("mutation", ["snapshots trust clocks", "pins ignore leases"])
+def test_mutations_of_snapshots_are_noticed(mutation):
+    assert_heard("snapshots", mutation, "none", "--engine", "packed")
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("mutation", VERSIONS_CAUGHT_BY)
 def test_mutations_of_versioning_are_noticed(mutation):
     assert_heard("versions", mutation, VERSIONS_CAUGHT_BY[mutation], "--engine", "packed")
@@ -427,3 +441,15 @@ def test_clients_notice_nothing_while_their_buckets_move(faults, options):
 @pytest.mark.parametrize("mutation", ["scans skipped", "retired without metadata", "late uploads ignored"])
 def test_mutations_of_a_move_are_noticed(mutation):
     assert_heard("buckets", mutation, "none")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("options", [(), ("--scheme", "2+2", "--engine", "packed")], ids=["copies", "2+2"])
+@pytest.mark.parametrize("faults", ["none", "2"])
+def test_clients_notice_nothing_while_objects_change_their_class(faults, options):
+    seeds_pass(1, 4, "--mix", "classes", "--faults", faults, *options)
+
+
+@pytest.mark.long
+def test_a_body_that_is_deleted_too_early_is_noticed():
+    assert_heard("classes", "bodies released without a check", "none")

@@ -12,7 +12,6 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from objstore.admin.buckets.s3_client import S3Client, S3Credentials
 from objstore.admin.importing.identities.passes import LEFT_OUT, import_identities
 from objstore.admin.importing.identities.rehearsal import RehearsedAdmin
 from objstore.admin.importing.journal import ImportJournal
@@ -20,7 +19,6 @@ from objstore.admin.importing.minio_admin import MinioAdmin, is_minio
 from objstore.admin.importing.model import BucketPair
 from objstore.admin.importing.passes import ImportPass
 from objstore.admin.importing.s3.bucket import protections_of
-from objstore.admin.importing.s3.listing import bucket_names
 from objstore.admin.importing.s3.minio import MinioSource
 from objstore.admin.importing.s3.pair import S3BucketPair
 from objstore.admin.importing.swift import SwiftContainerPair
@@ -34,8 +32,10 @@ from objstore.client.account import Account
 from objstore.client.connections import TlsTrust
 from objstore.client.errors import ClientError, Stopped
 from objstore.client.login import PasswordV1
+from objstore.client.s3 import S3Client, S3Credentials
 from objstore.client.session import Session
 from objstore.client.transfer.workers import Workers
+from objstore.copying.s3.listing import bucket_names
 
 EXAMPLE = """\
 sources:

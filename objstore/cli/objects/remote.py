@@ -5,16 +5,19 @@ from __future__ import annotations
 import argparse
 import io
 import re
+import time
 from collections.abc import Callable
 
-from objstore.admin.buckets.s3_client import S3Client, S3Credentials
 from objstore.cli.login import account_of, environment
-from objstore.cli.terminal import FAILED, USAGE, CommandError, Terminal
+from objstore.cli.moments import described
+from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.errors import ClientError, Stopped
 from objstore.client.location import RemoteLocation, parse
 from objstore.client.login import PasswordV1
+from objstore.client.s3 import S3Client, S3Credentials
 
+_OPERATOR = "cluster:admin"
 _CONTROL = re.compile("[\x00-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
 
 
@@ -56,12 +59,45 @@ def with_s3(arguments: argparse.Namespace, terminal: Terminal, run: Callable[[S3
     return with_account(arguments, terminal, run_with_client)
 
 
+def as_of(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> Account:
+    """Returns the account as of the option --at, and shows how that time was understood."""
+    if arguments.at is None:
+        return account
+    if "place" in arguments and not arguments.place.container:
+        raise CommandError("--at needs a bucket", code=USAGE)
+    terminal.stderr.write(f"as of {described(arguments.at, time.time())}\n")
+    return Account(account.session, arguments.at.normal)
+
+
+def as_operator(arguments: argparse.Namespace, terminal: Terminal) -> argparse.Namespace:
+    """Returns the operator's login for the account of a local cluster's first user, unless a user is given."""
+    is_local = arguments.auth is None and (arguments.cluster or environment(terminal).get("OBJSTORE_CLUSTER"))
+    if not is_local or arguments.user is not None:
+        return arguments
+    login = argparse.Namespace(**vars(arguments))
+
+    def switch(account: Account) -> int:
+        login.user, login.key, login.account = _OPERATOR, None, account.name
+        return OK
+
+    with_account(arguments, terminal, switch)
+    return login
+
+
 def bucket_name(text: str) -> str:
     """Parses the name of a bucket, as an argparse type. It may be written as s3://NAME/ or objstore:NAME."""
     where = place(text.strip().removeprefix("s3://"))
     if not where.container or where.name:
         raise argparse.ArgumentTypeError(f"{text!r}: expected the name of a bucket, without an object or a folder")
     return where.container
+
+
+def bucket_place(text: str) -> RemoteLocation:
+    """Parses a bucket, optionally with an object or a folder, as an argparse type."""
+    where = place(text.removeprefix("s3://"))
+    if not where.container:
+        raise argparse.ArgumentTypeError(f"{text!r}: expected the name of a bucket")
+    return where
 
 
 def place(text: str) -> RemoteLocation:

@@ -13,6 +13,7 @@ from typing import Any, Protocol
 
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
 from objstore.core.names import ClientPath, client_path
+from objstore.core.policy import Policy
 from objstore.http.body import TransferBody
 
 Environ = dict[str, Any]
@@ -196,8 +197,11 @@ class InfoService(Protocol):
     def replica_time(self, environ: Environ, account: str, container: str, obj: str) -> float:
         """Returns the Unix time that a majority of an object's replicas has reached. Raises ClocksUnavailable."""
 
-    def check_lock_support(self, policy_index: int | None) -> None:
-        """Raises LockRefused unless the cluster can keep object locks in a storage policy, or in the default one."""
+    def check_lock_support(self, policy_index: int | None, *, for_snapshots: bool = False) -> None:
+        """Raises LockRefused unless the cluster can keep object locks, or snapshots, in a policy or the default one."""
+
+    def storage_classes(self) -> Mapping[str, Policy]:
+        """Returns the policy of each storage class that has one."""
 
 
 class DeletionService(Protocol):

@@ -19,9 +19,11 @@ from urllib.parse import unquote
 
 from objstore.core.row_etag import joined, split
 from objstore.core.timestamp import Timestamp
+from objstore.core.undo import BODY_OF_PARAMETER, RESTORED_PARAMETER
 from objstore.core.version_names import (
     NULL,
     NULL_PARAMETER,
+    WRITTEN_PARAMETER,
     inverted_id,
     is_deleted,
     is_plain_time,
@@ -32,6 +34,8 @@ from objstore.core.version_names import (
 )
 
 Row = dict[str, Any]
+VERSION_PARAMETERS = (NULL_PARAMETER, WRITTEN_PARAMETER, RESTORED_PARAMETER, BODY_OF_PARAMETER)
+"""The parameters in the etag column of a version that clients do not see."""
 
 
 def version_of_row(row: Row, container: str) -> str | None:

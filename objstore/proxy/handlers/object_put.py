@@ -33,7 +33,7 @@ from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectChanges, WriteComparison
 from objstore.proxy.moves.write import SpanningWrite
 from objstore.proxy.policy_types.interface import ObjectUpload
-from objstore.proxy.responses import failure, replaced_upload
+from objstore.proxy.responses import failure, replaced_stub, replaced_upload
 from objstore.proxy.services import Services
 from objstore.proxy.write.body_budget import BodyBudget
 from objstore.proxy.write.replicated_write import ReplicatedWrite, WriteReply
@@ -59,7 +59,15 @@ _ROW_ETAG, _ROW_ETAG_KEY = title(ROW_ETAG), environ_key(ROW_ETAG)
 class ObjectPuts:
     """Executes object PUTs. There is one instance per worker."""
 
-    def __init__(self, services: Services, deletions: ContainerDeletions, changes: ObjectChanges) -> None:
+    def __init__(
+        self,
+        services: Services,
+        deletions: ContainerDeletions,
+        changes: ObjectChanges,
+        last_check: Callable[[ObjectChange], Response | None] = lambda change: None,
+    ) -> None:
+        """last_check: Runs when a body has arrived, after the callbacks of the filters. It may refuse the write."""
+        self._last_check = last_check
         self._services = services
         self._deletions = deletions
         self._changes = changes
@@ -135,10 +143,10 @@ class ObjectPuts:
         """Writes the object after its body has been received."""
         request = change.request
         try:
-            footers = _footers(request, etag)
+            footers = upload_footers(request, etag)
         except EtagMismatch:
             return _mismatch(change.stamp)
-        refused = _before_commit(request)
+        refused = _before_commit(request) or self._last_check(change)
         if refused is not None:
             return refused
         if (later := self._changes.with_current_move(change)) is not change:
@@ -225,10 +233,10 @@ class ObjectPuts:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         etag = upload.etag
         try:
-            footers = _footers(change.request, etag)
+            footers = upload_footers(change.request, etag)
         except EtagMismatch:
             return _mismatch(change.stamp)
-        refused = _before_commit(change.request)
+        refused = _before_commit(change.request) or self._last_check(change)
         if (later := self._changes.with_current_move(change)) is not change:
             change, conditional = later, self._changes.comparison(later)
         if refused is None and isinstance(conditional, SpanningWrite):
@@ -319,7 +327,7 @@ class ObjectPuts:
         elif write.stored or write.replicas.unanswered:
             self._check_container(change, stamp)
         response = _put_response(status, etag, stamp)
-        response.headers |= replaced_upload(write)
+        response.headers |= replaced_upload(write) | replaced_stub(write)
         return response
 
     def _gives_up_id(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite) -> bool:
@@ -386,7 +394,7 @@ def _completed(request: Request, start: bytes, length: int) -> bytes:
     return bytes(body)
 
 
-def _footers(request: Request, etag: str) -> Mapping[str, str]:
+def upload_footers(request: Request, etag: str) -> Mapping[str, str]:
     """Returns the footers that a filter stores with the body.
 
     Raises EtagMismatch if the client's Etag header, quoted or not, is not the MD5 of the body.

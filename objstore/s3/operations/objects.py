@@ -6,11 +6,13 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 
+from objstore.core.bucket_replication.rules import REPLICATION
 from objstore.core.encryption import ENCRYPTION
 from objstore.core.http import ranges
 from objstore.core.http.conditional import range_applies
 from objstore.core.object_lock import LOCK
 from objstore.core.object_tags import TAGS_HEADER
+from objstore.core.replicas import REPLICA
 from objstore.core.uploads import UPLOAD_ID
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import READ_KEY
@@ -26,6 +28,7 @@ from objstore.s3.expiration import expiration_of_read, expiration_of_write
 from objstore.s3.operations import object_lock
 from objstore.s3.operations.copying import SOURCE_HEADER, copy
 from objstore.s3.operations.multipart.upload import opened
+from objstore.s3.operations.replication_status import status_header
 from objstore.s3.protocol import checksums, etags, storage_classes, tags
 from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.errors import S3Error, invalid_argument
@@ -50,7 +53,7 @@ _DATE_CONDITIONS = ("HTTP_IF_MODIFIED_SINCE", "HTTP_IF_UNMODIFIED_SINCE", "HTTP_
 
 def read(call: S3Call) -> Response:
     """Handles GetObject and HeadObject."""
-    query = version_query(call)
+    query = version_query(call) + call.past_query
     encryption.prepare_read(call)
     part = call.query.get("partNumber")
     if part is not None:
@@ -79,10 +82,14 @@ def read(call: S3Call) -> Response:
         headers["x-amz-version-id"] = inner[VERSION_ID]
     if response.status != HTTPStatus.NOT_MODIFIED:
         headers.update(expiration_of_read(call, inner))
+        if REPLICATION in call.known_sysmeta:
+            headers.update(status_header(call, inner))
     if headers.get(storage_classes.HEADER) in storage_classes.ARCHIVED:
         headers["x-amz-restore"] = 'ongoing-request="false"'
     if "x-parts-count" in inner:
         headers["x-amz-mp-parts-count"] = inner["x-parts-count"]
+    if REPLICA in inner:
+        headers["x-amz-replication-status"] = "REPLICA"
     if LOCK in inner:
         headers.update(lock_headers(inner))
     if inner.get(TAGS_HEADER) and may_read_tags(call):

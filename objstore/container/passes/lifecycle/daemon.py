@@ -5,7 +5,8 @@ has left work. The primaries of the bucket's database take turns by day. A prima
 responds with the bucket's rules, so a node that is down delays nothing, and one whose daemon does not run delays the
 removals by a day. If two nodes scan the same bucket, they only waste work.
 
-discovery.py finds the buckets, scan.py lists one, and removal.py removes what is due.
+discovery.py finds the buckets, scan.py lists one, and removal.py and transition.py apply what is due. snapshots.py
+follows the schedules of snapshots. The containers of storage classes take turns like buckets, for sweep.py.
 """
 
 from __future__ import annotations
@@ -17,21 +18,27 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from objstore.config.settings import reads
+from objstore.config.site import SiteFile
 from objstore.container.passes.lifecycle.bucket import BucketReader, LifecycleBucket, RulesNotApplied
 from objstore.container.passes.lifecycle.clock import CorrectedClock
 from objstore.container.passes.lifecycle.discovery import (
     RULES_HEADER,
+    TRASH_HEADER,
     ApplyLifecycle,
     BucketDiscovery,
     LifecycleJob,
     UnreadableContainerJob,
 )
-from objstore.container.passes.lifecycle.removal import CHANGED_SINCE, PROTECTED, LifecycleRemover
+from objstore.container.passes.lifecycle.removal import CHANGED_SINCE, PROTECTED, UNREPLICATED, LifecycleRemover
 from objstore.container.passes.lifecycle.scan import BucketScan
 from objstore.container.passes.lifecycle.settings import ContainerLifecycleSettings
+from objstore.container.passes.lifecycle.snapshots import SnapshotUpkeep
+from objstore.container.passes.lifecycle.sweep import BodySweep
 from objstore.core.lifecycle.plan import LifecycleAction, LifecyclePlanner
 from objstore.core.lifecycle.rules import DAY_S
 from objstore.core.names import quoted
+from objstore.core.snapshots import SNAPSHOTS_PREFIX
+from objstore.core.stubs import BODIES_ACCOUNT
 from objstore.core.version_names import BACKDATE_MAX_S
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.pass_ import EVERYTHING, FAILURES, Counts, PassReport, PassScope
@@ -56,7 +63,7 @@ class _LastScan(NamedTuple):
     """A finished scan without failures.
 
     started_s: The time as of which it planned.
-    has_left_work: Whether it removed versions, which can leave a delete marker to remove, or more versions.
+    has_left_work: Whether it removed or moved versions, which can leave a delete marker to remove, or more versions.
     tags_checked_s: The `tags_checked_s` for the next scan.
     all_tags_checked_s: The start of the last scan that read all tags.
     """
@@ -85,6 +92,8 @@ class ContainerLifecycle:
     name: str = "container-lifecycle"
     _running: dict[ApplyLifecycle, BucketScan] = field(default_factory=dict, init=False)
     _last: dict[ApplyLifecycle, _LastScan] = field(default_factory=dict, init=False)
+    _sweeps: dict[ApplyLifecycle, BodySweep] = field(default_factory=dict, init=False)
+    _upkeep: dict[ApplyLifecycle, SnapshotUpkeep] = field(default_factory=dict, init=False)
     _scope: PassScope = field(default=EVERYTHING, init=False)
     _discovered_s: float = field(default=0.0, init=False)
 
@@ -96,15 +105,16 @@ class ContainerLifecycle:
         for job in self.discovery.jobs(scope):
             found.add(job)
             yield job
-        for known in (self._running, self._last):
+        for known in (self._running, self._last, self._sweeps, self._upkeep):
             for job in known.copy().keys() - found:
                 known.pop(job, None)
 
     def further_jobs(self) -> Iterator[LifecycleJob]:
         """Yields the unfinished scans. While these go on, the other buckets are still checked at every interval."""
-        if self._running and self.clock.monotonic() - self._discovered_s >= self.settings.interval:
+        unfinished = [*self._running, *(job for job, sweep in self._sweeps.items() if not sweep.is_finished)]
+        if unfinished and self.clock.monotonic() - self._discovered_s >= self.settings.interval:
             return self.jobs(self._scope)
-        return iter(list(self._running))
+        return iter(unfinished)
 
     # Running jobs
 
@@ -112,9 +122,14 @@ class ContainerLifecycle:
         if isinstance(job, UnreadableContainerJob):
             _log.error("job=%s problem=%r: the container could not be read", job.key, job.reason)
             return {FAILURES: 1}
+        if job.bucket.startswith(SNAPSHOTS_PREFIX):
+            return self._maintain_snapshots(job)
         counts: Counter[str] = Counter()
         try:
-            self._advance(job, self._running.pop(job, None), counts)
+            if job.account == BODIES_ACCOUNT:
+                self._sweep(job, counts)
+            else:
+                self._advance(job, self._running.pop(job, None), counts)
         except (RulesNotApplied, ListingFailed) as error:
             _log.warning(
                 "account=%r bucket=%r problem=%r: lifecycle rules not applied", job.account, job.bucket, str(error)
@@ -125,6 +140,13 @@ class ContainerLifecycle:
     def finished(self, report: PassReport) -> Mapping[str, object]:
         """Returns no recon values. `objstore status` shows the counts."""
         return {}
+
+    def _maintain_snapshots(self, job: ApplyLifecycle) -> Counts:
+        bucket, now_s = job.bucket.removeprefix(SNAPSHOTS_PREFIX), self.now_s()
+        upkeep = self._upkeep.setdefault(job, SnapshotUpkeep(self.remover.client, job.account, bucket))
+        day, primaries = int(now_s // self.settings.day_seconds), self.discovery.ring().primaries(job.partition)
+        is_turn, until_s = primaries[day % len(primaries)].id == job.device_id, self.clock.monotonic() + JOB_S
+        return upkeep.run(now_s, day if is_turn else None, lambda: self.clock.monotonic() < until_s)
 
     def _advance(self, job: ApplyLifecycle, scan: BucketScan | None, counts: Counter[str]) -> None:
         """Runs one slice of the bucket's scan, if it needs one. Raises RulesNotApplied or ListingFailed."""
@@ -143,6 +165,17 @@ class ContainerLifecycle:
         else:
             self._running[job] = scan
 
+    def _sweep(self, job: ApplyLifecycle, counts: Counter[str]) -> None:
+        """Runs one slice of today's sweep of a container of bodies. Raises ListingFailed."""
+        day, sweep = int(self.clock.now().seconds // self.settings.day_seconds), self._sweeps.pop(job, None)
+        if sweep is None or (sweep.is_finished and sweep.day != day):
+            if not self._is_responsible(job):
+                return
+            sweep = BodySweep(self.remover.listings, job.bucket, day, self.now_s() - self.settings.reclaim_age)
+        until_s = self.clock.monotonic() + JOB_S
+        sweep.advance(lambda: self.clock.monotonic() < until_s, counts)
+        self._sweeps[job] = sweep
+
     def _is_responsible(self, job: ApplyLifecycle) -> bool:
         primaries = self.discovery.ring().primaries(job.partition)
         first = (job.partition + int(self.clock.now().seconds // DAY_S)) % len(primaries)
@@ -152,18 +185,22 @@ class ContainerLifecycle:
             return False
         path = quoted(f"/{job.partition}/{job.account}/{job.bucket}")
         replies = (self.peers.request(node, "HEAD", path) for node in order[:position])
-        return not any(isinstance(each, Reply) and each.headers.get(RULES_HEADER) for each in replies)
+        if job.account == BODIES_ACCOUNT:
+            return not any(isinstance(each, Reply) and each.is_success for each in replies)
+        return not any(
+            isinstance(each, Reply) and any(map(each.headers.get, (RULES_HEADER, TRASH_HEADER))) for each in replies
+        )
 
     def _new_scan(self, job: ApplyLifecycle, bucket: LifecycleBucket) -> BucketScan | None:
         """Returns a scan from the beginning, or None if today's scan has left nothing to do."""
         day_s, now_s = self.settings.day_seconds, self.now_s()
-        last = self._last.get(job)
+        last, planner = self._last.get(job), LifecyclePlanner(now_s, day_s, bucket.rules.transition_minimum)
         if last is None or last.bucket != bucket or not 0 <= now_s - last.all_tags_checked_s < RECHECK_DAYS * day_s:
             self._last.pop(job, None)
-            return BucketScan(bucket, LifecyclePlanner(now_s, day_s), self.remover)
+            return BucketScan(bucket, planner, self.remover)
         if now_s // day_s == last.started_s // day_s and not last.has_left_work:
             return None
-        return BucketScan(bucket, LifecyclePlanner(now_s, day_s), self.remover, last.tags_checked_s)
+        return BucketScan(bucket, planner, self.remover, last.tags_checked_s)
 
     def _record(self, job: ApplyLifecycle, scan: BucketScan) -> None:
         counts, started_s, last = scan.counts, scan.planner.now_s, self._last.get(job)
@@ -171,10 +208,10 @@ class ContainerLifecycle:
             if last is not None:
                 self._last[job] = last._replace(has_left_work=True)
             return
-        has_left_work = counts[LifecycleAction.REMOVE_VERSION.value] > 0
+        has_left_work = counts[LifecycleAction.REMOVE_VERSION.value] > 0 or counts[LifecycleAction.TRANSITION.value] > 0
         # A listing row can arrive late, so the next scan reads the tags of the last day's changes again.
         checked_s = started_s - self.settings.day_seconds
-        if counts[CHANGED_SINCE] or counts[PROTECTED] or has_left_work:
+        if counts[CHANGED_SINCE] or counts[PROTECTED] or counts[UNREPLICATED] or has_left_work:
             checked_s = last.tags_checked_s if last is not None else 0.0
         all_checked_s = last.all_tags_checked_s if last is not None else started_s
         self._last[job] = _LastScan(scan.bucket, started_s, has_left_work, checked_s, all_checked_s)
@@ -200,6 +237,7 @@ def factory(context: DaemonContext[ContainerLifecycleSettings]) -> ContainerLife
         BucketReader(peers, lambda: ring.current),
         corrected,
         min(BACKDATE_MAX_S, settings.reclaim_age / 4),
+        SiteFile(context.cluster.swift_dir),
     )
 
     discovery = BucketDiscovery(context.devices, lambda: ring.current, local_addresses(ip), port, clock)

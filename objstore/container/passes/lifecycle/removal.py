@@ -5,7 +5,8 @@ The condition reads from quorums, and requires that
 
 - the bucket still has the rules and the versioning state that the scan used,
 - the object or version has exactly the timestamp of its listing row, so it was neither replaced nor retagged,
-- its tags match a rule that is due, and
+- its tags match a rule that is due,
+- it is not waiting to be replicated, and
 - a noncurrent version is still noncurrent, and the newer versions that make it due still exist.
 
 The tombstone of a current object is backdated. An upload has the timestamp of its start, so one that is still in
@@ -24,16 +25,22 @@ from itertools import islice
 from objstore.authz.operation import S3Request
 from objstore.authz.removal import REMOVAL_HEADER
 from objstore.authz.request_parser import VERSION_PARAMETER
+from objstore.config.site import SiteFile
 from objstore.container.passes.lifecycle.bucket import BucketReader, LifecycleBucket, RulesNotApplied
 from objstore.container.passes.lifecycle.listing import linked_version, listed_versions
+from objstore.core.bucket_replication.rules import BucketChange, ChangeKind, ReplicationRules
+from objstore.core.bucket_replication.status import FAILED, PENDING
 from objstore.core.lifecycle.plan import DueRemoval, LifecycleAction, ListedCurrent, ListedVersion
 from objstore.core.lifecycle.rules import LifecycleRule
 from objstore.core.names import RESERVED
 from objstore.core.object_tags import stored_tags
+from objstore.core.replicas import REPLICA
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import (
     BACKDATE_MAX_S,
+    EXPIRED_PARAMETER,
     LINK_TARGET,
+    NULL,
     version_name,
     versions_container,
 )
@@ -46,11 +53,13 @@ from objstore.http.wsgi.response import Response
 from objstore.object_layer.errors import StoreUnavailable
 from objstore.object_layer.order import Expiring
 from objstore.object_layer.service import ObjectService, uploads_for_daemon
+from objstore.replication.buckets.service import replication_of
+from objstore.replication.buckets.state import ReplicationUnavailable
 from objstore.runtime.clock import Clock
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED, WRITTEN
 
-CHANGED_SINCE, OTHER_TAGS, PROTECTED = "changed", "other_tags", "protected"
+CHANGED_SINCE, OTHER_TAGS, PROTECTED, UNREPLICATED = "changed", "other_tags", "protected", "unreplicated"
 """The counters of the candidates that were kept."""
 _ENCRYPTED = "x-object-sysmeta-crypto-body-meta"
 _log = logging.getLogger("objstore.container-lifecycle")
@@ -58,7 +67,7 @@ _log = logging.getLogger("objstore.container-lifecycle")
 Headers = Mapping[str, str]
 
 
-class _Kept(Exception):
+class CandidateKept(Exception):
     """The candidate must not be removed. `counter` names the reason."""
 
     def __init__(self, counter: str = CHANGED_SINCE) -> None:
@@ -74,6 +83,7 @@ class LifecycleRemover:
     listings: The bare proxy.
     backdate_s: The most by which a tombstone is backdated. It must be well below the time for which tombstones are
     kept, because a replica that is down has to receive the tombstone before it is reclaimed.
+    site: The pairing with a second site. A standby removes nothing, because the active site's removals follow.
     """
 
     client: InternalClient
@@ -81,6 +91,7 @@ class LifecycleRemover:
     buckets: BucketReader
     clock: Clock
     backdate_s: float = BACKDATE_MAX_S
+    site: SiteFile | None = None
 
     def read_bucket(self, account: str, name: str, partition: int) -> LifecycleBucket | None:
         """Returns the bucket if it has enabled rules. Raises RulesNotApplied."""
@@ -88,9 +99,11 @@ class LifecycleRemover:
 
     def remove(self, bucket: LifecycleBucket, due: DueRemoval) -> str:
         """Removes a candidate if it is still due, and returns the name of the counter for the outcome."""
+        if self.site is not None and self.site.current().refuses_writes:
+            return PROTECTED
         try:
-            return self._remove(_Verification(self, bucket, due))
-        except _Kept as kept:
+            return self._remove(CandidateCheck(self, bucket, due))
+        except CandidateKept as kept:
             return kept.counter
         except (RulesNotApplied, ListingFailed) as error:
             return _failed(bucket, due.key, str(error))
@@ -109,17 +122,22 @@ class LifecycleRemover:
             return _failed(bucket, key, str(error))
         return _removed(bucket, key, upload, rule, LifecycleAction.ABORT_UPLOAD)
 
-    def _remove(self, verification: _Verification) -> str:
+    def _remove(self, verification: CandidateCheck) -> str:
         bucket, due = verification.bucket, verification.due
         # Verify before the DELETE too, because the object service stores a delete marker before the condition runs.
         rule = verification.rule()
         version_id = due.version.id if due.version is not None else ""
-        order = None
+        # Replication recognizes these removals by a mark in their tombstones.
+        is_marked = verification.replication() is not None
+        order = (
+            Expiring(Timestamp(due.version.changed + 1), 0.0, self.clock, True) if is_marked and due.version else None
+        )
         if due.action is LifecycleAction.EXPIRE:
             if bucket.has_versions:
                 verification.check_bucket()
                 self._check_keys(verification)
-            order, version_id = Expiring(timestamp_in(verification.entry, CHANGED), self.backdate_s, self.clock), ""
+            order = Expiring(timestamp_in(verification.entry, CHANGED), self.backdate_s, self.clock, is_marked)
+            version_id = ""
         facts = {
             keys.OBJECT_CALL: partial(ObjectService.expire, order=order),
             keys.CONDITION: verification.refusal,
@@ -136,7 +154,7 @@ class LifecycleRemover:
             return CHANGED_SINCE
         return _failed(bucket, due.key, f"the DELETE got status {response.status}")
 
-    def _check_keys(self, verification: _Verification) -> None:
+    def _check_keys(self, verification: CandidateCheck) -> None:
         """Raises RulesNotApplied if an encrypted object has to be copied to a version and cannot be decrypted."""
         bucket = verification.bucket
         if bucket.is_versioning_enabled and _ENCRYPTED in verification.entry:
@@ -149,13 +167,17 @@ class LifecycleRemover:
                 )
 
 
-class _Verification:
-    """The condition of one removal. `entry` holds the headers under the key itself, as they were last read."""
+class CandidateCheck:
+    """The condition of one removal or transition.
+
+    entry, stored: The headers under the key itself and those of the candidate, as they were last read.
+    """
 
     def __init__(self, remover: LifecycleRemover, bucket: LifecycleBucket, due: DueRemoval) -> None:
         self.bucket = bucket
         self.due = due
         self.entry: Headers = {}
+        self.stored: Headers = {}
         self._remover = remover
         self.environ = remover.client.services()
 
@@ -164,39 +186,65 @@ class _Verification:
         try:
             self.rule()
             self.check_bucket()
-        except _Kept:
+        except CandidateKept:
             return Response(HTTPStatus.PRECONDITION_FAILED)
         except (RulesNotApplied, ListingFailed):
             return Response(HTTPStatus.SERVICE_UNAVAILABLE)
         return None
 
     def check_bucket(self) -> None:
-        """Raises _Kept if the bucket's settings have changed since the scan began. Raises RulesNotApplied."""
+        """Raises CandidateKept if the bucket's settings have changed since the scan began. Raises RulesNotApplied."""
         bucket = self.bucket
         if self._remover.buckets.read(self.environ, bucket.account, bucket.name, bucket.partition) != bucket:
-            raise _Kept
+            raise CandidateKept
 
     def rule(self) -> LifecycleRule:
-        """Returns the rule that removes the candidate. Raises _Kept, RulesNotApplied or ListingFailed."""
+        """Returns the rule that removes the candidate. Raises CandidateKept, RulesNotApplied or ListingFailed."""
         due = self.due
         self.entry = stored = self._read(self.bucket.name, due.key)
         current = self._current()
         if due.version is not None:
             stored = self._read_version(due.version)
             if timestamp_in(stored, CHANGED).ticks != due.version.changed:
-                raise _Kept
-        if due.successor is None and current != (due.current and due.current._replace(size_bytes=0)):
-            raise _Kept
+                raise CandidateKept
+        if due.successor is None and current != (
+            due.current and ListedCurrent(due.current.changed, 0, due.current.version_id)
+        ):
+            raise CandidateKept
+        self.stored = stored
         rule = due.deciding_rule(dict(stored_tags(stored.get)))
         if rule is None:
-            raise _Kept(OTHER_TAGS)
+            raise CandidateKept(OTHER_TAGS)
+        self._check_replicated(stored)
         if due.action is LifecycleAction.REMOVE_VERSION:
             self._check_noncurrent(current, rule)
         elif due.action is LifecycleAction.REMOVE_MARKER:
             listed = listed_versions(self._remover.listings, self.bucket, due.key + RESERVED, is_newest=True)
             if [version for _, version in islice(listed, 2)] != [due.version]:
-                raise _Kept
+                raise CandidateKept
         return rule
+
+    def replication(self) -> ReplicationRules | None:
+        """Returns the bucket's replication rules. Raises RulesNotApplied."""
+        try:
+            return replication_of(self.environ).read_bucket(self.bucket.account, self.bucket.name)[0]
+        except ReplicationUnavailable as error:
+            raise RulesNotApplied(str(error)) from None
+
+    def _check_replicated(self, stored: Headers) -> None:
+        """Raises CandidateKept while a destination still needs the candidate, which has these headers."""
+        bucket, due, rules = self.bucket, self.due, self.replication()
+        if rules is None or EXPIRED_PARAMETER in stored.get("content-type", ""):
+            return
+        version_id = due.version.id if due.version is not None else NULL
+        kind = ChangeKind.MARKER if due.version is not None and due.version.is_marker else ChangeKind.VERSION
+        at_s, tags = timestamp_in(stored, WRITTEN).seconds, dict(stored_tags(stored.get))
+        change, changed = BucketChange(kind, due.key, at_s, tags, REPLICA in stored), timestamp_in(stored, CHANGED)
+        status = replication_of(self.environ).version_status(
+            bucket.account, bucket.name, rules, change, version_id, changed
+        )
+        if status in (PENDING, FAILED):
+            raise CandidateKept(UNREPLICATED)
 
     def _current(self) -> ListedCurrent | None:
         """Returns the entry under the key as a listing would show it, without its size."""
@@ -213,19 +261,19 @@ class _Verification:
         assert due.version is not None
         linked = current.version_id if current is not None else None
         if current is not None and linked is None and due.version.written >= timestamp_in(self.entry, WRITTEN).ticks:
-            raise _Kept  # This may be the copy of an unversioned object that a client is replacing.
+            raise CandidateKept  # This may be the copy of an unversioned object that a client is replacing.
         kept = due.newer[: rule.kept_versions or 0]
         if any(version.id == linked for version in (due.version, *kept)):
-            raise _Kept
+            raise CandidateKept
         for version in {*kept, *([due.successor] if due.successor is not None else [])}:
             self._read_version(version)
 
     def _read_version(self, version: ListedVersion) -> Headers:
-        """Returns the headers of a version. Raises _Kept if it is gone."""
+        """Returns the headers of a version. Raises CandidateKept if it is gone."""
         name = version_name(self.due.key, Timestamp(version.written))
         headers = self._read(versions_container(self.bucket.name), name)
         if not headers:
-            raise _Kept
+            raise CandidateKept
         return headers
 
     def _read(self, container: str, name: str) -> Headers:

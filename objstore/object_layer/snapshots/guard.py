@@ -1,0 +1,51 @@
+"""The step that precedes every PUT and DELETE in a bucket with snapshots.
+
+The proxy calls it for each single write, so it also binds the daemons whose pipelines have no object layer.
+"""
+
+from __future__ import annotations
+
+from functools import lru_cache
+
+from objstore.authz.request_parser import visible_container
+from objstore.authz.snapshot_checks import plain_refusal
+from objstore.core.info import ContainerInfo
+from objstore.core.names import ClientPath
+from objstore.core.snapshots import catalog_of, is_plain_state
+from objstore.core.version_names import parse_version_name
+from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.response import Response
+from objstore.object_layer.errors import OperationRefused
+from objstore.object_layer.snapshots.pins import pin
+from objstore.object_layer.store import ObjectStore
+from objstore.runtime import green
+from objstore.wire.consistency.lease import LEASE_S
+
+
+class SnapshotGuard:
+    """The guard of one worker. `info` is that of the container in `name`, which has snapshots."""
+
+    def __init__(self, store: ObjectStore) -> None:
+        self._store = store
+        self._first_seen_s = lru_cache(maxsize=1024)(lambda *snapshot: store.clock.monotonic())
+
+    def before_change(self, environ: Environ, name: ClientPath, info: ContainerInfo) -> Response | None:
+        """Pins the key before a PUT or DELETE of it, or a DELETE of one of its versions. Returns a refusal or None."""
+        key, catalog = name, catalog_of(info.sysmeta)
+        if (bucket := visible_container(name.container or "")) != name.container:
+            version = parse_version_name(name.obj or "")
+            if version is None or environ["REQUEST_METHOD"] == "PUT":
+                return None
+            key = name._replace(container=bucket, obj=version[0])
+        latest = catalog.snapshots[-1]
+        if not latest.is_ready:
+            # Another proxy could otherwise put a write that follows this one into the snapshot.
+            known_s = self._first_seen_s(name.account, bucket, latest) + LEASE_S
+            green.sleep(max(0.0, known_s - self._store.clock.monotonic()))
+        try:
+            pins = pin(self._store, environ, key, catalog, latest.epoch)
+        except OperationRefused as refused:
+            return refused.response
+        if key is name and any(is_plain_state(state) for _, state in pins.pins):
+            return plain_refusal(environ, (name.account or "", bucket, name.obj or ""), info, unless_copied=True)
+        return None

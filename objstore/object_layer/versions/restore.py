@@ -1,0 +1,154 @@
+"""Restores a version by adding it again as the newest one.
+
+Unlike a link that is moved back, a new version leaves the history of its key as it was. It shares the old version's
+body (sharing.py), or the parts of its manifest (object_layer/parts.py).
+
+The functions raise OperationRefused.
+"""
+
+from __future__ import annotations
+
+from contextlib import closing
+from dataclasses import dataclass
+
+from objstore.core.http.headers import environ_key
+from objstore.core.names import ClientPath
+from objstore.core.object_lock import LOCK_KEY, check_lockable
+from objstore.core.row_etag import joined, split
+from objstore.core.timestamp import Timestamp
+from objstore.core.undo import BODY_OF_PARAMETER, IF_LATEST, NO_VERSION, RESTORED_PARAMETER
+from objstore.core.version_names import NULL, NULL_MARK, NULL_WRITTEN, VERSION_ID, is_deleted
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.hooks import BeforeCommit
+from objstore.http.wsgi.query import parameter
+from objstore.http.wsgi.response import Response, page
+from objstore.http.wsgi.subrequest import BytesInput, SubResponse
+from objstore.object_layer.contents import ExactCopy
+from objstore.object_layer.errors import OperationRefused, StoreUnavailable
+from objstore.object_layer.links import OVERRIDE_ETAG
+from objstore.object_layer.order import Committing
+from objstore.object_layer.request import ObjectRequest, is_enabled, version_of
+from objstore.object_layer.shared_bodies import BODY_OF, OF_BODY, SHOWN_BODY_OF
+from objstore.object_layer.store import Applied, InDoubt, Refused, WriteResult
+from objstore.object_layer.versions import sharing
+from objstore.object_layer.versions.commit import commit, new_id, roll_back
+from objstore.object_layer.versions.key import KeyVersions
+from objstore.object_layer.versions.listing import VERSION_PARAMETERS
+from objstore.wire.object_read import CHANGED
+
+_REFERENCES = ("x-static-large-object", "x-object-manifest")
+_ROW_KEY = environ_key(OVERRIDE_ETAG)
+_CHANGED_SINCE = "The object has changed since the restore was planned."
+
+
+def parameter_problem(request: ObjectRequest) -> str:
+    """Returns why a PUT or DELETE cannot have its parameters RESTORE or IF_LATEST, or ''."""
+    if not request.adds_again and parameter(request.environ, IF_LATEST) is None:
+        return ""
+    is_put = request.environ["REQUEST_METHOD"] == "PUT"
+    if not is_put == request.adds_again == bool(request.version_id):
+        return "A restore is a PUT with restore and version-id, or a DELETE with neither."
+    return "" if is_enabled(request.info) else "A restore needs versioning to be enabled, so that it can be undone."
+
+
+def with_latest_condition(key: KeyVersions, request: ObjectRequest) -> None:
+    """Gives an authorized write the condition of its parameter IF_LATEST, and refuses it if that fails already."""
+    expected = parameter(request.environ, IF_LATEST)
+    if expected is None:
+        return
+    seen = key.current()
+    if seen.is_there:
+        latest = seen.version.normal if seen.version is not None else NULL
+    else:
+        latest = row.at.normal if (row := key.newest()) is not None else NO_VERSION
+    if latest != expected:
+        raise OperationRefused(page(HTTPStatus.PRECONDITION_FAILED, _CHANGED_SINCE))
+    others: BeforeCommit = request.environ.get(keys.CONDITION) or (lambda: None)
+
+    def refusal() -> Response | None:
+        try:
+            return others() if key.current() == seen else page(HTTPStatus.PRECONDITION_FAILED, _CHANGED_SINCE)
+        except OperationRefused as refused:
+            return refused.response
+
+    request.environ[keys.CONDITION] = refusal
+
+
+def add_again(key: KeyVersions, request: ObjectRequest, source: Timestamp) -> SubResponse:
+    """Executes the PUT of a client who may write the key and read the version `source`."""
+    with_latest_condition(key, request)
+
+    def link(at: Timestamp) -> WriteResult:
+        if (version := key.stored(at)) is None:
+            raise StoreUnavailable("The version was deleted before it became current.")
+        return key.link(version, Committing(at, is_conditional=keys.CONDITION in key.environ))
+
+    first = _store(key, source, new_id(key, key.current())[1])
+    at, linked = commit(key, first, link, lambda _, later: _store(key, source, later))
+    if isinstance(linked, InDoubt):
+        return linked.response
+    headers = {"last-modified": at.http_date, CHANGED: at.internal, VERSION_ID: at.normal}
+    return request.respond(Response(HTTPStatus.CREATED, headers))
+
+
+def _store(key: KeyVersions, source: Timestamp, wanted: Timestamp) -> Timestamp:
+    """Stores the content of a version under a new id, and returns that."""
+    store, environ = key.store, key.environ
+    is_there, headers, response = store.open(environ, version_of(key.path, source))
+    with closing(response):
+        if not is_there or is_deleted(headers.get("content-type", "")):
+            raise OperationRefused(page(HTTPStatus.NOT_FOUND, "The specified version does not exist."))
+        if LOCK_KEY in environ:
+            check_lockable(headers.get)
+        has_body = headers.get("content-length") != "0" and not any(name in headers for name in _REFERENCES)
+        is_shared = has_body and sharing.may_share(store, environ, key.path)
+        holder = Timestamp.parse(headers.get(SHOWN_BODY_OF, source.normal)) if is_shared else source
+        content = _Restored(response, source, holder if is_shared else None)
+        at, result = store.add_version(environ, key.path, content, max(wanted, Timestamp(source.ticks + 1)))
+    if not isinstance(result, Applied):
+        raise result.as_error() if isinstance(result, Refused) else StoreUnavailable("The version was not stored.")
+    is_kept = False
+    try:
+        # The deletion of a manifest looks for other users of its parts afterwards, so a read is enough for that.
+        name = version_of(key.path, holder)
+        is_kept = sharing.confirm_holder(store, environ, name) if is_shared else store.head(environ, name).is_there
+    finally:
+        if not is_kept:
+            roll_back(key, at)
+    if not is_kept:
+        raise StoreUnavailable("The version was changed while it was being restored.")
+    return at
+
+
+@dataclass(frozen=True, slots=True)
+class _Restored:
+    """The version `source` as a new one. It has the request's lock, and the body of `holder` if that is given."""
+
+    found: SubResponse
+    source: Timestamp
+    holder: Timestamp | None
+
+    @property
+    def is_repeatable(self) -> bool:
+        return self.holder is not None
+
+    def request(self, environ: Environ, name: ClientPath) -> Environ:
+        put = ExactCopy(self.found, expires=False).request(environ, name)
+        for key in (LOCK_KEY, environ_key(NULL_MARK), environ_key(NULL_WRITTEN)):
+            put.pop(key, None)
+        if LOCK_KEY in environ:
+            put[LOCK_KEY] = environ[LOCK_KEY]
+        etag, parameters = split(put.get(_ROW_KEY, ""))
+        etag = etag or put["HTTP_ETAG"]
+        parameters = {name: value for name, value in parameters.items() if name not in VERSION_PARAMETERS}
+        parameters[RESTORED_PARAMETER] = self.source.normal
+        if self.holder is not None:
+            for key in ("HTTP_ETAG", *map(environ_key, OF_BODY)):
+                put.pop(key, None)
+            parameters[BODY_OF_PARAMETER] = put[environ_key(BODY_OF)] = self.holder.normal
+            put[keys.CONTENT_TYPE_PARAMETERS] = f";swift_bytes={put['CONTENT_LENGTH']}"
+            put |= {"CONTENT_LENGTH": "0", "wsgi.input": BytesInput()}
+        put[_ROW_KEY] = joined(etag, parameters)
+        return put
