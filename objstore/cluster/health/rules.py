@@ -268,6 +268,11 @@ def health_problems(facts: ClusterSnapshot, now_s: float) -> list[HealthProblem]
     return sorted(found, key=lambda reason: reason.severity is not ClusterHealth.DATA_AT_RISK)
 
 
+def site_problem(text: str) -> HealthProblem:
+    """The text may contain the name of a bucket or an object."""
+    return _degraded("site", "", f"second site: {(text if text.isprintable() else repr(text)[1:-1])[:500]}")
+
+
 def config_problem(node: str, text: str) -> HealthProblem:
     """Returns the problem for a message of cluster/configuration/agreement.py."""
     return _degraded("unconfirmed" if UNCONFIRMED in text else "config", node, text)

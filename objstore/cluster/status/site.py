@@ -7,7 +7,7 @@ import time
 from typing import Any
 
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.health.rules import ClusterHealth, HealthProblem
+from objstore.cluster.health.rules import HealthProblem, site_problem
 from objstore.config.site import SiteFile
 
 SUMMARY_FILE = "site.json"
@@ -30,6 +30,4 @@ def site_summary(directory: ClusterDirectory) -> dict[str, Any] | None:
 
 
 def site_problems(summary: dict[str, Any] | None) -> list[HealthProblem]:
-    texts = summary["problems"][:_PROBLEMS_MAX] if summary else []
-    shown = (text if text.isprintable() else repr(text)[1:-1] for text in texts)
-    return [HealthProblem(ClusterHealth.DEGRADED, "site", "", f"second site: {text[:500]}") for text in shown]
+    return [site_problem(text) for text in summary["problems"][:_PROBLEMS_MAX]] if summary else []
