@@ -24,6 +24,12 @@ COMMAND = "python -m tests.support.reference"
 _SERVERS = ("proxy", "object", "container", "account")
 _SHARED_BY_MIN = 4
 """An option that this many commands have, with the same description, is described only once."""
+_GROUPS = {
+    "[CLIENT-OPTIONS]": "[--cluster] [--auth] [--user] [--key] [--account] [--cacert] [--insecure]",
+    "[CONSOLE-OPTIONS]": "[--as] [--cacert] [--insecure]",
+}
+"""Options that many commands have together, by the word that stands for them."""
+_JSON = "print the result as JSON"
 _SHORT_VALUE = re.compile(r"[^`]{1,30}")
 
 
@@ -38,12 +44,13 @@ def _page(paragraphs):
 
 def _commands():
     yield "# Commands"
-    yield f"`{COMMAND}` generates this page. The `--help` of each command adds examples and exit codes."
+    yield f"`{COMMAND}` generates this page. The `--help` of each command adds details, examples and exit codes."
     parsers = [_parser(cli.main, *name.split()) for name in [*cli.COMMANDS, *cli._SUBCOMMANDS]]
     uses = Counter(line for parser in parsers for line in _described(parser))
     shared = [line for line, count in uses.items() if count >= _SHARED_BY_MIN]
     yield "## Shared options"
     yield "\n".join(shared)
+    yield " ".join(f"`{word}` stands for `{options}`." for word, options in _GROUPS.items())
     described = set(shared)
     for parser in parsers:
         options = _described(parser)
@@ -97,18 +104,22 @@ def _parser(main, *argv):
 def _described(parser):
     """Returns the options of a command, by the list item that describes each."""
     options = [action for action in parser._actions if action.option_strings and action.dest != "help"]
-    return {
-        f"- `{_flag(action)}`: {_escaped((action.help or '') % vars(action))}": action
-        for action in options
-        if action.help != argparse.SUPPRESS
-    }
+    return {f"- `{_flag(action)}`: {_help(action)}": action for action in options if action.help != argparse.SUPPRESS}
+
+
+def _help(action):
+    text = (action.help or "") % vars(action)
+    return _JSON if action.dest == "json" and "print" in text else _escaped(text)
 
 
 def _usage(parser, options):
     """Returns the command with its operands, and the names of the options that are described elsewhere."""
     operands = [_operand(action) for action in parser._actions if not action.option_strings]
     lines = [f"    {parser.prog}"]
-    for word in [*operands, *(f"[{_name(action)}]" for action in options)]:
+    names = " ".join(f"[{_name(action)}]" for action in options)
+    for word, group in _GROUPS.items():
+        names = names.replace(group, word)
+    for word in [*operands, *names.split()]:
         if len(lines[-1]) + len(word) >= 120:
             lines.append(" " * 7)
         lines[-1] += f" {word}"
