@@ -19,7 +19,6 @@ from objstore.core.bucket_replication.rules import Destination, ReplicationRule
 
 EXAMPLE = """\
 example:
-  export OBJSTORE_TARGET_ACCESS_KEY=copier OBJSTORE_TARGET_SECRET_KEY_FILE=secret.txt
   objstore replicate add photos https://backup.example.com:9000/photos     as an operator
   objstore replicate add photos backup/photos --prefix 2030/ --id recent   to a target that the operator has added
   objstore replicate status photos
@@ -27,6 +26,7 @@ example:
   objstore replicate remove photos --id recent
   objstore replicate target --help
 
+A store's key is read from OBJSTORE_TARGET_ACCESS_KEY and OBJSTORE_TARGET_SECRET_KEY, or their _FILE forms.
 Exit codes: 0 success; 1 failure, a problem in the status, or objects that are missing at a destination.
 """
 POLL_S = 0.5

@@ -21,13 +21,12 @@ from objstore.core.sizes import describe_size, parse_size
 
 EXAMPLE = """\
 example:
-  export OBJSTORE_TARGET_ACCESS_KEY=copier OBJSTORE_TARGET_SECRET_KEY_FILE=secret.txt
   objstore replicate target add backup https://backup.example.com:9000 --bandwidth 50M
   objstore replicate target add cloud aws:archive --allow AUTH_photos
   objstore replicate target set backup mc:backup       renew the credentials
   objstore replicate target list
 
-STORE and its variables are those of objstore import, with TARGET in place of SOURCE.
+STORE and its variables are those of objstore import, with TARGET for SOURCE, as in OBJSTORE_TARGET_SECRET_KEY.
 The accounts of a target can write wherever its credentials can. By default, only the login's account may use it.
 Only an operator may manage targets. With --cluster and without --user, the command logs in as one.
 """
