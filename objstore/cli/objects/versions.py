@@ -10,8 +10,6 @@ from objstore.cli.objects.remote import format_size, not_found_message, place, p
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.location import RemoteLocation
-from objstore.client.transfer.object_info import container_headers
-from objstore.core.undo import RESTORE
 
 EXAMPLE = """\
 example:
@@ -39,10 +37,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 def _versions(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
     where: RemoteLocation = arguments.place
     if arguments.restore is not None:
-        # While versioning is suspended, no version can be added, so the link is moved instead.
-        state = (container_headers(account, where.container, where.name) or {}).get("x-versions-enabled", "")
-        as_new = {} if state.lower() == "false" else {RESTORE: ""}
-        account.put(where.path, query={"version-id": arguments.restore, **as_new})
+        account.put(where.path, query={"version-id": arguments.restore})
     found = account.versions(where.container, where.name)
     if not found:
         raise CommandError(not_found_message(where), code=FAILED)

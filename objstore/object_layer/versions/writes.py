@@ -19,6 +19,7 @@ from itertools import takewhile
 from objstore.authz.check import denial, side_effect_denial
 from objstore.authz.original_time import ORIGINAL_TIME_KEY
 from objstore.authz.request_parser import sets_expiry
+from objstore.core.bucket_replication.rules import REPLICATION
 from objstore.core.errors import BadRequest
 from objstore.core.lifecycle.rules import STORED as LIFECYCLE
 from objstore.core.timestamp import Timestamp
@@ -111,7 +112,8 @@ def _restore(key: KeyVersions, request: ObjectRequest) -> SubResponse:
     request.authorize()
     # Every reader of the object will see the version's content, so the client must be allowed to read it.
     _check_side_effect({**at_version(environ, key.path, at), "REQUEST_METHOD": "GET"}, request.info.read_acl)
-    if request.adds_again:
+    # A link that is moved does not travel, so a replicated bucket gets a new version.
+    if request.adds_again or (REPLICATION in request.info.sysmeta and is_enabled(request.info)):
         return add_again(key, request, at)
     version = key.stored(at)
     if version is None or version.is_marker:
