@@ -87,9 +87,13 @@ def test_a_deletion_outlasts_an_outage_that_is_longer_than_reclaim_age(tmp_path)
                 found |= {name for (name,) in connection.execute("SELECT name FROM object WHERE deleted")}
         return found
 
-    def latest_pass_s():
-        known = recon.read(recon.recon_file(pair.source.directory.cache("n1"), "container"))
-        return max(known.get(recon.REPLICATED_UNTIL, {}).get("containers", {}).get("d1", [0]))
+    def reported(key):
+        return recon.read(recon.recon_file(pair.source.directory.cache("n1"), "container")).get(key)
+
+    def restart(ahead_s):
+        pair.source.stop()
+        pair.source.within = tuple(with_clock(ahead_s)) if ahead_s else ()
+        pair.source.start()
 
     with pair:
         source, s3 = pair.source, pair.s3(pair.source)
@@ -109,17 +113,17 @@ def test_a_deletion_outlasts_an_outage_that_is_longer_than_reclaim_age(tmp_path)
             Request(f"http://{server.ip}:{server.port}/metrics", None, token)
         ) as page:
             assert b'pending_operations{target="second"} 1' in page.read()
-        # The reclaim horizon advances after two passes that are an hour apart.
-        for ahead_s in (8 * DAY_S, 8 * DAY_S + 7200):
-            source.stop()
-            source.within = tuple(with_clock(ahead_s))
-            source.start()
-            until(lambda: latest_pass_s() > time.time() + ahead_s - 3600, "a pass ends", PATIENCE_S, 0.5)  # noqa: B023
+        # The reclaim horizon advances after two passes that are an hour apart, and databases are visited once a day.
+        until(lambda: reported(recon.REPLICATED_UNTIL), "the first pass", PATIENCE_S, 0.5)
+        aged_s = time.time() + 7 * DAY_S
+        restart(8 * DAY_S)
+        until(lambda: max(reported(recon.REPLICATED_UNTIL)["containers"]["d1"]) > aged_s, "a pass", PATIENCE_S, 0.5)
+        restart(8 * DAY_S + 7200)
+        until(lambda: (reported(recon.RECLAIM_HORIZON) or 0) > aged_s, "the horizon advances", PATIENCE_S, 0.5)
+        restart(10 * DAY_S)
         until(lambda: "control" not in deleted_rows(), "a bucket without rules reclaims its row", PATIENCE_S, 1)
         assert "deleted" in deleted_rows()
-        source.stop()
-        source.within = ()
-        source.start()
+        restart(0)
         pair.target.start()
         until(lambda: listed_keys(pair.s3(pair.target), "box") == ["kept"], "the deletion arrives", PATIENCE_S, 1)
 
