@@ -83,7 +83,7 @@ class Transport(Protocol):
     def close(self) -> None: ...
 
 
-class _BlockingResponse:
+class BlockingResponse:
     """See StreamingResponse."""
 
     def __init__(
@@ -138,7 +138,7 @@ def exchange(connections: Connections, question: ApiRequest, body: ReplayableBod
             if body is None or connection.sock is None:
                 raise
             is_cut = True
-        return _BlockingResponse(connection, connections, is_last=is_cut)
+        return BlockingResponse(connection, connections, is_last=is_cut)
     except BaseException as error:
         connections.drop(connection)
         if isinstance(error, ValueError) and not isinstance(error, OSError):

@@ -801,7 +801,7 @@ NAMES: dict[str, dict[str, str]] = {
     "objstore.client.account": {"Row": "ListingEntry"},
     "objstore.client.connections": {"Trust": "TlsTrust"},
     "objstore.client.errors": {"Refused": "RequestRefused"},
-    "objstore.client.exchange": {"Body": "ReplayableBody", "Bytes": "BytesBody", "Reading": "StreamingResponse"},
+    "objstore.client.exchange": {"Body": "ReplayableBody", "Bytes": "BytesBody", "Reading": "BlockingResponse"},
     "objstore.client.location": {"Place": "RemoteLocation"},
     "objstore.client.login": {
         "Answer": "ApiResponse",

@@ -65,7 +65,11 @@ _SHOWN_AFTER_POST = tuple(
 
 class ObjectWrites:
     def __init__(
-        self, services: Services, infos: InfoCache, deletions: ContainerDeletions, snapshots: SnapshotGuard
+        self,
+        services: Services,
+        infos: InfoCache,
+        deletions: ContainerDeletions,
+        snapshots: SnapshotGuard | None = None,
     ) -> None:
         self._services = services
         self._infos = infos
@@ -128,6 +132,8 @@ class ObjectWrites:
             return None  # The daemon only moves the object to that policy.
         if change.request.method == "POST":
             return post_refusal(environ, change.names, info)
+        if self._snapshots is None:
+            return failure(HTTPStatus.NOT_IMPLEMENTED)
         return self._snapshots.before_change(environ, ClientPath("v1", *change.names), info)
 
     def _where_stored(self, change: ObjectChange, execute: Callable[[ObjectChange], Response]) -> Response:

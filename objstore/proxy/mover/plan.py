@@ -65,7 +65,7 @@ class MovePlan:
 
 
 def plan_move(
-    infos: InfoCache, environ: Environ, account: str, state: BucketState, target: Policy, bucket: str
+    infos: InfoCache, environ: Environ, account: str, state: BucketState, target: Policy, bucket: str = ""
 ) -> MovePlan:
     services, info = infos.services, state.own.info
     policies = services.cluster.policies
@@ -84,7 +84,7 @@ def plan_move(
     survey = DriveSurvey(services.caller, {name: _ring_survey(place) for name, place in places.items()})
     survey.run()
     placements = [_placement(each, survey.rings[each.ring_name]) for each in (source, target)]
-    staying_bytes = 0 if info.is_moving else _bytes_in_classes(infos, environ, account, bucket)
+    staying_bytes = 0 if info.is_moving or not bucket else _bytes_in_classes(infos, environ, account, bucket)
     space = estimate_space(max(0, state.usage(outside=target.index)[1] - staying_bytes), *placements)
     refusals = [
         f"the drive {each.drive} needs {describe_size(each.needed_bytes)} and has {describe_size(each.free_bytes)} free"
