@@ -10,6 +10,7 @@ import json
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import replace
+from functools import lru_cache
 from typing import Any
 
 from objstore.copying.stores import SourceUnavailable
@@ -43,6 +44,7 @@ from objstore.object_layer.service import ObjectService
 from objstore.object_layer.store import NameState, ObjectStore
 from objstore.object_layer.versions.key import CurrentObject, KeyVersions
 from objstore.runtime import green
+from objstore.runtime.clock import Clock
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
 SOURCE_FILTERS = ("versioned_writes", "symlink")
@@ -55,6 +57,12 @@ _COMMIT_S_MAX, _SLOWEST_BYTES_PER_S = 120.0, 100_000
 """Together they bound the time from a version's id to its commit. After that, its writer has failed."""
 _CIPHERTEXT = ("x-object-sysmeta-crypto-body-meta", "x-object-transient-sysmeta-crypto-meta")
 _SEALED = SEALED_BODY.lower()
+
+
+@lru_cache(maxsize=4096)
+def _first_seen_s(uncommitted: ClientPath, clock: Clock) -> float:
+    """Returns the monotonic time at which this process first asked about a version."""
+    return clock.monotonic()
 
 
 class LocalSource:
@@ -161,7 +169,10 @@ class _KeyReader:
             green.sleep(wait_s)
         assert found is not None
         upload_s = (found.whole.size_bytes if found.whole else 0) / _SLOWEST_BYTES_PER_S
-        if self._store.clock.now().seconds < at.seconds + _COMMIT_S_MAX + upload_s:
+        clock = self._store.clock
+        # An id can be far ahead of the clock, if it follows a replica.
+        seen_s = clock.monotonic() - _first_seen_s(version_of(self._key.path, at), clock)
+        if max(clock.now().seconds - at.seconds - upload_s, seen_s) < _COMMIT_S_MAX:
             raise SourceUnavailable("the write of the version has not ended yet")
         return None
 

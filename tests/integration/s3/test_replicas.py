@@ -14,6 +14,9 @@ from objstore.copying.stores import SourceUnavailable, TargetFacts
 from objstore.copying.version import ObjectVersion, VersionKind
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
 from objstore.core.version_names import version_name, versions_container
+from objstore.http.wsgi.response import page
+from objstore.http.wsgi.subrequest import call
+from objstore.object_layer.store import InDoubt
 from objstore.object_layer.versions.key import KeyVersions
 from objstore.wire.object_read import CHANGED
 from tests.support.replicas import OWNER, ReplicaBucket, site_with_own_secrets, texts
@@ -172,7 +175,7 @@ def test_the_parts_of_a_replaced_object_are_released(pair, mode):
 # Order
 
 
-@pytest.mark.parametrize("age_s", [0, MONTH_S])
+@pytest.mark.parametrize("age_s", [MONTH_S, pytest.param(0, marks=pytest.mark.long)])
 def test_versions_markers_and_deletions_give_one_history_in_any_order(sites, pair, age_s):
     a, _ = pair()
     first, second, marker, last = (
@@ -198,7 +201,7 @@ def test_a_marker_that_lost_a_race_loses_at_both_sites(pair):
     assert a.history() == b.history() and a.content() == b"later"
 
 
-@pytest.mark.parametrize("age_s", [0, MONTH_S])
+@pytest.mark.parametrize("age_s", [MONTH_S, pytest.param(0, marks=pytest.mark.long)])
 @pytest.mark.parametrize("mode", ["", "Suspended"])
 def test_the_last_writer_of_the_null_version_wins_in_any_order(sites, pair, mode, age_s):
     a, _ = pair(mode)
@@ -296,6 +299,24 @@ def test_the_version_of_a_refused_write_is_hidden_and_then_withdrawn(pair, monke
     withdrawn = a.source.version("k", seen[0].id)
     assert withdrawn.is_withdrawn and not a.delete(a.put(key="other"), key="other").is_withdrawn
     assert b.take(a, withdrawn) == ["applied"] and b.history() == a.history()
+
+
+def test_the_source_gives_up_on_a_failed_write_whose_id_is_ahead_of_its_clock(pair, monkeypatch):
+    a, b = pair()
+    b.take(a, shifted(a.put(), 600))
+    ids = []
+
+    def fail(key, version, order):
+        ids.append(version.at.normal)
+        return InDoubt(call(page(503), key.environ))
+
+    monkeypatch.setattr(KeyVersions, "link", fail)
+    monkeypatch.setattr("objstore.object_layer.replicas.source._COMMIT_WAITS_S", ())
+    assert b.s3("PUT", body=b"left over").status == 503
+    with pytest.raises(SourceUnavailable):
+        b.source.version("k", ids[0])
+    monkeypatch.setattr("objstore.object_layer.replicas.source._COMMIT_S_MAX", 0.0)
+    assert b.source.version("k", ids[0]) is None
 
 
 def test_the_source_reads_ranges_across_parts_and_never_another_body(pair):
