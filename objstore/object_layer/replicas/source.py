@@ -7,7 +7,7 @@ are read only if they have the ETags in its manifest, which shows that the manif
 from __future__ import annotations
 
 import json
-from collections.abc import Generator, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import replace
 from functools import lru_cache
@@ -44,7 +44,6 @@ from objstore.object_layer.service import ObjectService
 from objstore.object_layer.store import NameState, ObjectStore
 from objstore.object_layer.versions.key import CurrentObject, KeyVersions
 from objstore.runtime import green
-from objstore.runtime.clock import Clock
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
 SOURCE_FILTERS = ("versioned_writes", "symlink")
@@ -60,9 +59,9 @@ _SEALED = SEALED_BODY.lower()
 
 
 @lru_cache(maxsize=4096)
-def _first_seen_s(uncommitted: ClientPath, clock: Clock) -> float:
+def _first_seen_s(uncommitted: ClientPath, monotonic: Callable[[], float]) -> float:
     """Returns the monotonic time at which this process first asked about a version."""
-    return clock.monotonic()
+    return monotonic()
 
 
 class LocalSource:
@@ -171,7 +170,7 @@ class _KeyReader:
         upload_s = (found.whole.size_bytes if found.whole else 0) / _SLOWEST_BYTES_PER_S
         clock = self._store.clock
         # An id can be far ahead of the clock, if it follows a replica.
-        seen_s = clock.monotonic() - _first_seen_s(version_of(self._key.path, at), clock)
+        seen_s = clock.monotonic() - _first_seen_s(version_of(self._key.path, at), clock.monotonic)
         if max(clock.now().seconds - at.seconds - upload_s, seen_s) < _COMMIT_S_MAX:
             raise SourceUnavailable("the write of the version has not ended yet")
         return None

@@ -9,7 +9,7 @@ from objstore.ring.model import ReplicaLocation
 from objstore.wire.fragments import FRAGMENT_INDEX, OBJECT_RANGE
 
 
-class RemoteArchive:
+class RemoteArchiveSource:
     """The unread part of a server's response, which is the archive from `position` up to but excluding `stop`."""
 
     __slots__ = ("_buffer", "_exchange", "_position", "_stop", "index", "node")
@@ -44,7 +44,7 @@ class RemoteArchive:
             self._exchange.connection.release()
 
 
-class LocalArchive:
+class LocalArchiveSource:
     """An archive on this node, which is either in memory or an open file."""
 
     __slots__ = ("_body", "_buffer", "file", "index", "node")
@@ -70,7 +70,7 @@ class LocalArchive:
             self.file.close()
 
 
-ArchiveSource = RemoteArchive | LocalArchive
+ArchiveSource = RemoteArchiveSource | LocalArchiveSource
 
 
 def source_of(exchange: BackendExchange) -> ArchiveSource | None:
@@ -88,5 +88,5 @@ def source_of(exchange: BackendExchange) -> ArchiveSource | None:
         return None
     connection: object = exchange.connection
     if isinstance(connection, LocalResponse):
-        return LocalArchive(exchange.node, int(index), connection)
-    return RemoteArchive(exchange, int(index), int(first), int(first) + head.length)
+        return LocalArchiveSource(exchange.node, int(index), connection)
+    return RemoteArchiveSource(exchange, int(index), int(first), int(first) + head.length)

@@ -18,7 +18,7 @@ from objstore.erasure.header import BadFragment
 from objstore.erasure.layout import Layout, archive_range, layout_of
 from objstore.http.client.api import PeerError
 from objstore.peers.exchange import BackendExchange, BackendRequest
-from objstore.proxy.read.archive_sources import ArchiveSource, LocalArchive, source_of
+from objstore.proxy.read.archive_sources import ArchiveSource, LocalArchiveSource, source_of
 from objstore.proxy.read.damaged_archives import DamageReport
 from objstore.proxy.services import RingLocation, Services
 from objstore.ring.model import ReplicaLocation
@@ -127,7 +127,7 @@ class FragmentSources:
                 self._drop(source)
                 return None
             fragment = self._decoder.verify(number, source.index, data)
-            if fragment.identity is None and isinstance(source, LocalArchive) and source.file is not None:
+            if fragment.identity is None and isinstance(source, LocalArchiveSource) and source.file is not None:
                 self._drop(source)  # Without a seal, only the server can verify it, by its block checksums.
                 return None
             tried.add(node.id)
