@@ -7,9 +7,10 @@ are read only if they have the ETags in its manifest, which shows that the manif
 from __future__ import annotations
 
 import json
-from collections.abc import Generator, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import replace
+from functools import lru_cache
 from typing import Any
 
 from objstore.copying.stores import SourceUnavailable
@@ -55,6 +56,12 @@ _COMMIT_S_MAX, _SLOWEST_BYTES_PER_S = 120.0, 100_000
 """Together they bound the time from a version's id to its commit. After that, its writer has failed."""
 _CIPHERTEXT = ("x-object-sysmeta-crypto-body-meta", "x-object-transient-sysmeta-crypto-meta")
 _SEALED = SEALED_BODY.lower()
+
+
+@lru_cache(maxsize=4096)
+def _first_seen_s(uncommitted: ClientPath, monotonic: Callable[[], float]) -> float:
+    """Returns the monotonic time at which this process first asked about a version."""
+    return monotonic()
 
 
 class LocalSource:
@@ -161,7 +168,10 @@ class _KeyReader:
             green.sleep(wait_s)
         assert found is not None
         upload_s = (found.whole.size_bytes if found.whole else 0) / _SLOWEST_BYTES_PER_S
-        if self._store.clock.now().seconds < at.seconds + _COMMIT_S_MAX + upload_s:
+        clock = self._store.clock
+        # An id can be far ahead of the clock, if it follows a replica.
+        seen_s = clock.monotonic() - _first_seen_s(version_of(self._key.path, at), clock.monotonic)
+        if max(clock.now().seconds - at.seconds - upload_s, seen_s) < _COMMIT_S_MAX:
             raise SourceUnavailable("the write of the version has not ended yet")
         return None
 
