@@ -23,10 +23,11 @@ from objstore.container.template import ContainerTemplate
 from objstore.core.object_lock import LOCK
 from objstore.db.container.broker import KIND, ContainerBroker
 from objstore.db.database import Databases
+from objstore.db.file_copy import snapshot
 from objstore.db.pending import records
 from objstore.db.quarantine import quarantine
 from objstore.db.replication.inbound import install, install_merged
-from objstore.db.replication.outbound import local_state, snapshot
+from objstore.db.replication.outbound import local_state
 from objstore.replication.databases.removal import remove_unchanged
 from objstore.ring.builder.file import load_builder, save_builder
 from objstore.ring.builder.state import RingBuilder
