@@ -126,7 +126,12 @@ def test_a_large_body_of_unknown_length_is_placed(world):
 
 @pytest.mark.parametrize(
     ("headers", "status"),
-    [({"if-none-match": "*"}, 412), ({"content-md5": "A" * 22 + "=="}, 400), ({CLASS: "TEPID"}, 400)],
+    [
+        ({"if-none-match": "*"}, 412),
+        ({"content-md5": "A" * 22 + "=="}, 400),
+        ({"x-amz-checksum-crc32": "AAAAAA=="}, 400),
+        ({CLASS: "TEPID"}, 400),
+    ],
 )
 def test_a_refused_upload_leaves_no_body(world, headers, status):
     bucket = cold_object(world)
