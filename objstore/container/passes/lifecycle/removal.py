@@ -201,7 +201,7 @@ class CandidateCheck:
     def rule(self) -> LifecycleRule:
         """Returns the rule that removes the candidate. Raises CandidateKept, RulesNotApplied or ListingFailed."""
         due = self.due
-        self.entry = stored = self._read(self.bucket.name, due.key)
+        self.entry = stored = self.read(self.bucket.name, due.key)
         current = self._current()
         if due.version is not None:
             stored = self._read_version(due.version)
@@ -271,12 +271,12 @@ class CandidateCheck:
     def _read_version(self, version: ListedVersion) -> Headers:
         """Returns the headers of a version. Raises CandidateKept if it is gone."""
         name = version_name(self.due.key, Timestamp(version.written))
-        headers = self._read(versions_container(self.bucket.name), name)
+        headers = self.read(versions_container(self.bucket.name), name)
         if not headers:
             raise CandidateKept
         return headers
 
-    def _read(self, container: str, name: str) -> Headers:
+    def read(self, container: str, name: str) -> Headers:
         """Returns the headers that a majority of an object's replicas has, or {} if the object does not exist."""
         infos: InfoService = self.environ[keys.INFO]
         found = infos.stored_object(self.environ, self.bucket.account, container, name)

@@ -31,7 +31,7 @@ STAYED = "stayed"
 """The counter of the candidates that already have their class, or that only refer to other objects."""
 NO_POLICY = "class_without_policy"
 """The counter of the candidates whose class has lost its policy, or has none at this site."""
-_REFERENCES = frozenset({LINK_TARGET, BODY_OF, "x-object-manifest", "x-static-large-object"})
+_REFERENCES = frozenset({LINK_TARGET, "x-object-manifest", "x-static-large-object"})
 _log = logging.getLogger("objstore.container-lifecycle")
 
 
@@ -55,6 +55,7 @@ def _transition(remover: LifecycleRemover, check: CandidateCheck) -> str:
     rule = check.rule()
     present, upload = check.stored.get(STORED_CLASS, STANDARD_CLASS), check.stored.get(UPLOAD_ID, "")
     wanted = next_class(rule, present)
+    is_current = due.current and due.version and due.current.version_id == due.version.id
     steps: list[tuple[str, str, Timestamp | None]] = []
     if wanted != present:
         if not is_id(upload) and _REFERENCES & check.stored.keys():
@@ -63,11 +64,16 @@ def _transition(remover: LifecycleRemover, check: CandidateCheck) -> str:
             steps += [
                 (hidden_container(bucket.name), each, None) for each in listed_parts(remover.listings, bucket, upload)
             ]
+        if BODY_OF in check.stored and is_current:
+            # A restored version shares an older one's body, which moves along unless another rule has moved it.
+            holder = versions_container(bucket.name), version_name(due.key, Timestamp.parse(check.stored[BODY_OF]))
+            if check.read(*holder).get(STORED_CLASS, STANDARD_CLASS) == present:
+                steps.append((*holder, None))
         container, name = bucket.name, due.key
         if due.version is not None:
             container, name = versions_container(bucket.name), version_name(due.key, Timestamp(due.version.written))
         steps.append((container, name, timestamp_in(check.stored, WRITTEN)))
-    if due.current and due.version and due.current.version_id == due.version.id and due.current.storage_class != wanted:
+    if is_current and due.current and due.current.storage_class != wanted:
         steps.append((bucket.name, due.key, timestamp_in(check.entry, WRITTEN)))
     if not steps:
         return STAYED

@@ -1,6 +1,7 @@
 """Transitioned versions together with restores, snapshots and replication."""
 
 import random
+from unittest.mock import ANY
 
 import pytest
 
@@ -38,6 +39,23 @@ def test_a_transitioned_version_is_held_by_a_snapshot_and_restored(world):
     assert (bucket.content(), world.bodies(name), bucket.history()[0][0][-1]) == (BODY, MOVED, "COLD")
     bucket.done("DELETE", f"versionId={restored.headers['x-object-version-id']}")
     assert world.bodies(name) == []
+
+
+@pytest.mark.parametrize("is_encrypted", [False, True])
+@pytest.mark.parametrize("noncurrent", ["", "GLACIER"])
+def test_a_restored_version_moves_with_the_body_that_it_shares(world, noncurrent, is_encrypted):
+    bucket = bucket_with_rule(world, move(1, "WARM") + move(10) + (noncurrent and move_noncurrent(1, noncurrent)))
+    name, old = bucket.name, bucket.put(BODY, **({"x_amz_server_side_encryption": "AES256"} if is_encrypted else {}))
+    bucket.delete()
+    assert bucket.site.swift(OWNER, "PUT", f"/{name}/k", query=f"version-id={old.id}&restore").status == 201
+    before = bucket.history()[0][0][:-1]
+    for days, wanted in ((3, "WARM"), (12, "COLD")):
+        assert FAILURES not in world.run(name, days)
+        assert world.bodies(name) == [(noncurrent or wanted, len(BODY))]
+        assert (bucket.history()[0][0], bucket.content()) == ([*before, wanted], BODY)
+    assert world.run(name, days=13) == {"scanned": 1, "buckets": 1}
+    bucket.delete(old)
+    assert (world.bodies(name), bucket.history()) == (MOVED, ([[*before, "COLD"], ANY], BODY))
 
 
 @pytest.mark.parametrize("mode", ["Enabled", ""])
