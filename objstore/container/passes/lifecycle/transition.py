@@ -7,6 +7,7 @@ only when all bytes have it, and the next scan repeats a transition that was int
 from __future__ import annotations
 
 import logging
+from contextlib import suppress
 
 from objstore.container.passes.lifecycle.bucket import LifecycleBucket
 from objstore.container.passes.lifecycle.listing import listed_parts
@@ -42,6 +43,9 @@ def transition(remover: LifecycleRemover, bucket: LifecycleBucket, due: DueRemov
     except CandidateKept as kept:
         return kept.counter
     except (DomainError, ListingFailed) as error:
+        with suppress(DomainError):
+            if remover.read_bucket(bucket.account, bucket.name, bucket.partition) is None:
+                return CHANGED_SINCE  # The bucket or its rules have been deleted.
         _log.warning(
             "bucket=%r key=%r problem=%r: not moved; a later pass will retry", bucket.path, due.key, str(error)
         )

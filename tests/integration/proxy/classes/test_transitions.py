@@ -116,6 +116,17 @@ def test_a_write_between_two_steps_is_kept(world, monkeypatch, write, step):
     assert ("x-amz-tagging-count" in found.headers) == (write == "POST")
 
 
+def test_a_bucket_that_is_deleted_meanwhile_is_no_failure(world, monkeypatch):
+    bucket, original = due_object(world), Transitions.transition
+
+    def after_deletion(*arguments):
+        assert [world.s3("DELETE", bucket, "k").status, world.s3("DELETE", bucket).status] == [204, 204]
+        return original(*arguments)
+
+    monkeypatch.setattr(Transitions, "transition", after_deletion)
+    assert world.run(bucket, days=32) == {"scanned": 1, "changed": 1, "buckets": 1}
+
+
 def _fail(*arguments):
     raise ConversionFailed("killed")
 
