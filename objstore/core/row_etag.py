@@ -12,6 +12,8 @@ from typing import Any
 
 STORAGE_CLASS = "storage_class"
 """The parameter with the S3 storage class of an object. It is absent for STANDARD."""
+PLACED = "placed"
+"""The parameter with the class in whose policy the object's bytes are. Without it, STORAGE_CLASS may be a label."""
 NOT_MD5_SUFFIX = "-N"
 """Ends the ETag that S3 shows for a large object of the Swift API."""
 
@@ -32,6 +34,17 @@ def joined(etag: str, parameters: Mapping[str, str] | Iterable[tuple[str, str]])
     """Returns the column's text. Values contain no semicolons, because the names in them are percent-encoded."""
     items = parameters.items() if isinstance(parameters, Mapping) else parameters
     return "; ".join([etag, *(f"{name}={value}" for name, value in items)])
+
+
+def with_parameters(text: str, added: Mapping[str, str]) -> str:
+    """Returns the column's text with these parameters added or replaced."""
+    etag, parameters = split(text)
+    return joined(etag, {**parameters, **added})
+
+
+def placed_class(text: str) -> str | None:
+    """Returns the value of the parameter PLACED, or None."""
+    return split(text)[1].get(PLACED) if PLACED in text else None
 
 
 def etag_of_row(row: Mapping[str, Any]) -> str:

@@ -11,6 +11,7 @@ import os
 from objstore.core.errors import EtagMismatch
 from objstore.core.http.headers import environ_key
 from objstore.core.policy import Policy
+from objstore.core.row_etag import PLACED, with_parameters
 from objstore.core.stubs import STORED_CLASS, STUB, ClassUnsupported, Stub
 from objstore.core.version_names import ID_TAKEN
 from objstore.http.status import HTTPStatus
@@ -30,6 +31,7 @@ from objstore.proxy.write.timestamps import timestamp_after_upload
 from objstore.wire.container_update import KEPT_OVERRIDE, ROW_ETAG
 
 CLASS_KEY = environ_key(STORED_CLASS)
+_ROW_KEY = environ_key(ROW_ETAG)
 _OF_THE_BODY = frozenset({UPLOAD_FOOTERS, "HTTP_ETAG", "HTTP_EXPECT", "HTTP_TRANSFER_ENCODING"})
 _NEVER_STORED = frozenset({HTTPStatus.FORBIDDEN, HTTPStatus.PRECONDITION_FAILED})
 
@@ -96,7 +98,7 @@ class ClassUploads:
         whole = change.request.environ | {environ_key(name): value for name, value in added.items()}
         environ = {key: value for key, value in whole.items() if key not in _OF_THE_BODY}
         environ |= {"wsgi.input": BytesInput(), "CONTENT_LENGTH": "0"}
-        environ.setdefault(environ_key(ROW_ETAG), stub.etag)
+        environ[_ROW_KEY] = with_parameters(environ.get(_ROW_KEY, stub.etag), {PLACED: stub.storage_class})
         environ.setdefault(environ_key(f"{KEPT_OVERRIDE}size"), str(stub.size))
         if change.own_timestamp is None:
             # A conditional write gets a new timestamp only if no server can have stored it.

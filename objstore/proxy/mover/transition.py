@@ -11,7 +11,7 @@ from contextlib import suppress
 
 from objstore.consistency.object_forms import copy_timestamp, is_retired, original_timestamp
 from objstore.core.errors import DomainError
-from objstore.core.row_etag import STORAGE_CLASS, joined, split
+from objstore.core.row_etag import PLACED, STORAGE_CLASS, placed_class, with_parameters
 from objstore.core.stubs import STORED_CLASS, STUB, Names, Stub, without_stub
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus
@@ -54,7 +54,7 @@ class Transitions:
                 written = written or form.times.data
                 if not form.times.is_there or original_timestamp(form.times.data) != original_timestamp(written):
                     return False
-                if form.headers.get(STORED_CLASS) == storage_class:
+                if form.headers.get(STORED_CLASS) == storage_class == placed_class(form.headers.get(ROW_ETAG, "")):
                     return True
                 self._attempt(environ, names, form, Stub(index, storage_class, "", 0, ""), attempted)
             raise ConversionFailed("clients keep changing it")
@@ -102,9 +102,9 @@ class Transitions:
         stored, stamp = self._stored(environ, names), copy_timestamp(form.times.data, (form.times,))
         shown, listed = without_stub(form.headers), stored.listing_headers(form)
         size, etag = int(shown["content-length"]), shown["etag"].strip('"')
-        md5, parameters = split(shown.get(ROW_ETAG) or listed.get(f"{SENT_OVERRIDE}etag", etag))
+        row = shown.get(ROW_ETAG) or listed.get(f"{SENT_OVERRIDE}etag", etag)
         headers = {**stored_headers(form.headers), **listed, STORED_CLASS: wanted.storage_class}
-        headers[ROW_ETAG] = joined(md5, parameters | {STORAGE_CLASS: wanted.storage_class})
+        headers[ROW_ETAG] = with_parameters(row, {STORAGE_CLASS: wanted.storage_class, PLACED: wanted.storage_class})
         if size == 0 or "x-static-large-object" in shown:  # A link or a manifest only gets the label.
             with stored.opened(form, form.times.data) as found:
                 if found is not None:

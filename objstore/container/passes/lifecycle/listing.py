@@ -18,7 +18,7 @@ from objstore.core.lifecycle.plan import ListedCurrent, ListedVersion
 from objstore.core.listing import WRITE_TIMES
 from objstore.core.names import RESERVED, VERSIONS_PREFIX, quoted
 from objstore.core.policy import STANDARD_CLASS
-from objstore.core.row_etag import STORAGE_CLASS, split
+from objstore.core.row_etag import placed_class
 from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.core.uploads import UploadState, hidden_container, parse_upload, parts_prefix
 from objstore.core.version_names import DELETED_TYPE, is_deleted, parse_version_name, versions_container
@@ -110,8 +110,8 @@ def _current(row: Row, bucket: LifecycleBucket) -> ListedCurrent:
 
 
 def _storage_class(row: Row) -> str:
-    """Returns the listed class. The row of an encrypted object hides the class of its upload, but not a later one."""
-    return split(row["hash"])[1].get(STORAGE_CLASS, STANDARD_CLASS) if STORAGE_CLASS in row["hash"] else STANDARD_CLASS
+    """Returns the class in whose policy the row shows the bytes to be. A mere label does not prevent a transition."""
+    return placed_class(row["hash"]) or STANDARD_CLASS
 
 
 def _ticks(last_modified: str) -> int:

@@ -16,6 +16,7 @@ from objstore.core.errors import DomainError
 from objstore.core.lifecycle.plan import DueRemoval
 from objstore.core.lifecycle.transitions import next_class
 from objstore.core.policy import STANDARD_CLASS
+from objstore.core.row_etag import placed_class
 from objstore.core.stubs import STORED_CLASS
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import UPLOAD_ID, hidden_container, is_id
@@ -26,6 +27,7 @@ from objstore.http.wsgi.internal_client import ListingFailed
 from objstore.http.wsgi.moves import MOVES, MoveService
 from objstore.object_layer.shared_bodies import BODY_OF
 from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.container_update import ROW_ETAG
 from objstore.wire.object_read import WRITTEN
 
 STAYED = "stayed"
@@ -59,9 +61,11 @@ def _transition(remover: LifecycleRemover, check: CandidateCheck) -> str:
     rule = check.rule()
     present, upload = check.stored.get(STORED_CLASS, STANDARD_CLASS), check.stored.get(UPLOAD_ID, "")
     wanted = next_class(rule, present)
+    if wanted not in mapped:
+        return STAYED if wanted == present else NO_POLICY
     is_current = due.current and due.version and due.current.version_id == due.version.id
     steps: list[tuple[str, str, Timestamp | None]] = []
-    if wanted != present:
+    if wanted != present or wanted != placed_class(check.stored.get(ROW_ETAG, "")):
         if not is_id(upload) and _REFERENCES & check.stored.keys():
             return STAYED  # Its segments or its target are visible objects, to which their own rules apply.
         if upload:
@@ -81,8 +85,6 @@ def _transition(remover: LifecycleRemover, check: CandidateCheck) -> str:
         steps.append((bucket.name, due.key, timestamp_in(check.entry, WRITTEN)))
     if not steps:
         return STAYED
-    if wanted not in mapped:
-        return NO_POLICY
     check.check_bucket()
     moves: MoveService = check.environ[MOVES]
     for container, name, written in steps:

@@ -15,7 +15,7 @@ from objstore.config.boot import settings_for
 from objstore.config.settings import reads
 from objstore.core.http.headers import is_true
 from objstore.core.reference_limits import OF_LINKS
-from objstore.core.row_etag import STORAGE_CLASS
+from objstore.core.row_etag import PLACED, STORAGE_CLASS
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi.environ import SOURCE, Environ, StartResponse, WSGIApp, client_path_of
@@ -30,7 +30,7 @@ from objstore.middleware.objects.slo.read import SloRead
 from objstore.middleware.objects.slo.settings import SEGMENT_BYTES_MIN, SloSettings
 from objstore.object_layer.listing_rows import pop_parameters, rewrite_listing
 
-_ROW_MARKS = (b"slo_etag=", f"{STORAGE_CLASS}=".encode())
+_ROW_MARKS = (b"slo_etag=", f"{STORAGE_CLASS}=".encode(), f"{PLACED}=".encode())
 _MANIFEST_MARKS = ("x-static-large-object", "x-object-manifest")
 _FLAG_KEY = "HTTP_X_STATIC_LARGE_OBJECT"
 
@@ -102,6 +102,7 @@ def _show_etag(row: Row) -> None:
 
     The ETags get quotes. Older rows are stored with the quotes.
     """
+    pop_parameters(row, (PLACED,))
     for name, value in pop_parameters(row, ("slo_etag", "s3_etag", STORAGE_CLASS)).items():
         row[name] = value if name == STORAGE_CLASS else '"{}"'.format(value.strip('"'))
 

@@ -84,6 +84,28 @@ def test_expiration_wins_and_small_objects_and_references_stay(world):
     assert (world.bodies(bucket), world.s3("GET", bucket, "slo").body) == ([("COLD", 135_000)], BODY * 15)
 
 
+@pytest.mark.parametrize("has_policy", [False, pytest.param(True, marks=long)])
+@pytest.mark.parametrize("is_encrypted", [False, pytest.param(True, marks=long)])
+@pytest.mark.parametrize("versioning", [None, pytest.param("Enabled", marks=long)])
+def test_an_object_with_the_label_ends_in_the_policy(nodes, monkeypatch, versioning, is_encrypted, has_policy):
+    world = ClassWorld(nodes, encrypting) if is_encrypted else ClassWorld(nodes)
+    bucket, label = world.bucket(rule(move(1, "GLACIER"), ANY_SIZE), versioning=versioning), {CLASS: "GLACIER"}
+    if not has_policy:
+        monkeypatch.setattr(world.proxy.app.infos.services.cluster.policies, "by_class", {})
+    assert world.s3("PUT", bucket, "k", body=BODY, headers=label).status == 200
+    upload = Upload(world.s3, bucket, "parts", headers=label)
+    assert [upload.put(1, b"part").status, upload.complete().status] == [200, 200]
+    monkeypatch.undo()
+    bodies = [("GLACIER", 4), ("GLACIER", len(BODY))]
+    assert world.bodies(bucket) == bodies * has_policy
+    before = [described(world, bucket, key) for key in ("k", "parts")]
+    assert FAILURES not in world.run(bucket, days=3)
+    assert (world.bodies(bucket), [described(world, bucket, key) for key in ("k", "parts")]) == (bodies, before)
+    assert world.run(bucket, days=4) == {"scanned": 2, "buckets": 1}
+    for query in ("format=json", "format=json&versions"):
+        assert b"placed" not in world.s3.swift.get(f"{ACCOUNT}/{bucket}", query=query).body
+
+
 def test_a_rule_needs_a_class_with_a_policy(world):
     refused = world.s3("PUT", world.bucket(), query=LIFECYCLE, body=configuration(rule(move(1, "STANDARD_IA"))))
     assert refused.status == 400 and b"COLD, GLACIER, WARM" in refused.body
