@@ -11,10 +11,12 @@ import os
 from objstore.core.errors import EtagMismatch
 from objstore.core.http.headers import environ_key
 from objstore.core.policy import Policy
+from objstore.core.row_etag import PLACED, with_parameters
 from objstore.core.stubs import STORED_CLASS, STUB, ClassUnsupported, Stub
 from objstore.core.version_names import ID_TAKEN
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import CONDITION, UPLOAD_FOOTERS
+from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION, UPLOAD_FOOTERS, Environ
+from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page, response_for_error
 from objstore.http.wsgi.subrequest import BytesInput
@@ -29,6 +31,7 @@ from objstore.proxy.write.timestamps import timestamp_after_upload
 from objstore.wire.container_update import KEPT_OVERRIDE, ROW_ETAG
 
 CLASS_KEY = environ_key(STORED_CLASS)
+_ROW_KEY = environ_key(ROW_ETAG)
 _OF_THE_BODY = frozenset({UPLOAD_FOOTERS, "HTTP_ETAG", "HTTP_EXPECT", "HTTP_TRANSFER_ENCODING"})
 _NEVER_STORED = frozenset({HTTPStatus.FORBIDDEN, HTTPStatus.PRECONDITION_FAILED})
 
@@ -61,9 +64,10 @@ class ClassUploads:
         is_unused = True
         try:
             of_stub = self._stub_change(change, stub)
+            refusals = _refusals_of_filters(of_stub.request.environ)
             is_unused = False
             response = self._puts.put(of_stub, 0)
-            is_unused = response.status in _NEVER_STORED or ID_TAKEN in response.headers
+            is_unused = bool(refusals) or response.status in _NEVER_STORED or ID_TAKEN in response.headers
         except EtagMismatch:
             return page(HTTPStatus.UNPROCESSABLE_ENTITY)
         finally:
@@ -94,10 +98,25 @@ class ClassUploads:
         whole = change.request.environ | {environ_key(name): value for name, value in added.items()}
         environ = {key: value for key, value in whole.items() if key not in _OF_THE_BODY}
         environ |= {"wsgi.input": BytesInput(), "CONTENT_LENGTH": "0"}
-        environ.setdefault(environ_key(ROW_ETAG), stub.etag)
+        environ[_ROW_KEY] = with_parameters(environ.get(_ROW_KEY, stub.etag), {PLACED: stub.storage_class})
         environ.setdefault(environ_key(f"{KEPT_OVERRIDE}size"), str(stub.size))
         if change.own_timestamp is None:
             # A conditional write gets a new timestamp only if no server can have stored it.
             environ.setdefault(CONDITION, lambda: None)
             change = change._replace(stamp=timestamp_after_upload(change.stamp, self._services.clock, change.expires))
         return change._replace(request=Request(environ))
+
+
+def _refusals_of_filters(environ: Environ) -> list[Response]:
+    """Returns a list that gets the response if a filter refuses the PUT before its commit, as for a wrong checksum."""
+    refusals: list[Response] = []
+    hook: BeforeCommit | None = environ.get(BEFORE_COMMIT)
+    if hook is not None:
+
+        def recorded() -> Response | None:
+            if (refused := hook()) is not None:
+                refusals.append(refused)
+            return refused
+
+        environ[BEFORE_COMMIT] = recorded
+    return refusals

@@ -7,6 +7,7 @@ only when all bytes have it, and the next scan repeats a transition that was int
 from __future__ import annotations
 
 import logging
+from contextlib import suppress
 
 from objstore.container.passes.lifecycle.bucket import LifecycleBucket
 from objstore.container.passes.lifecycle.listing import listed_parts
@@ -15,6 +16,7 @@ from objstore.core.errors import DomainError
 from objstore.core.lifecycle.plan import DueRemoval
 from objstore.core.lifecycle.transitions import next_class
 from objstore.core.policy import STANDARD_CLASS
+from objstore.core.row_etag import placed_class
 from objstore.core.stubs import STORED_CLASS
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import UPLOAD_ID, hidden_container, is_id
@@ -25,13 +27,14 @@ from objstore.http.wsgi.internal_client import ListingFailed
 from objstore.http.wsgi.moves import MOVES, MoveService
 from objstore.object_layer.shared_bodies import BODY_OF
 from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.container_update import ROW_ETAG
 from objstore.wire.object_read import WRITTEN
 
 STAYED = "stayed"
 """The counter of the candidates that already have their class, or that only refer to other objects."""
 NO_POLICY = "class_without_policy"
 """The counter of the candidates whose class has lost its policy, or has none at this site."""
-_REFERENCES = frozenset({LINK_TARGET, BODY_OF, "x-object-manifest", "x-static-large-object"})
+_REFERENCES = frozenset({LINK_TARGET, "x-object-manifest", "x-static-large-object"})
 _log = logging.getLogger("objstore.container-lifecycle")
 
 
@@ -42,6 +45,9 @@ def transition(remover: LifecycleRemover, bucket: LifecycleBucket, due: DueRemov
     except CandidateKept as kept:
         return kept.counter
     except (DomainError, ListingFailed) as error:
+        with suppress(DomainError):
+            if remover.read_bucket(bucket.account, bucket.name, bucket.partition) is None:
+                return CHANGED_SINCE  # The bucket or its rules have been deleted.
         _log.warning(
             "bucket=%r key=%r problem=%r: not moved; a later pass will retry", bucket.path, due.key, str(error)
         )
@@ -55,24 +61,30 @@ def _transition(remover: LifecycleRemover, check: CandidateCheck) -> str:
     rule = check.rule()
     present, upload = check.stored.get(STORED_CLASS, STANDARD_CLASS), check.stored.get(UPLOAD_ID, "")
     wanted = next_class(rule, present)
+    if wanted not in mapped:
+        return STAYED if wanted == present else NO_POLICY
+    is_current = due.current and due.version and due.current.version_id == due.version.id
     steps: list[tuple[str, str, Timestamp | None]] = []
-    if wanted != present:
+    if wanted != present or wanted != placed_class(check.stored.get(ROW_ETAG, "")):
         if not is_id(upload) and _REFERENCES & check.stored.keys():
             return STAYED  # Its segments or its target are visible objects, to which their own rules apply.
         if upload:
             steps += [
                 (hidden_container(bucket.name), each, None) for each in listed_parts(remover.listings, bucket, upload)
             ]
+        if BODY_OF in check.stored and is_current:
+            # A restored version shares an older one's body, which moves along unless another rule has moved it.
+            holder = versions_container(bucket.name), version_name(due.key, Timestamp.parse(check.stored[BODY_OF]))
+            if check.read(*holder).get(STORED_CLASS, STANDARD_CLASS) == present:
+                steps.append((*holder, None))
         container, name = bucket.name, due.key
         if due.version is not None:
             container, name = versions_container(bucket.name), version_name(due.key, Timestamp(due.version.written))
         steps.append((container, name, timestamp_in(check.stored, WRITTEN)))
-    if due.current and due.version and due.current.version_id == due.version.id and due.current.storage_class != wanted:
+    if is_current and due.current and due.current.storage_class != wanted:
         steps.append((bucket.name, due.key, timestamp_in(check.entry, WRITTEN)))
     if not steps:
         return STAYED
-    if wanted not in mapped:
-        return NO_POLICY
     check.check_bucket()
     moves: MoveService = check.environ[MOVES]
     for container, name, written in steps:
