@@ -259,6 +259,37 @@ def test_failover_and_failback_under_load_lose_no_acknowledged_write_setting_or_
     assert history(here, "versions", has_ids=True) == history(there, "versions", has_ids=True)
 
 
+def test_an_object_stays_deleted_if_its_bucket_is_kept_after_a_forced_failover(sites):
+    first, second = sites
+    key = default_key(first)
+    here, there = s3(first, key), s3(second, key)
+    ok(here.put("/disputed"))
+    pair(first, second)
+    caught_up(second, first)
+    # This object cannot be copied, so the recovery point stays before the next one.
+    assert first.request("PUT", "/stuck")[0] == 201
+    manifest = json.dumps([{"data": "eA=="}, {"path": "/stuck/segment"}]).encode()
+    ok(here.put("/stuck/segment", b"x"))
+    assert first.request("PUT", "/stuck/inline", manifest, query="?multipart-manifest=put")[0] == 201
+    ok(here.put("/disputed/deleted", b"x"))
+    eventually(lambda: there.get("/disputed/deleted").status == 200, "the object has arrived", *sites)
+    second.stop()
+    ok(here.ask("DELETE", "/stuck/inline"))
+    ok(here.put("/disputed/late"))
+    first.crash()
+    second.start()
+    succeeds("site", "failover", second, "--force")
+    for target in ("/disputed/deleted", "/disputed"):
+        ok(there.ask("DELETE", target))
+    second.stop()
+    second.start()
+    first.start()
+    caught_up(first, second)
+    eventually(lambda: there.get("/disputed/late").status == 200, "the bucket has returned", *sites)
+    caught_up(first, second)
+    assert [ok(each.get("/disputed")).texts("Contents/Key") for each in (here, there)] == [["late"]] * 2
+
+
 def test_an_active_site_that_is_restored_from_a_backup_is_refilled_and_revives_nothing(sites, tmp_path):
     first, second = sites
     key, revoked, root = default_key(first), new_key(first), first.directory.root

@@ -119,7 +119,7 @@ class BucketItems:
             if ID_FIELD not in after:
                 if not is_gone:
                     raise AppliedDifferently(
-                        "the other site has deleted it without having all its objects, so it was kept"
+                        "the other site has deleted it, but it has objects from after the recovery point and was kept"
                     )
                 return
             if not is_gone:  # The remaining versions need their settings.

@@ -84,13 +84,13 @@ class SiteObjects:
 
     def _follow(self, pairing: SitePairing, path: str, info: ContainerInfo, may_send: bool) -> BucketProgress:
         account, _, bucket = path.partition("/")
-        if may_send and info.sysmeta.get(SITE_MARK) != (mark := site_mark(pairing.id, info)):
-            self._store.send("POST", path, {_SYSMETA + SITE_MARK: mark})
         if not any(rule.target == pairing.target for rule in _rules(info).rules):
             if not may_send:
                 return BucketProgress()
             rule = ReplicationRule("site", pairing.target, bucket, copies_existing=True, is_site=True)
             self._set_rules(path, [replace(rule, copies_markers=True, copies_deletions=True)])
+        if may_send and info.sysmeta.get(SITE_MARK) != (mark := site_mark(pairing.id, info)):
+            self._store.send("POST", path, {_SYSMETA + SITE_MARK: mark})
         for status in self._replication.status(account, bucket):
             if status.destination.target == pairing.target:
                 backlog = f"{status.pending_count} changes of objects are waiting" if status.pending_count else ""
@@ -124,7 +124,9 @@ class SiteObjects:
         former = _rules(info)
         rules = ReplicationRules([*(rule for rule in former.rules if not rule.is_site), *of_site], former.role)
         if rules != former:
-            self._replication.prepare(account, bucket, rules)
+            # The rule was deleted with an earlier bucket of this name, whose last deletions may not have been sent.
+            has_returned = container_info.deleted_at(headers).is_set() and SITE_MARK not in info.sysmeta
+            self._replication.prepare(account, bucket, rules, with_past=has_returned)
             items = {_SYSMETA + name: text for name, text in replication_sysmeta(rules, info.sysmeta).items()}
             # With this timestamp, rules that a user is storing meanwhile win, and the next round adds the site's again.
             latest = max(timestamp_in(headers, POSTED), container_info.put_at(headers))

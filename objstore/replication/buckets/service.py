@@ -69,11 +69,14 @@ class BucketReplication:
     targets: ReplicationTargetService
     _cached: dict[tuple[str, str], tuple[float, list[FlowSnapshot]]] = field(default_factory=dict, init=False)
 
-    def prepare(self, account: str, bucket: str, rules: ReplicationRules) -> None:
-        """Registers the new destinations of rules. The caller stores the rules afterwards."""
+    def prepare(self, account: str, bucket: str, rules: ReplicationRules, *, with_past: bool = False) -> None:
+        """Registers the new destinations of rules. The caller stores the rules afterwards.
+
+        with_past: They get the existing rows too, which include those of deletions.
+        """
         former, databases = self.read_bucket(account, bucket)
         found = list(self.feed.ask(databases, RowQuery()))
-        floor = {reply.id: reply.through for each in found for reply in each.replies if reply.id}
+        floor = {reply.id: reply.through for each in found for reply in each.replies if reply.id and not with_past}
         flows = self.state.flows(account, bucket)
         kept = {flow.destination for flow in flows}.intersection(former.destinations if former else ())
         for destination in [each for each in rules.destinations if each not in kept]:
