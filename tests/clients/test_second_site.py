@@ -290,6 +290,23 @@ def test_an_object_stays_deleted_if_its_bucket_is_kept_after_a_forced_failover(s
     assert [ok(each.get("/disputed")).texts("Contents/Key") for each in (here, there)] == [["late"]] * 2
 
 
+def test_the_replicas_in_a_bucket_of_the_joining_site_reach_the_active_site(sites, tmp_path):
+    first, second = sites
+    key = default_key(first)
+    for target in ("/plain", "/plain/o"):
+        ok(s3(first, key).put(target))
+    pair(first, second)
+    caught_up(second, first)
+    first.crash()
+    succeeds("site", "unpair", second)
+    eventually(lambda: site_status(second)["role"] == "", "the pairing has ended", second)
+    with small_cluster(tmp_path / "third") as third:
+        pair(third, second)
+        caught_up(second, third)
+        client = s3(third, default_key(third))
+        eventually(lambda: client.get("/plain/o").status == 200, "the replica has arrived", second, third)
+
+
 def test_an_active_site_that_is_restored_from_a_backup_is_refilled_and_revives_nothing(sites, tmp_path):
     first, second = sites
     key, revoked, root = default_key(first), new_key(first), first.directory.root

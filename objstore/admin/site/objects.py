@@ -29,6 +29,8 @@ from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.container_change import POSTED
 
 _SYSMETA = "x-container-sysmeta-"
+_UNSHARED = "unshared"
+"""The mark of a standby's bucket that the active site did not have, until its objects are released."""
 
 
 class BucketProgress(NamedTuple):
@@ -69,6 +71,12 @@ class SiteObjects:
         target = green.in_hub(self._targets.all).get(pairing.target)
         return target.bytes_per_s if target else 0
 
+    def mark_unshared(self, pairing: SitePairing, path: str, info: ContainerInfo) -> None:
+        """Makes the first copy of a bucket include its replicas, which a standby otherwise does not send."""
+        is_followed = any(rule.target == pairing.target for rule in _rules(info).rules)
+        if not is_followed and info.sysmeta.get(SITE_MARK) != _UNSHARED:
+            green.in_hub(partial(self._store.send, "POST", path, {_SYSMETA + SITE_MARK: _UNSHARED}))
+
     def follow(
         self, pairing: SitePairing, path: str, info: ContainerInfo, *, may_send: bool, refills: bool
     ) -> BucketProgress:
@@ -90,6 +98,8 @@ class SiteObjects:
             rule = ReplicationRule("site", pairing.target, bucket, copies_existing=True, is_site=True)
             self._set_rules(path, [replace(rule, copies_markers=True, copies_deletions=True)])
         if may_send and info.sysmeta.get(SITE_MARK) != (mark := site_mark(pairing.id, info)):
+            if info.sysmeta.get(SITE_MARK) == _UNSHARED:
+                self._replication.resync(account, bucket, Destination(pairing.target, bucket))
             self._store.send("POST", path, {_SYSMETA + SITE_MARK: mark})
         for status in self._replication.status(account, bucket):
             if status.destination.target == pairing.target:
@@ -125,7 +135,8 @@ class SiteObjects:
         rules = ReplicationRules([*(rule for rule in former.rules if not rule.is_site), *of_site], former.role)
         if rules != former:
             # The rule was deleted with an earlier bucket of this name, whose last deletions may not have been sent.
-            has_returned = container_info.deleted_at(headers).is_set() and SITE_MARK not in info.sysmeta
+            is_new = info.sysmeta.get(SITE_MARK) in (None, _UNSHARED)
+            has_returned = is_new and container_info.deleted_at(headers).is_set()
             self._replication.prepare(account, bucket, rules, with_past=has_returned)
             items = {_SYSMETA + name: text for name, text in replication_sysmeta(rules, info.sysmeta).items()}
             # With this timestamp, rules that a user is storing meanwhile win, and the next round adds the site's again.

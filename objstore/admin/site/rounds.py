@@ -206,6 +206,8 @@ class SiteRounds:
             with self._reporting(name, result):
                 if (info := self._buckets.infos.get(name)) is not None:
                     path = name.partition("/")[2]
+                    if pairing.role == STANDBY and not self._items(name)[1]:
+                        self._objects.mark_unshared(pairing, path, info)
                     progress = self._objects.follow(pairing, path, info, may_send=is_there, refills=refills)
             result.has_reached_all &= progress is not None
             point_s, backlog, problem = progress or BucketProgress()
