@@ -283,6 +283,15 @@ def test_a_bad_version_blocks_no_other(copy):
     assert not any(".." in line for line in copy.relay.writes)
 
 
+@s3_stores
+def test_a_key_with_an_empty_segment_replaces_no_other_object(copy):
+    """MinIO drops a leading slash, and SeaweedFS also a repeated one."""
+    source = copy.create()
+    assert copy(source.put("a/b", b"own")) == "applied"
+    assert copy(source.put("/a/b", b"leading"), source.put("a//b", b"repeated")) == "refused refused"
+    assert copy.bodies("a/b") == [b"own"]
+
+
 @pytest.mark.long
 @s3_stores
 def test_a_damaged_part_leaves_neither_a_version_nor_an_upload(copy):

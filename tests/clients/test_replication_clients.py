@@ -208,7 +208,7 @@ def test_one_command_replicates_a_bucket_and_verify_finds_what_is_lost(cluster, 
 def test_the_status_names_an_object_that_fails(cluster, mc):
     mc("mb s/failing r/failing")
     assert replicate(cluster, "add failing shared")[0] == 0
-    for key in ("a//b", "good"):  # MinIO refuses the first name.
+    for key in ("a//b", "good"):  # The first name cannot be copied to an S3 store.
         cluster.request("PUT", f"/failing/{key}", b"x")
     until(lambda: replicate(cluster, "status failing")[0] == 1 and keys(mc, "failing") == ["good"], "one object fails")
     assert (

@@ -65,7 +65,7 @@ class S3Store:
             headers["x-amz-storage-class"] = version.storage_class
         if version.encryption is not None:
             headers[ENCRYPTION] = "AES256"  # The names of the source's keys mean nothing in another store.
-        upload = S3Upload(self._s3, f"{self._bucket}/{version.key}", headers, write.announce)
+        upload = S3Upload(self._s3, self._written_path(version.key), headers, write.announce)
         if version.part_sizes or version.size_bytes > SINGLE_BYTES_MAX:
             bounds = [0, *accumulate(version.part_sizes)]
             layout = layout_of(bounds, len(bounds) - 1, version.size_bytes, is_exact="-N" not in version.etag)
@@ -80,7 +80,7 @@ class S3Store:
             return upload.put(body, md5, stated)
 
     def delete(self, key: str) -> str:
-        return put_marker(self._s3, f"{self._bucket}/{key}")
+        return put_marker(self._s3, self._written_path(key))
 
     def update(self, key: str, record: CopyRecord, name: str, value: str) -> None:
         copy, is_own = self._copy(key, record), False
@@ -109,6 +109,11 @@ class S3Store:
 
     def close(self) -> None:
         self._s3.account.session.close()
+
+    def _written_path(self, key: str) -> str:
+        if "//" in f"/{key}":
+            raise NotCopyable("another store could drop a leading or repeated / from the key, and replace an object")
+        return f"{self._bucket}/{key}"
 
     def _copy(self, key: str, record: CopyRecord) -> VersionAttributes:
         query = {"versionId": record.id} if self._facts.is_versioned or record.id != NULL else {}
