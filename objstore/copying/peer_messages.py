@@ -81,6 +81,7 @@ def encode_entry(entry: ReplicaEntry) -> bytes:
         "unversioned": not version.is_versioned,
         "withdrawn": version.is_withdrawn,
         "update": version.is_update,
+        "replica": version.is_replica and not version.is_from_pair,
     }
     kept = {name: value for name, value in fields.items() if value or (name == "offset" and value is not None)}
     return json.dumps(kept, separators=(",", ":")).encode()
@@ -138,6 +139,7 @@ def _entry(fields: dict[str, Any]) -> ReplicaEntry:
         is_versioned=not _typed(fields.pop("unversioned", False), bool),
         is_withdrawn=_typed(fields.pop("withdrawn", False), bool),
         is_update=_typed(fields.pop("update", False), bool),
+        is_replica=_typed(fields.pop("replica", False), bool),
     )
     entry = ReplicaEntry(version, _typed(fields.pop("offset"), int) if "offset" in fields else None)
     _check(not version.is_withdrawn or (kind is VersionKind.REMOVAL and version_id != NULL), "a withdrawal has no id")

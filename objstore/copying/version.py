@@ -70,6 +70,7 @@ class ObjectVersion:
     acl: The object's own ACL in its stored form, or ''.
     hold: The legal hold: ON, OFF, or '' if it was never set.
     is_replica: Replication has written this version to the source.
+    is_from_pair: It is a replica of what a client has written to the paired site.
     native: Further stored headers, which only another objstore cluster understands.
     metadata_changed: When `headers`, `metadata` or `native` were last changed, or ZERO.
     whole, parts: The stored body of an object in an objstore cluster, or those of a multipart object.
@@ -96,6 +97,7 @@ class ObjectVersion:
     hold: Stamped[str] = Stamped("")
     encryption: ObjectEncryption | None = None
     is_replica: bool = False
+    is_from_pair: bool = False
     native: Mapping[str, str] = field(default_factory=dict)
     metadata_changed: Timestamp = ZERO
     whole: VersionPart | None = None

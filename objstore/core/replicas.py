@@ -11,6 +11,8 @@ from objstore.core.timestamp import TICKS_PER_SECOND, ZERO, Timestamp
 
 REPLICA = "x-object-sysmeta-objstore-replica"
 """Marks an object or delete marker that another cluster has sent."""
+FROM_PAIR = "site"
+"""The value of REPLICA if a client has written the version to the paired site. Users' rules treat it as an original."""
 TAGS_CHANGED, ACL_CHANGED, RETENTION_CHANGED, HOLD_CHANGED = (
     f"x-object-transient-sysmeta-s3-changed-{name}" for name in ("tags", "acl", "retention", "hold")
 )

@@ -50,7 +50,9 @@ def admitted(call: S3Call, info: ContainerInfo, version: ObjectVersion, *, is_si
             native["delete-at"] = str(int(max(time.time(), version.last_change.seconds)) + _EXPIRY_MARGIN_S)
     storage_class = "" if version.storage_class == storage_classes.STANDARD else version.storage_class
     acl = version.acl if is_site else _permitted_acl(call, info, version.acl)
-    return replace(version, native=native, acl=acl, storage_class=storage_class)
+    return replace(
+        version, native=native, acl=acl, storage_class=storage_class, is_from_pair=is_site and not version.is_replica
+    )
 
 
 def _permitted_acl(call: S3Call, info: ContainerInfo, acl: Stamped[str]) -> Stamped[str]:

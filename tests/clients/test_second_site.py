@@ -307,6 +307,24 @@ def test_the_replicas_in_a_bucket_of_the_joining_site_reach_the_active_site(site
         eventually(lambda: client.get("/plain/o").status == 200, "the replica has arrived", second, third)
 
 
+def test_a_rule_copies_what_clients_have_written_to_the_other_site_during_a_failover(sites, tmp_path):
+    first, second = sites
+    key = default_key(first)
+    with small_cluster(tmp_path / "backup") as backup:
+        backup_key = default_key(backup)
+        for client in (s3(first, key), s3(backup, backup_key)):
+            ok(client.put("/kept"))
+        login = dict(zip(("OBJSTORE_TARGET_ACCESS_KEY", "OBJSTORE_TARGET_SECRET_KEY"), backup_key, strict=True))
+        words = "kept", "http://{}:{}/kept".format(*backup.address), "--cluster", first.directory.root
+        code, _, error = objstore("replicate", "add", *words, environ=login)
+        assert code == 0, error
+        pair(first, second)
+        caught_up(second, first)
+        succeeds("site", "failover", second)
+        eventually(lambda: s3(second, key).put("/kept/o", b"new").status == 200, "the site is active", second)
+        eventually(lambda: s3(backup, backup_key).get("/kept/o").body == b"new", "the backup has it", first, second)
+
+
 def test_an_active_site_that_is_restored_from_a_backup_is_refilled_and_revives_nothing(sites, tmp_path):
     first, second = sites
     key, revoked, root = default_key(first), new_key(first), first.directory.root

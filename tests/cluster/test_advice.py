@@ -231,6 +231,8 @@ SHOWING = {
 EVENTS = "objstore events list"
 SITE = "objstore site status"
 """tests/clients/test_second_site.py runs it, because it needs two clusters."""
+REPLICATION = "objstore replicate status"
+"""tests/cluster/test_bucket_replication.py runs it, for the same reason."""
 
 
 @pytest.fixture
@@ -285,6 +287,7 @@ def test_every_advised_command_is_in_the_tables(tool):
     known = [
         EVENTS,
         SITE,
+        REPLICATION,
         *OF_THE_MACHINE,
         *(row[1] for row in (*REPAIRS.values(), *SHOWING.values()) if row[0] == tool),
     ]

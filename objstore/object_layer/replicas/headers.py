@@ -19,6 +19,7 @@ from objstore.core.object_lock import lock_of
 from objstore.core.object_tags import TAGS_HEADER, encoded_tags, tags_header
 from objstore.core.replicas import (
     ACL_CHANGED,
+    FROM_PAIR,
     HOLD_CHANGED,
     METADATA_CHANGED,
     REPLICA,
@@ -63,8 +64,11 @@ def described(key: str, version_id: str, headers: Mapping[str, str], *, is_versi
     """Returns the version that has these stored headers, without its parts."""
     time = written_time(headers) if version_id == NULL else Timestamp.parse(version_id)
     is_replica, content_type = REPLICA in headers, headers.get("content-type", "")
+    is_from_pair = headers.get(REPLICA) == FROM_PAIR
     if is_deleted(content_type):
-        return ObjectVersion(key, version_id, time, VersionKind.MARKER, is_replica=is_replica)
+        return ObjectVersion(
+            key, version_id, time, VersionKind.MARKER, is_replica=is_replica, is_from_pair=is_from_pair
+        )
 
     def changed(name: str) -> Timestamp:
         with suppress(InvalidTimestamp):
@@ -103,6 +107,7 @@ def described(key: str, version_id: str, headers: Mapping[str, str], *, is_versi
         hold=Stamped(lock.hold, changed(HOLD_CHANGED)),
         encryption=ObjectEncryption.load(headers.get(ENCRYPTION)),
         is_replica=is_replica,
+        is_from_pair=is_from_pair,
         native=native,
         metadata_changed=changed(METADATA_CHANGED if METADATA_CHANGED in headers else CHANGED),
         is_versioned=is_versioned,
@@ -111,7 +116,10 @@ def described(key: str, version_id: str, headers: Mapping[str, str], *, is_versi
 
 def written_headers(version: ObjectVersion) -> dict[str, str]:
     """Returns the headers of the PUT that stores a replica of an object, without its lock."""
-    found = attribute_headers(version) | {REPLICA: "true", "content-type": version.headers.get("content-type", "")}
+    found = attribute_headers(version) | {
+        REPLICA: replica_mark(version),
+        "content-type": version.headers.get("content-type", ""),
+    }
     row = [(STORAGE_CLASS, version.storage_class)] if version.storage_class else []
     link = {
         LINK_HEADERS.get(name, name): version.native[own] for own, name in _WRITTEN.items() if own in version.native
@@ -130,6 +138,10 @@ def written_headers(version: ObjectVersion) -> dict[str, str]:
     }
     found["content-type"] = wsgi_of(found["content-type"])
     return found | {name: wsgi_of(value) for name, value in optional.items() if value}
+
+
+def replica_mark(version: ObjectVersion) -> str:
+    return FROM_PAIR if version.is_from_pair else "true"
 
 
 def attribute_headers(version: ObjectVersion, replaced: Mapping[str, str] | None = None) -> dict[str, str]:

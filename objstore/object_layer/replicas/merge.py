@@ -43,7 +43,7 @@ from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.order import Exactly, Replicating
 from objstore.object_layer.replicas.attributes import content_rank, merged
 from objstore.object_layer.replicas.current import settle_link, version_plain
-from objstore.object_layer.replicas.headers import attribute_headers, described
+from objstore.object_layer.replicas.headers import attribute_headers, described, replica_mark
 from objstore.object_layer.request import ObjectRequest, is_enabled, version_of
 from objstore.object_layer.store import Applied, NameState, ObjectStore, Refused, WriteResult
 from objstore.object_layer.subrequests import internal_environ, path_of
@@ -208,7 +208,7 @@ class ReplicaMerge:
     def _add(self, name: ClientPath, found: NameState, is_null: bool) -> WriteResult:
         version, environ = self._version, self._environ
         if version.kind is VersionKind.MARKER:
-            result = self._write(name, found, _Marker(is_null))
+            result = self._write(name, found, _Marker(is_null, replica_mark(version)))
             stored = None
         else:
             if is_null:
@@ -385,11 +385,12 @@ class _Upload:
 @dataclass(frozen=True, slots=True)
 class _Marker:
     is_null: bool
+    mark: str
     is_repeatable = True
 
     def request(self, environ: Environ, name: ClientPath) -> Environ:
         written = {key: environ[key] for key in [environ_key(NULL_WRITTEN)] if key in environ}
-        return DeleteMarker(self.is_null).request(environ, name) | {environ_key(REPLICA): "true", **written}
+        return DeleteMarker(self.is_null).request(environ, name) | {environ_key(REPLICA): self.mark, **written}
 
 
 def _check_applied(result: WriteResult) -> None:

@@ -89,7 +89,7 @@ def read(call: S3Call) -> Response:
     if "x-parts-count" in inner:
         headers["x-amz-mp-parts-count"] = inner["x-parts-count"]
     if REPLICA in inner:
-        headers["x-amz-replication-status"] = "REPLICA"
+        headers.setdefault("x-amz-replication-status", "REPLICA")
     if LOCK in inner:
         headers.update(lock_headers(inner))
     if inner.get(TAGS_HEADER) and may_read_tags(call):

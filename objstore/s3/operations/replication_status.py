@@ -22,7 +22,7 @@ from objstore.authz.operation import Permission
 from objstore.core.bucket_replication.rules import BucketChange, ChangeKind, ReplicationRules, own_replication
 from objstore.core.bucket_replication.status import DestinationStatus
 from objstore.core.errors import NotFound
-from objstore.core.replicas import REPLICA
+from objstore.core.replicas import FROM_PAIR, REPLICA
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import RESELLER, Environ
 from objstore.http.wsgi.response import Response
@@ -41,7 +41,7 @@ from objstore.wire.object_read import CHANGED
 def status_header(call: S3Call, stored: Mapping[str, str]) -> dict[str, str]:
     """Returns x-amz-replication-status for a version with these response headers, if a rule wants the version."""
     rules = own_replication(call.known_sysmeta)
-    if REPLICA in stored or not rules.for_key(call.key):
+    if stored.get(REPLICA, FROM_PAIR) != FROM_PAIR or not rules.for_key(call.key):
         return {}
     change = BucketChange(ChangeKind.VERSION, call.key, modified(stored).seconds, tags.load(stored))
     version = stored.get(VERSION_ID, "null"), timestamp_in(stored, CHANGED)

@@ -72,7 +72,7 @@ def wanted_form(
     tags = dict(parse_qsl(version.tags.value, keep_blank_values=True))
     at_s = math.inf if nomination.is_new else version.time.seconds
     is_resync = nomination.is_new and not nomination.changed
-    is_replica = version.is_replica and not (is_resync or is_for_site(rules))
+    is_replica = version.is_replica and not (version.is_from_pair or is_resync or is_for_site(rules))
     for rule in rules.wanting(BucketChange(kind, version.key, at_s, tags, is_replica)).values():
         storage_class = rule.storage_class or (version.storage_class if keeps_class else "")
         # A standby sends replicas back only if a comparison has found them missing (site.py).

@@ -34,7 +34,7 @@ from objstore.core.lifecycle.plan import DueRemoval, LifecycleAction, ListedCurr
 from objstore.core.lifecycle.rules import LifecycleRule
 from objstore.core.names import RESERVED
 from objstore.core.object_tags import stored_tags
-from objstore.core.replicas import REPLICA
+from objstore.core.replicas import FROM_PAIR, REPLICA
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import (
     BACKDATE_MAX_S,
@@ -239,7 +239,8 @@ class CandidateCheck:
         version_id = due.version.id if due.version is not None else NULL
         kind = ChangeKind.MARKER if due.version is not None and due.version.is_marker else ChangeKind.VERSION
         at_s, tags = timestamp_in(stored, WRITTEN).seconds, dict(stored_tags(stored.get))
-        change, changed = BucketChange(kind, due.key, at_s, tags, REPLICA in stored), timestamp_in(stored, CHANGED)
+        is_replica = stored.get(REPLICA, FROM_PAIR) != FROM_PAIR
+        change, changed = BucketChange(kind, due.key, at_s, tags, is_replica), timestamp_in(stored, CHANGED)
         status = replication_of(self.environ).version_status(
             bucket.account, bucket.name, rules, change, version_id, changed
         )
