@@ -26,6 +26,8 @@ OPTIONAL_RESPONSE_HEADERS: Mapping[str, str] = {
     "x-backend-objstore-primaries": "tells our proxy whose answers count; the reference hides it from clients",
     "x-objstore-consistency": "tells objstore status that this server takes part in majorities",
     "x-objstore-object-lock": "announces that this server refuses unchecked changes of locked versions",
+    "x-objstore-snapshots": "announces that this node keeps the versions that a snapshot contains",
+    "x-objstore-stubs": "announces that this server knows objects whose body is in another policy",
     "x-objstore-listed": "tells our proxy which container servers have the row; the reference ignores it",
 }
 # Verbs of the recorded servers that ours do not have yet.
