@@ -123,8 +123,8 @@ class SiteStore:
     def write(self, name: object, content: object, etag: str) -> str:
         """Replaces a register that still has this ETag, and returns the new one."""
         data = json.dumps(content, separators=(",", ":")).encode()
-        if len(data) > 2 * VALUE_BYTES_MAX:
-            raise SiteError(f"a shard of the ledger would exceed {VALUE_BYTES_MAX >> 19} MiB")
+        if len(data) > (bytes_max := 2 * VALUE_BYTES_MAX):
+            raise SiteError(f"a shard of the ledger would exceed {bytes_max >> 20} MiB")
         if not etag:
             green.in_hub(self._registers.create_container)
         if (stored := green.in_hub(lambda: self._registers.replace(str(name), data, etag))) is None:

@@ -54,7 +54,7 @@ export function targetsView({ session }) {
 
     /** @param {Target | null} stored null for a new target */
     function edit(stored) {
-        const fixed = { name: textField("Name", "", "backup"), kind: choiceField("API", { s3: "S3, or another objstore cluster", swift: "Swift" }, "s3"), endpoint: textField("Address", "", "https://HOST:PORT") };
+        const fixed = { name: textField("Name", "", "backup"), kind: choiceField("API", { s3: "S3, or another objstore cluster", swift: "Swift" }, "s3"), endpoint: textField("Address", "", "https://…") };
         const texts = { access_key: textField("Access key or user", stored?.access_key ?? ""), region: textField("Region", stored?.region ?? "", "any") };
         const secret = element("input", { type: "password", autocomplete: "new-password", required: !stored, placeholder: stored && "unchanged" });
         const authorities = element("textarea", { rows: 2, spellcheck: "false", placeholder: stored ? "unchanged" : "those of the system" });

@@ -306,7 +306,7 @@ def test_every_parameter_of_the_api_is_decided():
     file = Path(__file__).parents[3] / "functional/reference.toml"
     own = {"filename", "inline", "marker", "swiftinfo_sig", "swiftinfo_expires"}
     names = {name for name in tomllib.loads(file.read_text())["query"] if not name.startswith("temp_url_")}
-    assert names - own == NOT_SIGNED
+    assert names - own | {"at"} == NOT_SIGNED  # Swift's reference lacks this extension.
 
 
 @pytest.mark.parametrize(
