@@ -25,12 +25,12 @@ from objstore.core.undo import TRASH
 
 EXAMPLE = """\
 example:
-  objstore bucket set photos --trash 7d
   objstore trash list photos
   objstore trash restore photos/2026/cat.jpg     bring back a deleted or overwritten object
   objstore trash restore photos/2026/            bring back the deleted objects of a folder
   objstore trash empty photos                    permanently delete all earlier versions
 
+Turn the trash on with: objstore bucket set photos --trash 7d
 Exit codes: 0 success; 1 failure.
 """
 
