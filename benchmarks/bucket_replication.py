@@ -9,7 +9,8 @@ drain   Existing objects are copied, by objstore and by a pair of MinIO servers 
 put     One client writes to a replicated and to a plain bucket in turns, while the daemon is copying.
 rest    The CPU time of the idle source, without any rule and with ten replicated buckets.
 
-All buckets have versioning. Both sides and the clients share this machine.
+The lag is measured with and without versioning; all other buckets have it. Both sides and the clients share this
+machine.
 """
 
 from __future__ import annotations
@@ -40,6 +41,8 @@ from tests.support.cluster_pair import KEYS, ClusterPair, listed_keys, new_bucke
 BODY = bytes(range(256)) * 16
 WRITES_PER_S = 100
 _PATIENCE_S = 600
+_SETTLING_S = 50
+"""After this time and the first half of a measurement, an idle bucket is polled at its longest interval."""
 _names = (f"measured-{number}" for number in count())
 
 
@@ -51,17 +54,17 @@ class Stores:
     target: Client
     replicate: Callable[[str], object]
 
-    def bucket(self, object_count: int = 0) -> str:
+    def bucket(self, object_count: int = 0, *, is_versioned: bool = True) -> str:
         name = next(_names)
         for client in (self.source, self.target):
-            new_bucket(client, name)
+            new_bucket(client, name, is_versioned=is_versioned)
         with ThreadPoolExecutor(8) as pool:
             list(pool.map(lambda number: self.put(name, f"{number:07}"), range(object_count)))
         return name
 
-    def running_bucket(self) -> str:
+    def running_bucket(self, *, is_versioned: bool = True) -> str:
         """Returns a bucket whose first object has been replicated."""
-        name = self.bucket()
+        name = self.bucket(is_versioned=is_versioned)
         self.replicate(name)
         self.put(name, "first")
         until(lambda: listed_keys(self.target, name), "the first object arrives", _PATIENCE_S)
@@ -74,13 +77,13 @@ class Stores:
         return time.monotonic() - started_s
 
 
-def lag(stores: Stores, seconds: float) -> Iterator[str]:
-    bucket, total = stores.running_bucket(), int(seconds * WRITES_PER_S)
+def lag(stores: Stores, seconds: float, wanted_rate: int, *, is_versioned: bool) -> str:
+    bucket, total = stores.running_bucket(is_versioned=is_versioned), int(seconds * wanted_rate)
     written: deque[tuple[str, float]] = deque()
     started_s, ended_s, lags = time.monotonic(), list[float](), list[float]()
 
     def write(number: int) -> None:
-        time.sleep(max(started_s + number / WRITES_PER_S - time.monotonic(), 0))
+        time.sleep(max(started_s + number / wanted_rate - time.monotonic(), 0))
         stores.put(bucket, str(number))
         ended_s.append(time.monotonic())
         if number % 5 == 0:
@@ -96,7 +99,8 @@ def lag(stores: Stores, seconds: float) -> Iterator[str]:
         list(writes)
     p99_s = sorted(lags)[int(0.99 * len(lags))]
     rate = total / (max(ended_s) - started_s)
-    yield f"lag at {rate:.0f} writes/s: median {statistics.median(lags):.2f} s, p99 {p99_s:.2f} s (target: under 2 s)"
+    kind = "versioned" if is_versioned else "plain"
+    return f"lag at {rate:.0f} {kind} writes/s: median {statistics.median(lags):.2f} s, p99 {p99_s:.2f} s (target: 2 s)"
 
 
 def drain_rate(stores: Stores, object_count: int) -> float:
@@ -139,6 +143,7 @@ def rest(pair: ClusterPair, stores: Stores, seconds: float) -> Iterator[str]:
     without = percent()
     for _ in range(10):
         stores.replicate(stores.bucket())
+    time.sleep(_SETTLING_S)
     yield f"at rest: {without:.1f} % of a core without rules, {percent():.1f} % with 10 replicated buckets"
 
 
@@ -182,7 +187,11 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
 
         measurements = {
             "rest": lambda: rest(pair, ours, arguments.seconds),
-            "lag": lambda: lag(ours, arguments.seconds),
+            "lag": lambda: (
+                lag(ours, arguments.seconds, rate, is_versioned=is_versioned)
+                for is_versioned in (False, True)
+                for rate in (WRITES_PER_S // 2, WRITES_PER_S)
+            ),
             "put": lambda: put(ours, arguments.seconds),
             "drain": lambda: drain(ours, minio(), arguments.objects, arguments.runs),
         }

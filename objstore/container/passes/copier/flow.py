@@ -140,7 +140,7 @@ class FlowCopier:
 
     def _pause_s(self) -> float:
         idle_s = self._clock.monotonic() - self.changed_s
-        return min(max(idle_s / 10, BUSY_PAUSE_S), self.context.settings.poll_interval)
+        return min(max(idle_s / 2, BUSY_PAUSE_S), self.context.settings.poll_interval)
 
     def _adopt(self, rules: ReplicationRules) -> LaneProgress | None:
         """Returns the progress of the lanes that this node has now."""
