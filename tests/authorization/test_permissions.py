@@ -59,8 +59,9 @@ def test_the_tables_have_every_operation():
         subresources = routes.SUBRESOURCES & {each.partition("=")[0] for each in query.split("&")}
         return method, "service" if path == "/" else ("bucket", "object")[path.count("/") - 1], "".join(subresources)
 
-    # The permissions of replicas depend on each entry of the body, and have tests of their own.
-    served = {each for table in routes.TABLES for each in table if each[2] != "objstore-replicas"}
+    # AWS has no permissions for these extensions. test_replicas.py and test_snapshots.py check ours.
+    extensions = "objstore-replicas", "snapshots", "snapshot-schedule"
+    served = {each for table in routes.TABLES for each in table if each[2] not in extensions}
     assert set(map(route, S3_ROWS)) == served
     assert IAM_ROWS.keys() == ACTIONS.keys() == {action.removeprefix("iam:") for action in IAM_ACTIONS}
     assert all(kind in ("", IAM_ACTIONS[f"iam:{name}"]) for name, kind in IAM_ROWS.items())

@@ -301,6 +301,17 @@ def test_a_writer_with_every_action_of_s3_cannot_delete_a_snapshot(site, bucket)
     assert bucket("DELETE", "?snapshots&name=s", who=keeper).status == 204
 
 
+def test_creating_and_listing_snapshots_each_need_their_own_action(site, bucket):
+    requests = ("PUT", "?snapshots&name=s"), ("GET", "?snapshots")
+    for action, allowed in [
+        ("s3:PutObject", [False, False]),
+        ("s3:CreateBucketSnapshot", [True, False]),
+        ("s3:ListBucketSnapshots", [False, True]),
+    ]:
+        who = Iam(site).user(allow(action))[1]
+        assert [bucket(*each, who=who).status != 403 for each in requests] == allowed, action
+
+
 # What a snapshot keeps
 
 
