@@ -2,6 +2,7 @@
 
 import pytest
 
+from objstore.ring.formats.ring_file import load
 from tests.browser.conftest import restless_cluster
 from tests.support.cluster import until
 
@@ -48,7 +49,9 @@ def test_a_drive_is_added_and_another_drained_until_it_is_empty(operator, cluste
 
 
 @pytest.mark.long
-def test_what_cannot_be_done_is_said_before_anything_is(operator):
-    operator.presses("Drive n1/d2")
+def test_what_cannot_be_done_is_said_before_anything_is(operator, cluster):
+    # The other test replaces the only drive, and may not have run.
+    (drive,) = filter(None, load(cluster.directory.etc / "object.ring.gz").devices)
+    operator.presses(f"Drive n1/{drive.device}")
     operator.presses("Drain")
     operator.sees("The change was refused")
