@@ -31,6 +31,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from objstore.core.errors import LockTimeout
+from objstore.core.part_power import overlapping, partition_at
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.fs import Fs
 
@@ -68,13 +69,24 @@ class SyncState:
         return self.arrived & self.partitions if self.ring_version == (ring_version or 0) else frozenset()
 
     def under(self, count: int) -> frozenset[str]:
-        """Returns the partitions as numbered by a ring with `count` partitions. Doubling the count splits each in
-        two."""
-        if count == self.count:
+        """Returns the partitions that are wholly in sync, as numbered by a ring with `count` partitions."""
+        if count == self.count or not self.partitions:
             return self.partitions
-        if count != 2 * self.count:
-            return frozenset()
-        return frozenset(str(2 * int(each) + half) for each in self.partitions for half in (0, 1))
+        own, other = _power_of(self.count), _power_of(count)
+        touched = {each for partition in self.partitions for each in overlapping(int(partition), own, other)}
+        return frozenset(str(each) for each in touched if self.has_partition(each, other))
+
+    def has_partition(self, partition: int, power: int) -> bool:
+        """Returns whether all of a partition of a ring with this power is in sync."""
+        return all(str(each) in self.partitions for each in overlapping(partition, power, _power_of(self.count)))
+
+    def covers(self, hash_hex: str) -> bool:
+        """Returns whether the partition of a hash is in sync, whatever the power of the caller's ring."""
+        return str(partition_at(hash_hex, _power_of(self.count))) in self.partitions
+
+
+def _power_of(count: int) -> int:
+    return max(0, count.bit_length() - 1)
 
 
 NONE = SyncState()
@@ -101,9 +113,14 @@ class SyncStateStore:
         self._known: dict[str, tuple[_File, SyncState]] = {}
 
     def has(self, drive: str, partition: str) -> bool:
-        """Returns whether the drive is in sync for the partition. Every response calls this; it costs one stat()."""
+        """Returns whether the drive is in sync for a partition, as numbered by the sync state itself."""
         ballot = self.ballot(drive)
         return ballot is None or partition in ballot.partitions
+
+    def covers(self, drive: str, hash_hex: str) -> bool:
+        """Returns whether the drive is in sync for a hash. Every response calls this; it costs one stat()."""
+        ballot = self.ballot(drive)
+        return ballot is None or ballot.covers(hash_hex)
 
     def ballot(self, drive: str) -> SyncState | None:
         """Returns the drive's sync state, or None if the drive is untracked."""

@@ -106,7 +106,8 @@ class Backfill:
         # A drive without a sync state continues to count as in sync, except for the partitions that are moving to it.
         has = kept - self._arriving[own] if known is None else known.under(ring.partition_count) & kept
         arrived = frozenset() if known is None else known.arrived_under(ring.version) & self._arriving[own]
-        is_same = known is not None and (has, arrived) == (known.partitions, known.arrived)
+        wanted = has, arrived, ring.partition_count
+        is_same = known is not None and wanted == (known.partitions, known.arrived, known.count)
         if known is None or not is_same or not self._is_fresh(known) or self._sync_states.lacks_record(drive):
             state = SyncState(has, ring.partition_count, arrived=arrived, ring_version=ring.version or 0)
             known = self._sync_states.write(self._fs, drive, state, version)
@@ -152,18 +153,19 @@ class Backfill:
         """Requests these partitions from every other member, and returns those that all members confirm."""
         confirmed = set(partitions)
         for node, shared in _by_node(lacking, partitions):
-            confirmed -= set(shared) - self._confirmed(node, lacking.own, shared)
+            confirmed -= set(shared) - self._confirmed(node, lacking, shared)
         return confirmed
 
     def _is_fresh(self, known: SyncState) -> bool:
         return bool(known.mark) and abs(self._clock.now().seconds - known.written_s) < _WRITTEN_EVERY_S
 
-    def _confirmed(self, node: ReplicaLocation, own: int, partitions: Sequence[int]) -> set[int]:
+    def _confirmed(self, node: ReplicaLocation, lacking: StalePartitions, partitions: Sequence[int]) -> set[int]:
         """Returns the partitions for which the drive now has everything that the peer has."""
         assert self._request is not None, "a backfill needs `ask` or `verify`"
         found: set[int] = set()
+        headers = backfill.headers_of(lacking.own, lacking.ring.part_power)
         while waiting := [each for each in partitions if each not in found]:
-            reply = self._request(node, waiting[0], backfill.headers_of(own), backfill.encode(waiting))
+            reply = self._request(node, waiting[0], headers, backfill.encode(waiting))
             if isinstance(reply, NodeFailure):
                 _log.warning("backfill failed: %s", reply.reason)
                 break

@@ -13,9 +13,10 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from objstore.core.hashing import partition_of
+from objstore.core.part_power import HASH_BITS as HASH_BITS
+from objstore.core.part_power import PowerState
 from objstore.ring.lookup import TierIndex, handoff_ids, primary_ids
 
-HASH_BITS = 32
 _PARTITIONS_REMEMBERED = 8192
 
 Row = array  # An array of unsigned integers, with type code "H", "I" or "Q".
@@ -162,6 +163,10 @@ class Ring:
     @property
     def part_power(self) -> int:
         return HASH_BITS - self.part_shift
+
+    @property
+    def power_state(self) -> PowerState:
+        return PowerState(self.part_power, self.next_part_power)
 
     @property
     def header(self) -> RingHeader:

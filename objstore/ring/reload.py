@@ -100,14 +100,17 @@ class ReloadingRing:
                 ids.append(ring.moves[partition].source)
         return ids, required
 
-    def established_primary(self, partition: int, device_id: int) -> ReplicaLocation | None:
+    def established_primary(self, partition: int, device_id: int, power: int | None = None) -> ReplicaLocation | None:
         """Returns a drive's replica if every process that follows this file regards it as a primary of the partition.
 
         The result is None for a while after the file has changed, and during the grace period of a moving or added
-        replica.
+        replica. It is also None if the caller states the `power` by which it numbers partitions, and the ring has
+        another.
         """
         ring = self.find()
         if ring is None or self._clock.monotonic() < self._known_s or partition >= ring.partition_count:
+            return None
+        if power not in (None, ring.part_power):
             return None
         if partition in ring.moves and self._clock.monotonic() < self._grace_end_s:
             return None

@@ -16,6 +16,7 @@ from random import Random
 from typing import Any
 
 from objstore.core.errors import DomainError
+from objstore.core.part_power import PowerState
 from objstore.ring.builder.dispersion import device_balance, dispersion_graph, dispersion_percent
 from objstore.ring.builder.new_device import NewDevice, check_device
 from objstore.ring.builder.plan import TierPlan
@@ -115,6 +116,10 @@ class RingBuilder:
     @property
     def partition_count(self) -> int:
         return 1 << self.part_power
+
+    @property
+    def power_state(self) -> PowerState:
+        return PowerState(self.part_power, self.next_part_power)
 
     @property
     def id_bytes(self) -> int:
@@ -260,6 +265,39 @@ class RingBuilder:
         self.min_part_hours = hours
         self._change(for_rebalance=False)
 
+    def advance_part_power(self, expected: str) -> None:
+        """Enters the next state of an increase of the partition power (core/part_power.py). Raises BuilderError.
+
+        expected: The name of the state that the ring must be in.
+        """
+        self._check_power_state(expected)
+        if self.rows is None:
+            raise BuilderError("the ring has no assignments yet: rebalance it first")
+        if expected == "settled":
+            self.check_part_power(self.part_power + 1)
+        state = self.power_state.following
+        if state.power > self.part_power:
+            self.rows = [_doubled(row) for row in self.rows]
+            self.last_moves = None if self.last_moves is None else _doubled(self.last_moves)
+            self.graph = {tier: [2 * count for count in counts] for tier, counts in self.graph.items()}
+        self.part_power, self.next_part_power = state
+        self._change(for_rebalance=False)
+
+    def cancel_part_power(self) -> None:
+        """Abandons a prepared increase, which must then be finished like a completed one. Raises BuilderError."""
+        self._check_power_state("prepared")
+        self.next_part_power = self.part_power
+        self._change(for_rebalance=False)
+
+    def check_part_power(self, power: int) -> None:
+        """Raises BuilderError if servers could not read this ring with that partition power."""
+        if power > HASH_BITS or self.replicas * self.id_bytes * 2**power > MAX_TABLE_BYTES:
+            raise BuilderError(f"with partition power {power}, the table would take more than {MAX_TABLE_BYTES} bytes")
+
+    def _check_power_state(self, expected: str) -> None:
+        if (found := self.power_state.name) != expected:
+            raise BuilderError(f"the partition power is {found}, but this step needs it to be {expected}")
+
     def pretend_min_part_hours_passed(self) -> None:
         """Allows every partition to move at the next rebalance. This can lose replicas that are still being moved."""
         if self.last_moves is not None:
@@ -381,3 +419,10 @@ class RingBuilder:
     def _change(self, *, for_rebalance: bool = True) -> None:
         self.version += 1
         self.is_changed = self.is_changed or for_rebalance
+
+
+def _doubled(values: array[int]) -> array[int]:
+    """Returns an array with each value twice in succession."""
+    doubled = values * 2
+    doubled[0::2] = doubled[1::2] = values
+    return doubled

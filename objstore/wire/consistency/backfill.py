@@ -5,14 +5,15 @@ This is an extension, and applies to objects, containers and accounts.
     > REPLICATE /device/partition                            the first of the partitions
     > Content-Type: application/x-objstore-catch-up
     > X-Objstore-To: 17                                      the ID of the requesting drive
+    > X-Objstore-Part-Power: 10                              the partition power of the requester's ring
     > 12 15 20                                               at most PARTITIONS_MAX partitions
 
     < 200, the same Content-Type
     < 12 20                                                  those for which the requester now has all the server's data
 
 A partition is omitted if it takes longer than one response may, in which case the replicators continue with it, or if
-the server's ring does not yet list the requester as a primary. The requester then repeats the request. Swift's servers
-and earlier releases mistake it for another request, and respond without this Content-Type.
+the server's ring does not yet list the requester as a primary or has another power. The requester then repeats the
+request. Swift's servers and earlier releases mistake it for another request, and respond without this Content-Type.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from objstore.core.errors import BadRequest
 from objstore.core.http.headers import title
 from objstore.wire.consistency.times import TO, devices_in
 from objstore.wire.header_values import Header
+from objstore.wire.part_power import power_headers
 
 CONTENT_TYPE = "application/x-objstore-catch-up"
 PARTITIONS_MAX = 1000
@@ -35,9 +37,9 @@ def is_request(header: Header) -> bool:
     return header("content-type") == CONTENT_TYPE
 
 
-def headers_of(device_id: int) -> list[tuple[str, str]]:
+def headers_of(device_id: int, power: int | None = None) -> list[tuple[str, str]]:
     """Returns the headers of the request."""
-    return [("Content-Type", CONTENT_TYPE), (title(TO), str(device_id))]
+    return [("Content-Type", CONTENT_TYPE), (title(TO), str(device_id)), *power_headers(power)]
 
 
 def encode(partitions: Iterable[int]) -> bytes:
