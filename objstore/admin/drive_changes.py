@@ -13,6 +13,7 @@ from typing import Any
 
 from objstore.admin import journal, node_removal
 from objstore.admin.rings import DriveUnreachable, RingAdmin
+from objstore.cluster.directory import STORAGE_KINDS
 from objstore.cluster.rebalance.changes import (
     AddDrives,
     Change,
@@ -21,11 +22,13 @@ from objstore.cluster.rebalance.changes import (
     DrainNode,
     NewDrive,
     NodeAddress,
+    RaisePower,
     RaiseReplicas,
     RemoveDrive,
     RemoveNode,
     ReplaceDrive,
 )
+from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.drive_groups import group_of
 from objstore.cluster.rebalance.local_drives import DriveInspection
 from objstore.cluster.rebalance.node_addresses import devices_of, name_of
@@ -34,8 +37,9 @@ from objstore.cluster.setup.new_rings import WEIGHT
 from objstore.config.cluster import load_cluster
 from objstore.core.errors import DomainError
 from objstore.ring.model import Device
+from objstore.runtime.net.listen import format_address
 
-ACTIONS = ("add", "drain", "replace", "remove", "drain-node", "remove-node", "replicas", "continue")
+ACTIONS = ("add", "drain", "replace", "remove", "drain-node", "remove-node", "replicas", "power", "continue")
 WEIGHT_MAX = 1e12
 
 
@@ -65,6 +69,7 @@ class ChangeRequest:
     may_have_data: For add and replace, the new drive may already contain data.
     weight, zone: For add. None means the same as the node's other drives.
     replicas, policy: For replicas, the fields of RaiseReplicas. For add, `policy` is the field of AddDrives.
+    power, policy: For power, the fields of RaisePower.
     """
 
     action: str
@@ -77,6 +82,7 @@ class ChangeRequest:
     zone: int | None = None
     replicas: int = 0
     policy: str = ""
+    power: int = 0
 
     def to_json(self) -> dict[str, Any]:
         """Returns the fields as JSON values, omitting those that have their default."""
@@ -99,6 +105,8 @@ def resolve_change(rings: RingAdmin, request: ChangeRequest) -> ResolvedChange:
         return ResolvedChange(Continue(), rings.usage())
     if request.action == "replicas":
         return raise_replicas(rings, request.replicas, request.policy)
+    if request.action == "power":
+        return raise_power(rings, request.power, request.policy)
     node, drive, is_lost = rings.node(request.node), request.drive, request.is_lost
     match request.action:
         case "add":
@@ -214,6 +222,19 @@ def raise_replicas(rings: RingAdmin, count: int, policy: str = "") -> ResolvedCh
     return ResolvedChange(RaiseReplicas(count, policy), usage)
 
 
+def raise_power(rings: RingAdmin, power: int, policy: str = "") -> ResolvedChange:
+    """Returns the change that raises the partition power. Raises ChangeRefused if a server reports no progress."""
+    known = {(node.ip, node.port(kind)) for node in rings.nodes.values() for kind in STORAGE_KINDS}
+    servers = {(each.ip, each.port) for ring in rings.rings.values() for each in ring.devices if each is not None}
+    if foreign := sorted(servers - known):
+        raise ChangeRefused(
+            f"{format_address(foreign[0])} is in the rings but belongs to no node of the cluster, so its progress is "
+            "unknown; raise the power by hand, beginning with: objstore-ring-builder object.builder "
+            "prepare_increase_partition_power"
+        )
+    return ResolvedChange(RaisePower(power, policy), DriveUsage())
+
+
 def apply(rings: RingAdmin, wanted: ResolvedChange, version: int, author: str) -> int:
     """Applies a change that was planned for this ring version, records it in the journal, and returns the new version.
 
@@ -255,6 +276,8 @@ def command_words(change: Change) -> list[str]:
             return ["node", "remove", node.name, *_lost(is_lost)]
         case RaiseReplicas(count=count, policy=policy):
             return ["ring", "replicas", str(count), *_policy(policy)]
+        case RaisePower(power=power, policy=policy):
+            return ["ring", "power", str(power), *_policy(policy)]
         case _:
             return ["ring", "continue"]
 

@@ -13,6 +13,8 @@ The account and container brokers are built on this module. It keeps these rules
   read waits for 0.1 s and then returns the committed state, because stale reads are allowed.
 - A query needs no free space. If the merge cannot be committed, the query sees it in a transaction that is rolled back.
 - If SQLite or a missing stat row shows that a database is damaged, it is quarantined at once and Corrupt is raised.
+- While a partition power is raised, a database may be in the partition of another power, and may move at any time
+  (replication/databases/relocation.py). An instance from Databases.at() that finds no file follows it, and tries again.
 - The event loop only queues work and waits for it. Every system call runs in a thread of the drive
   (runtime/disk/device_threads.py), and every method raises DeviceUnavailable while the drive is out of service.
 """
@@ -122,13 +124,14 @@ class Databases:
         self._known: dict[tuple[str, str, str], Database] = {}
 
     def at(self, device_path: str, partition: str, hash_hex: str) -> Database:
+        """Returns the database in this partition or, if there is none, in its partition under another power."""
         key = (device_path, partition, hash_hex)
         database = self._known.get(key)
-        if database is None:
+        if database is None or database.location.partition != partition:
             if len(self._known) >= REMEMBERED:
                 self._known.clear()
             location = Location(device_path, self.kind.datadir, partition, hash_hex)
-            database = self._known[key] = Database(self, location)
+            database = self._known[key] = Database(self, location, follows=True)
         return database
 
     def close_evicted(self) -> None:
@@ -148,19 +151,21 @@ class Databases:
 class Database:
     """A database that may or may not exist. An instance is cheap to create and keeps no file open."""
 
-    __slots__ = ("shared", "location", "derived")
+    __slots__ = ("shared", "location", "derived", "_follows", "_key")
 
-    def __init__(self, shared: Databases, location: Location) -> None:
+    def __init__(self, shared: Databases, location: Location, *, follows: bool = False) -> None:
+        self._follows = follows
+        self._key = location.directory
         self.shared = shared
         self.location = location
         # An immutable value that the broker has computed from the rows, and checks before it uses it again.
         self.derived: Any = None
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Database) and self.location.directory == other.location.directory
+        return isinstance(other, Database) and self._key == other._key
 
     def __hash__(self) -> int:
-        return hash(self.location.directory)
+        return hash(self._key)
 
     @property
     def exists(self) -> bool:
@@ -168,11 +173,14 @@ class Database:
 
     def files(self) -> list[str]:
         """Calls Location.files() in a thread of the drive."""
-        return self.read_in_thread(self.location.files)
+        location = self.location
+        files = self.read_in_thread(location.files)
+        return self.files() if not files and self._has_left(location) else files
 
     def current(self) -> str | None:
         """Calls Location.current() in a thread of the drive."""
-        return self.read_in_thread(self.location.current)
+        files = self.files()
+        return files[-1] if files else None
 
     def read_in_thread(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Calls a function that only reads from the database's drive, in one of the drive's threads."""
@@ -191,10 +199,15 @@ class Database:
         """
         may_be_old = True
         while True:
+            location = self.location
             try:
                 return self._retry_in_thread(
-                    partial(self._read, function, path, fresh, may_be_old), self.read_in_thread
+                    partial(self._read, function, location, path, fresh, may_be_old), self.read_in_thread
                 )
+            except NotFound:
+                if not self._has_left(location):
+                    raise
+                continue
             except _NeedsWrite as needed:
                 is_old = needed.is_old
             finally:
@@ -225,6 +238,9 @@ class Database:
         The function runs in a native thread, so it must not log or wait. If it raises, the whole transaction is rolled
         back. Raises NotFound, Corrupt, LockTimeout or InsufficientStorage.
         """
+        return self._following(self._write, function, timeout_s)
+
+    def _write(self, function: Callable[[sqlite3.Connection], T], timeout_s: float) -> T:
         shared, location = self.shared, self.location
         with shared.writers.held(location.directory, timeout_s), disk_errors(location.device):
             handle, pending_data, (value, skipped) = self._run_transaction(self._transact, function, timeout_s)
@@ -242,7 +258,9 @@ class Database:
         For is_batch, see AppendGroups. Raises NotFound if there is no database, LockTimeout or InsufficientStorage.
         """
         with disk_errors(self.location.device):
-            self.shared.appends.append(self, records, is_batch=is_batch)
+            # A group's members share one outcome, so their location must be the same and must not change.
+            appends = self.shared.appends
+            self._following(lambda: appends.append(Database(self.shared, self.location), records, is_batch=is_batch))
 
     def flush(self, timeout_s: float = LOCK_TIMEOUT_S) -> None:
         """Merges the pending rows."""
@@ -306,6 +324,22 @@ class Database:
         return Corrupt(path, reason)
 
     # The following methods run on the event loop.
+
+    def _following(self, attempt: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+        """Calls attempt(), and again at the database's new place if it raises NotFound because of a move."""
+        while True:
+            location = self.location
+            try:
+                return attempt(*args, **kwargs)
+            except NotFound:
+                if not self._has_left(location):
+                    raise
+
+    def _has_left(self, location: Location) -> bool:
+        """Returns whether the database has moved from a location where it was not found, and follows it if so."""
+        if self._follows and self.location is location:
+            self.location = self.read_in_thread(location.elsewhere) or self.location
+        return self.location is not location
 
     def _retry_in_thread(
         self,
@@ -432,15 +466,16 @@ class Database:
     def _read(
         self,
         function: Callable[[sqlite3.Connection], T],
+        location: Location,
         path: str | None,
         fresh: bool,
         may_be_old: bool,
         used: list[str],
     ) -> T:
         """Performs one attempt of read(). Raises _NeedsWrite."""
-        if fresh and pending.size(self.location.pending_path):
+        if fresh and pending.size(location.pending_path):
             raise _NeedsWrite(is_old=False)
-        handle = self._open(path, used)
+        handle = self._open(location, path, used)
         try:
             if may_be_old and not handle.is_checked and self.shared.kind.needs_migration(handle.connection):
                 raise _NeedsWrite(is_old=True)
@@ -454,7 +489,7 @@ class Database:
 
     def _begin(self, used: list[str]) -> tuple[Handle, int]:
         while True:
-            handle = self._open(None, used)
+            handle = self._open(self.location, None, used)
             try:
                 handle.connection.execute("BEGIN IMMEDIATE")
                 if handle.is_current() and self.location.current() == handle.path:
@@ -464,10 +499,11 @@ class Database:
                 raise
             handle.close()  # The file was replaced before the lock was acquired.
 
-    def _open(self, path: str | None, used: list[str]) -> Handle:
-        path = path or self.location.current()
+    def _open(self, location: Location, path: str | None, used: list[str]) -> Handle:
+        # The directory may have moved since the caller listed its files.
+        path = location.current() if path is None else f"{location.directory}/{os.path.basename(path)}"
         if path is None:
-            raise NotFound(self.location.hash)
+            raise NotFound(location.hash)
         used.append(path)
         return self.shared.handles.take(path)
 
@@ -532,7 +568,7 @@ class Database:
             finally:
                 os.close(fd)
             with fs.lock(location.lock_path, LOCK_TIMEOUT_S):
-                if location.current() is not None:
+                if location.current() is not None or (self._follows and location.elsewhere()):
                     return False
                 fs.rename_durable(temporary, location.new_path)
         finally:

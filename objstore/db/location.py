@@ -11,9 +11,10 @@ See doc/formats/names.md and doc/formats/databases.md.
 from __future__ import annotations
 
 import os
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from objstore.core.hashing import suffix_of
+from objstore.core.part_power import HASH_BITS, is_partition_of, partition_at
 
 ACCOUNTS = "accounts"
 CONTAINERS = "containers"
@@ -83,6 +84,29 @@ class Location:
         """Returns the file that receives changes, or None if there is no database."""
         files = self.files()
         return files[-1] if files else None
+
+    def under(self, power: int) -> Location:
+        """Returns the location of the same database in a ring with this partition power."""
+        return replace(self, partition=str(partition_at(self.hash, power)))
+
+    def is_of_other_power(self, power: int) -> bool:
+        """Returns whether this is the database's place under some partition power, but not under this one."""
+        return self.partition != str(partition_at(self.hash, power)) and is_partition_of(self.partition, self.hash)
+
+    def elsewhere(self) -> Location | None:
+        """Returns where the drive has the database under another partition power, if it is not here.
+
+        The search follows the direction in which databases move, so that it cannot miss one that is being renamed.
+        """
+        if not is_partition_of(self.partition, self.hash):
+            return None
+        top, rest = f"{self.device_path}/{self.datadir}", f"{suffix_of(self.hash)}/{self.hash}"
+        for power in range(HASH_BITS + 1):
+            if os.access(f"{top}/{partition_at(self.hash, power)}/{rest}", os.F_OK):
+                found = self.under(power)
+                if found != self and found.files():
+                    return None if self.files() else found
+        return None
 
 
 def device_path_of(path: str) -> str:

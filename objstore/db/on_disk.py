@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from objstore.core.hashing import suffix_of
+from objstore.core.part_power import overlapping, partition_at
 from objstore.db.location import Location
 from objstore.runtime.disk.change_tokens import change_token_of
 
@@ -56,6 +57,20 @@ def locations(device_path: str, datadir: str, partition: int) -> Iterator[Locati
         for name in sorted(_names(f"{base}/{suffix}")):
             if _HASH.fullmatch(name) and suffix_of(name) == suffix:
                 yield Location(device_path, datadir, str(partition), name)
+
+
+def locations_under_any_power(device_path: str, datadir: str, partition: int, power: int) -> Iterator[Location]:
+    """Works like locations(), but includes the databases that have yet to move to this partition of a ring's power.
+
+    Those may be in the partition of any lower power, or of the next one if a proxy has a newer ring. One that moves
+    meanwhile may be yielded twice.
+    """
+    others = dict.fromkeys(each for other in range(power + 2) for each in overlapping(partition, power, other))
+    for number in (each for each in others if each != partition):
+        for location in locations(device_path, datadir, number):
+            if partition_at(location.hash, power) == partition and location.is_of_other_power(power):
+                yield location
+    yield from locations(device_path, datadir, partition)
 
 
 def file_signature(location: Location) -> FileSignature | None:

@@ -160,23 +160,23 @@ class DatabaseServer:
             if method != TIMES and not is_requested:
                 return handler(request)
             path = request.backend_path(3, 4)
+            assert path.account is not None
+            digest = self.secrets.digest(path.account, path.container)
             # This is checked before the read. A replica that finishes its backfill in between must not vouch for data
             # that was read earlier.
             is_in_sync = self.databases.threads.read_short(
-                self.devices.path(path.device), self.votes.has, path.device, path.partition
+                self.devices.path(path.device), self.votes.covers, path.device, digest.hex()
             )
             response = handler(request)
             if not is_in_sync:
                 response.headers |= STALE_HEADERS
-            response.headers |= self._primaries(path)
+            response.headers |= self._primaries(digest)
             return response
 
         return respond
 
-    def _primaries(self, path: BackendPath) -> dict[str, str]:
-        if path.account is None:
-            return {}
-        named, required = self.ring.named_primaries(self.secrets.digest(path.account, path.container))
+    def _primaries(self, digest: bytes) -> dict[str, str]:
+        named, required = self.ring.named_primaries(digest)
         return primaries_header(named, required) if named else {}
 
     def _with_leases(self, method: str, handler: Handler) -> Handler:

@@ -113,6 +113,7 @@ class RingHeader(NamedTuple):
     part_shift: int
     version: int | None = None
     next_part_power: int | None = None
+    wanted_part_power: int | None = None
 
 
 class Ring:
@@ -122,6 +123,7 @@ class Ring:
     devices: The drives by id, with None for a removed drive.
     device_count: The number of drives that have not been removed.
     next_part_power: Set while the partition power is being increased.
+    wanted_part_power: The power to which the ring coordinator is raising the ring, if it is.
     moves: The replicas whose source is still a member of the quorum, by partition.
     """
 
@@ -133,6 +135,7 @@ class Ring:
         "rows",
         "version",
         "next_part_power",
+        "wanted_part_power",
         "device_count",
         "moves",
         "_nodes",
@@ -149,7 +152,7 @@ class Ring:
         moves: Mapping[int, Move] | None = None,
     ) -> None:
         self.moves = moves or {}
-        self.part_shift, self.version, self.next_part_power = header
+        self.part_shift, self.version, self.next_part_power, self.wanted_part_power = header
         self.rows = tuple(rows)
         self.devices = tuple(devices)
         self.partition_count = 1 << (HASH_BITS - self.part_shift)
@@ -170,7 +173,7 @@ class Ring:
 
     @property
     def header(self) -> RingHeader:
-        return RingHeader(self.part_shift, self.version, self.next_part_power)
+        return RingHeader(self.part_shift, self.version, self.next_part_power, self.wanted_part_power)
 
     def partition(self, digest: bytes) -> int:
         """Returns the partition of a name's digest (core.hashing.HashSecrets.digest)."""

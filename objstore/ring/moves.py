@@ -27,6 +27,10 @@ def moves_between(before: Ring, after: Ring, unfinished: Mapping[int, Move]) -> 
 
     A drive that is not in `after` is never a source.
     """
+    if after.partition_count == 2 * before.partition_count:
+        # Both halves of a partition stay on its drives, so they inherit its move.
+        halves = {2 * partition + half: move for partition, move in unfinished.items() for half in (0, 1)}
+        return {each: move for each, move in halves.items() if move.destination in primary_ids(after.rows, each)}
     if before.partition_count != after.partition_count:
         return {}
     found: dict[int, Move] = {}

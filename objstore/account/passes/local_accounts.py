@@ -60,6 +60,8 @@ def _jobs_of_device(
         if index is None:
             continue
         for location in select(path, ACCOUNTS, partition):
+            if location.is_of_other_power(ring.part_power):
+                continue  # The replicator is about to move it.
             try:
                 yield from jobs_in(location, device, index, len(primaries))
             except UnreadableDatabase as error:

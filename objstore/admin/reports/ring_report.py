@@ -47,6 +47,7 @@ class RingSummary:
     wait_s: int
     draining: int
     differs: tuple[str, ...]
+    part_power: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,6 +154,7 @@ def _summarize(rings: RingAdmin, path: Path, name: str, ring: Ring, remote: Iter
         0 if builder is None else builder.seconds_until_moves(now_s),
         _draining(ring),
         (*_differing(rings, path.name, digest), *(node for node, file in remote if file == path.name)),
+        ring.part_power,
     )
 
 

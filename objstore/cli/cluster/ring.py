@@ -1,4 +1,4 @@
-"""objstore ring status|replicas|continue|pause|resume|push|rebuild DIR: operates on all rings of a cluster."""
+"""objstore ring status|replicas|power|continue|pause|resume|push|rebuild DIR: operates on all rings of a cluster."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from objstore.cli.cluster.ring_changes import (
 from objstore.cli.cluster.status import table
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.agent.client import CoordinatorClient
-from objstore.cluster.rebalance.changes import REPLICAS_MAX
+from objstore.cluster.rebalance.changes import POWER_MAX, REPLICAS_MAX
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.steps import RELEASING
 from objstore.cluster.state.node_state import ClusterView, ObservedNode, differing_rings
@@ -37,6 +37,7 @@ EXAMPLE = """\
 example:
   objstore ring status ~/cluster
   objstore ring replicas ~/cluster 3        raise the replica count while clients keep working
+  objstore ring power ~/cluster 12          raise the partition power likewise
   objstore ring continue ~/cluster --yes    run the next step of a change that could not move everything at once
   objstore ring pause ~/cluster             suspend further steps until: objstore ring resume ~/cluster
   objstore ring push ~/cluster              adopt edits made with objstore-ring-builder and send them to all nodes
@@ -47,18 +48,22 @@ example:
 Exit codes: 0 success, and all nodes have the same rings; 1 refused, or a node's rings differ; 2 --yes is required.
 """
 _NODE_COLUMNS = ("node", "address", "rings", "seen")
-_COLUMNS = ("ring", "version", "digest", "drives", "balance", "dispersion", "waiting", "draining", "differs")
+_COLUMNS = ("ring", "version", "digest", "power", "drives", "balance", "dispersion", "waiting", "draining", "differs")
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("action", choices=("status", "replicas", "continue", "pause", "resume", "push", "rebuild"))
+    parser.add_argument(
+        "action", choices=("status", "replicas", "power", "continue", "pause", "resume", "push", "rebuild")
+    )
     add_cluster(parser)
-    parser.add_argument("count", metavar="COUNT", nargs="?", type=_count, help="replicas: the new replica count")
+    parser.add_argument(
+        "count", metavar="COUNT", nargs="?", type=_count, help="the new replica count or partition power"
+    )
     parser.add_argument(
         "--policy",
         default="",
         metavar="NAME",
-        help="replicas: raise only this policy, with accounts and containers (default: all replicated policies)",
+        help="replicas, power: raise only this policy, with accounts and containers (default: all)",
     )
     parser.add_argument(
         "--min-part-hours",
@@ -82,8 +87,16 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
             raise CommandError("ring replicas needs the new count, as in: objstore ring replicas DIR 3", code=USAGE)
         request = ChangeRequest("replicas", replicas=arguments.count, policy=arguments.policy)
         return request_change(request, arguments, terminal)
+    if arguments.action == "power":
+        if arguments.count is None or arguments.count > POWER_MAX:
+            raise CommandError(
+                f"ring power needs a power of up to {POWER_MAX}, as in: objstore ring power DIR 12", code=USAGE
+            )
+        return request_change(
+            ChangeRequest("power", power=arguments.count, policy=arguments.policy), arguments, terminal
+        )
     if arguments.count is not None or arguments.policy:
-        raise CommandError("COUNT and --policy apply only to ring replicas", code=USAGE)
+        raise CommandError("COUNT and --policy apply only to ring replicas and ring power", code=USAGE)
     if arguments.action in _LOCAL_ACTIONS:
         rings = RingAdmin(existing_directory(arguments))
         with as_command_errors():
@@ -138,6 +151,7 @@ def _row(fact: Mapping[str, Any]) -> dict[str, object]:
         "ring": fact["ring"],
         "version": "-" if fact["version"] is None else str(fact["version"]),
         "digest": fact["sha256"][:12],
+        "power": str(fact.get("part_power") or "-"),
         "drives": str(fact["drives"]),
         "balance": f"{fact['balance']:.2f} %",
         "dispersion": f"{fact['dispersion']:.2f} %",

@@ -138,7 +138,7 @@ def _attempt_change(change: AnyChange, arguments: argparse.Namespace, terminal: 
         change.prepare()
     with as_command_errors(f"objstore ring status {change.where}", reports_conflict=False):
         version = change.apply(plan.version)
-    _print_done(change, planned, version, arguments.json, terminal)
+    _print_done(change, planned, version, arguments, terminal)
     return OK
 
 
@@ -156,13 +156,18 @@ def confirm_change(arguments: argparse.Namespace, terminal: Terminal) -> bool:
     return False
 
 
-def _print_done(change: AnyChange, planned: PlannedChange, version: int, as_json: bool, terminal: Terminal) -> None:
-    plan = planned.plan
-    if as_json:
+def _print_done(
+    change: AnyChange, planned: PlannedChange, version: int, arguments: argparse.Namespace, terminal: Terminal
+) -> None:
+    plan, is_power = planned.plan, getattr(arguments, "action", "") == "power"
+    if arguments.json:
         terminal.say(json.dumps({"applied": True, "version": version, "plan": plan.to_json()}, indent=2))
         return
     if version == plan.version and plan.moves:
         terminal.say(f"scheduled: the data has its new replicas when objstore status {change.where} shows them and OK")
+    elif is_power:
+        runs = ", while objstore up runs" if planned.needs_up else ""
+        terminal.say(f"scheduled: any steps follow automatically{runs}; see: objstore ring status {change.where}")
     else:
         within = f"running servers use them within {CHECK_INTERVAL_S:.0f} s"
         terminal.say(f"done: the rings are at version {version}; {within}")

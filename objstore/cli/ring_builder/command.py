@@ -39,6 +39,8 @@ from objstore.runtime.disk.fs import Fs
 
 _GAIN_PERCENT = 1.0  # A smaller gain is not worth the traffic that a new ring causes.
 _NOTE_PERCENT = 5.0
+_RELINK = " When `objstore-object-relinker relink` has succeeded on each, continue with increase_partition_power."
+_CLEAN_UP = " When `objstore-object-relinker cleanup` has succeeded on each, run finish_increase_partition_power."
 _DASHED_ADDRESS = re.compile(r"-(\d+\.\d+\.\d+\.\d+|\[)")
 
 
@@ -117,6 +119,12 @@ def _create(session: RingBuilderSession) -> int:
 def _rebalance(session: RingBuilderSession) -> int:
     arguments, files = session.arguments, session.files
     builder = files.load()
+    if builder.next_part_power is not None:
+        if not builder.removed:
+            raise RingBuilderCommandError(
+                "the partition power is being increased, so a rebalance is only possible to remove a device"
+            )
+        builder.hold_all(files.now_s())
     version = builder.version
     report = builder.rebalance(now_s=files.now_s(), seed=arguments.seed)
     is_changed = builder.version != version
@@ -257,6 +265,26 @@ def _pretend(session: RingBuilderSession) -> int:
     return EXIT_OK
 
 
+def _change_power(change: Callable[[RingBuilder], None], then: str, session: RingBuilderSession) -> int:
+    """Takes one step of an increase of the partition power. `then` is what the operator does after distributing it."""
+    builder = session.files.load()
+    if builder.is_changed:
+        raise RingBuilderCommandError("the builder has changes that are not in its table yet: rebalance it first")
+    change(builder)
+    session.files.save(builder)
+    session.files.back_up(session.files.builder)
+    following = (
+        "" if builder.next_part_power is None else f", and the next partition power is {builder.next_part_power}"
+    )
+    session.say(f"The partition power is {builder.part_power}{following}.")
+    session.say(f"Run write_ring, and copy the ring to all nodes.{then}")
+    return EXIT_OK
+
+
+def _advancing(expected: str) -> Callable[[RingBuilder], None]:
+    return lambda builder: builder.advance_part_power(expected)
+
+
 def _write_ring(session: RingBuilderSession) -> int:
     arguments, files = session.arguments, session.files
     builder = files.load()
@@ -312,6 +340,10 @@ _MUTATING: dict[str, Command] = {
     "dispersion": views.dispersion,
     "write_ring": _write_ring,
     "write_builder": _write_builder,
+    "prepare_increase_partition_power": partial(_change_power, _advancing("settled"), _RELINK),
+    "increase_partition_power": partial(_change_power, _advancing("prepared"), _CLEAN_UP),
+    "cancel_increase_partition_power": partial(_change_power, RingBuilder.cancel_part_power, _CLEAN_UP),
+    "finish_increase_partition_power": partial(_change_power, _advancing("increased"), ""),
 }
 
 

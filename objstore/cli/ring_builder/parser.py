@@ -10,6 +10,12 @@ from objstore.ring.builder.new_device import DEVICE_FORM
 
 DEFAULT_COMMAND = "show"
 
+_POWER_HELP = {
+    "prepare_increase_partition_power": "announce the next partition power",
+    "increase_partition_power": "double the partitions, once all drives are prepared",
+    "cancel_increase_partition_power": "abandon a prepared increase",
+    "finish_increase_partition_power": "end an increase, once all drives are cleaned up",
+}
 EXAMPLES = {
     "show": "object.builder",
     "create": "object.builder create 14 3 1",
@@ -31,6 +37,7 @@ EXAMPLES = {
     "version": "object.builder version",
     "write_ring": "object.builder write_ring --format-version 2 --dev-id-bytes 4",
     "write_builder": "object.ring.gz write_builder 24",
+    **{name: f"object.builder {name}" for name in _POWER_HELP},
 }
 _HELP = {
     "show": "show the ring and its devices (the default command)",
@@ -53,6 +60,7 @@ _HELP = {
     "version": "show the builder's version",
     "write_ring": "write the ring without a rebalance",
     "write_builder": "recreate a lost builder from its ring",
+    **_POWER_HELP,
 }
 _EPILOG = f"""\
 devices are described as  {DEVICE_FORM}

@@ -22,6 +22,7 @@ from objstore.cluster.state.members import ClusterMember, Members
 from objstore.cluster.state.membership import Membership
 from objstore.cluster.state.node_state import (
     ClusterView,
+    LayoutReport,
     NodeState,
     ObservedNode,
     PushPlan,
@@ -97,6 +98,7 @@ class Distribution:
         stale_partitions: Callable[[], int] = lambda: 0,
         unavailable: Callable[[], tuple[str, ...]] = tuple,
         config: Callable[[], ConfigSummary] = ConfigSummary,
+        layout: Callable[[], LayoutReport] = LayoutReport,
     ) -> None:
         """Stores the dependencies.
 
@@ -106,7 +108,9 @@ class Distribution:
         stale_partitions: Returns the number of partitions for which this node is not in sync.
         unavailable: Returns the names of this node's drives that cannot be used.
         config: Returns the summary of this node's configuration.
+        layout: Returns this node's progress in raising a partition power.
         """
+        self._layout = layout
         self._config = config
         self._summary = ConfigSummary()
         self._membership = membership
@@ -187,7 +191,9 @@ class Distribution:
     def _observed(self, node: ClusterMember) -> ObservedNode:
         if node.id == self._membership.node_id:
             of_drives = self._converged(), self._stale_partitions(), self._unavailable()
-            return ObservedNode(node.name, node.ip, 0.0, self._installed.state(), "", *of_drives, self._summary)
+            return ObservedNode(
+                node.name, node.ip, 0.0, self._installed.state(), "", *of_drives, self._summary, layout=self._layout()
+            )
         reply = self._replies.get(node.id, _NodeReply())
         state = reply.state or NodeState((0, 0), "", RingState(0, {}))
         age_s = None if reply.at_s is None else max(0.0, self._monotonic() - reply.at_s)
@@ -202,6 +208,7 @@ class Distribution:
             state.unavailable,
             state.config,
             reply.is_silent,
+            layout=state.layout,
         )
 
     def _visits(

@@ -49,6 +49,7 @@ from objstore.cluster.state.members import MembersError
 from objstore.cluster.state.membership import Membership, NotCoordinator
 from objstore.cluster.state.node_state import (
     ClusterView,
+    LayoutReport,
     NodeState,
     cluster_view_of,
     encode_cluster_view,
@@ -151,7 +152,7 @@ class Agent:
         self._coordinator = RingCoordinator(directory.etc, fs, clock)
         self._installed = InstalledRings(directory.etc, fs)
         self._admission = NodeAdmission(directory, membership, self._coordinator, self._tokens, clock)
-        self._changes = MemberChanges(directory.etc, membership, self._coordinator)
+        self._changes = MemberChanges(directory.etc, membership, self._coordinator, lambda: self._distribution.facts())
         self._steps = StepScheduler(self._coordinator, clock, ForeignNodes(directory.etc, at_once, clock.monotonic))
         self._keys = keys
         self._rotation = KeyRotation(
@@ -170,6 +171,7 @@ class Agent:
             self._stale_partitions,
             self._unavailable,
             lambda: local_summary(directory),
+            layout=self._layout,
         )
         self._succession = Succession(directory.etc, membership, self._coordinator, self._installed, calls, fs)
         self._changing = threading.Lock()
@@ -364,7 +366,7 @@ class Agent:
         stamp = self._keys.current.version
         rings, settled, stale_partitions = self._installed.state(), self._converged(), self._stale_partitions()
         rest = stale_partitions, self._unavailable(), local_summary(self._directory)
-        state = NodeState(members.term_and_version, members.holder, rings, settled, stamp, *rest)
+        state = NodeState(members.term_and_version, members.holder, rings, settled, stamp, *rest, layout=self._layout())
         return json.dumps(state.to_json()).encode()
 
     def facts(self, _: bytes) -> bytes:
@@ -457,6 +459,12 @@ class Agent:
 
     def _converged_version(self, node: str) -> int:
         return Convergence(self._directory, node, self._fs, self._clock, self._drive_monitor).version()
+
+    def _layout(self) -> LayoutReport:
+        return self._read_drives(self._layout_report, LayoutReport())
+
+    def _layout_report(self, node: str) -> LayoutReport:
+        return Convergence(self._directory, node, self._fs, self._clock, self._drive_monitor).layout()
 
     def _stale_partitions(self) -> int:
         """Returns the number of partitions for which this node's drives are not in sync."""

@@ -23,6 +23,7 @@ from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk import failed_drives
 from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.drive_layout import is_record_due
 
 
 class PartitionStates(NamedTuple):
@@ -104,14 +105,9 @@ class BackfillCounter:
     ) -> Iterator[tuple[str, Ring, Device, SyncStateStore, frozenset[str]]]:
         """Yields each of the node's drives in each ring, with its sync state and its partitions that are not moving."""
         for server in servers:
-            kind = server.role.partition("-")[0]
-            for name, ring in rings[server.swift_dir].items():
-                if name.partition("-")[0] != kind:
-                    continue
-                store = self._store_of(server.devices, f"{kind}s{name.removeprefix(kind)}")
-                for device in ring.devices:
-                    if device is not None and (device.ip, device.port) == server.address:
-                        yield name, ring, device, store, self._assigned_to((server.swift_dir, name, device.id), ring)
+            for name, ring, device in _server_drives(server, rings):
+                store = self._store_of(server.devices, _datadir(name))
+                yield name, ring, device, store, self._assigned_to((server.swift_dir, name, device.id), ring)
 
     def _store_of(self, drives: Path, datadir: str) -> SyncStateStore:
         if (drives, datadir) not in self._stores:
@@ -127,6 +123,20 @@ class BackfillCounter:
             )
             known = self._assigned[place] = ring, frozenset(map(str, stationary))
         return known[1]
+
+
+def _server_drives(server: ServerFile, rings: Mapping[Path, Mapping[str, Ring]]) -> Iterator[tuple[str, Ring, Device]]:
+    """Yields each of a server's drives in each of its rings, after the ring's name and the ring."""
+    for name, ring in rings[server.swift_dir].items():
+        if name.partition("-")[0] == server.role.partition("-")[0]:
+            for device in ring.devices:
+                if device is not None and (device.ip, device.port) == server.address:
+                    yield name, ring, device
+
+
+def _datadir(ring_name: str) -> str:
+    kind, dash, index = ring_name.partition("-")
+    return f"{kind}s{dash}{index}"
 
 
 class NodeDriveMonitor:
@@ -149,6 +159,22 @@ class NodeDriveMonitor:
         """Returns BackfillCounter.is_backfilled() for the ring files as they are now. Raises what count() raises."""
         counter, servers, rings = self._inputs(node)
         return counter.is_backfilled(servers, rings)
+
+    def behind(self, node: str) -> tuple[str, ...]:
+        """Returns the node's available drives that have not finished the state of a ring whose partition power is being
+        raised (runtime/disk/drive_layout.py). Raises what count() raises."""
+        _, servers, rings = self._inputs(node)
+        found, unavailable = set(), self.unavailable(node)
+        for server in servers:
+            for name, ring, device in _server_drives(server, rings):
+                if ring.wanted_part_power is not None and device.device not in unavailable:
+                    if is_record_due(server.devices / device.device, _datadir(name), ring.power_state):
+                        found.add(device.device)
+        return tuple(sorted(found))
+
+    def is_growing(self) -> bool:
+        """Returns whether the partition power of any ring is being raised. Raises RingFileError."""
+        return any(ring.wanted_part_power is not None for ring in self._rings_in(self._directory.etc).values())
 
     def _inputs(self, node: str) -> tuple[BackfillCounter, list[ServerFile], dict[Path, Mapping[str, Ring]]]:
         if self._counter is None or node != self._node:

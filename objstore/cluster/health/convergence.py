@@ -27,11 +27,13 @@ from objstore.cluster.health.backfill import NodeDriveMonitor
 from objstore.cluster.local.drive_contents import partitions_in
 from objstore.cluster.local.identity import drive_paths
 from objstore.cluster.local.servers import RECON_KEY, scan_servers
+from objstore.cluster.state.node_state import LayoutReport
 from objstore.cluster.state.ring_manifest import FILE_NAME, InvalidManifest, read_manifest
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.config.inifile import DEFAULT
 from objstore.consistency.sync_state import STALE_PARTITIONS
+from objstore.core.errors import DomainError
 from objstore.core.policy import Policies
 from objstore.daemon import recon
 from objstore.ring.formats.ring_file import RingFileError
@@ -67,6 +69,22 @@ class Convergence:
             return manifest.version if is_backfilled and path.stat().st_mtime == installed_s else 0
         except (OSError, InvalidManifest, ConfigError, RingFileError):
             return 0
+
+    def layout(self) -> LayoutReport:
+        """Returns the node's progress in raising a partition power."""
+        path, drives = self.directory.etc / FILE_NAME, self.drives or NodeDriveMonitor(self.directory, self.clock)
+        try:
+            installed_s = path.stat().st_mtime
+            manifest = read_manifest(self.directory.etc, self.fs)
+            if manifest is None or not drives.is_growing():
+                return LayoutReport()
+            behind, is_loaded = (
+                drives.behind(self.node),
+                abs(self.clock.now().seconds - installed_s) >= CHECK_INTERVAL_S,
+            )
+            return LayoutReport(manifest.version if is_loaded and path.stat().st_mtime == installed_s else 0, behind)
+        except (OSError, DomainError, ConfigError):
+            return LayoutReport()
 
     def _is_since(self, since_s: float) -> bool:
         servers = {server.role: server for server in scan_servers(self.directory) if server.node == self.node}

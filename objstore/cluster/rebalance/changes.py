@@ -20,6 +20,8 @@ DRIVES_MAX = 1000
 """Maximum number of drives in one change. It exceeds what a node has, and bounds the memory that a peer can use."""
 REPLICAS_MAX = 100
 """Maximum replica count of a change, as for a new cluster."""
+POWER_MAX = 24
+"""Maximum partition power of a change, as for a new cluster."""
 _TEXT_MAX = 255
 _NUMBER_MAX = (1 << 31) - 1
 _PORT_MAX = 65535
@@ -140,8 +142,19 @@ class RaiseReplicas:
     policy: str = ""
 
 
+@dataclass(frozen=True, slots=True)
+class RaisePower:
+    """The growth of the database rings and of object rings to 2^`power` partitions.
+
+    policy: The name of the only policy that grows, or "" for all policies.
+    """
+
+    power: int
+    policy: str = ""
+
+
 DriveChange = AddDrives | DrainDrive | ReplaceDrive | RemoveDrive | DrainNode | RemoveNode | Continue
-Change = DriveChange | RaiseReplicas
+Change = DriveChange | RaiseReplicas | RaisePower
 _NAMES: dict[type[Change], str] = {
     AddDrives: "add-drives",
     DrainDrive: "drain-drive",
@@ -151,6 +164,7 @@ _NAMES: dict[type[Change], str] = {
     RemoveNode: "remove-node",
     Continue: "continue",
     RaiseReplicas: "raise-replicas",
+    RaisePower: "raise-power",
 }
 _CLASSES = {name: kind for kind, name in _NAMES.items()}
 
@@ -177,8 +191,10 @@ def from_json(value: object) -> Change:
     fields.only({"change", *kind.__dataclass_fields__})
     if kind is Continue:
         return Continue()
-    if kind is RaiseReplicas:
+    if kind in (RaiseReplicas, RaisePower):
         policy = "" if fields.get("policy") == "" else fields.text("policy")
+        if kind is RaisePower:
+            return RaisePower(fields.integer("power", 1, POWER_MAX), policy)
         return RaiseReplicas(fields.integer("count", 1, REPLICAS_MAX), policy)
     node = address_from_json(fields.get("node"))
     if kind is AddDrives:

@@ -19,10 +19,11 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
-from objstore.cluster.rebalance.changes import Change, Continue, RaiseReplicas, RemoveNode
+from objstore.cluster.rebalance.changes import AddDrives, Change, Continue, RaisePower, RaiseReplicas, RemoveNode
 from objstore.cluster.rebalance.device_changes import ChangeRefused, affected_rings, unknown_target_message
 from objstore.cluster.rebalance.placement import RingPlacement, place
 from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
+from objstore.cluster.rebalance.power_growth import advanced, hold_replicas, plan_power, power_advice
 from objstore.cluster.rebalance.replica_growth import plan_growth
 from objstore.cluster.rebalance.ring_rules import RingRules
 from objstore.cluster.rebalance.ring_store import RingStore
@@ -32,7 +33,7 @@ from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.core.policy import Policies
 from objstore.ring.builder.state import RingBuilder
-from objstore.ring.model import Move
+from objstore.ring.model import Move, Ring
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.disk.fs import Fs
 
@@ -163,6 +164,8 @@ class RingCoordinator:
                 self._write_manifest(replace(manifest, replicas=decision.replicas, has_more=has_more))
             if not decision.builders:
                 return self._store.ring_set(manifest)
+            if isinstance(change, RaisePower):
+                return self._install_beside(decision.builders, manifest)
             return self._install(decision, manifest)
 
     def add_ring(self, name: str, builder: RingBuilder) -> None:
@@ -175,7 +178,7 @@ class RingCoordinator:
                 raise ForeignRing(foreign)
             if self._store.ring_path(name).exists():
                 raise ChangeRefused(f"{self._store.ring_path(name)} exists already")
-            self._done(self._store.install({name: builder}, manifest, has_more=manifest.has_more))
+            self._install_beside({name: builder}, manifest)
 
     def schedule_database_growth(self) -> None:
         """Schedules automatic steps if the policies need more database replicas (ring_rules.py). Raises ConfigError."""
@@ -223,6 +226,29 @@ class RingCoordinator:
                 return False
             self._done(self._store.install({}, manifest, has_more=manifest.has_more, arrived=self._store.ring_names()))
         return True
+
+    def growing_rings(self) -> list[Ring]:
+        """Returns the rings whose partition power is being raised."""
+        with self._opened() as manifest:
+            rings = map(self._store.ring, self._store.ring_names() if manifest.is_growing else ())
+            return [ring for ring in rings if ring.wanted_part_power is not None]
+
+    def advance_power(self, expected_version: int, *, is_trial: bool = False) -> bool:
+        """Takes the growing rings to their next state, and returns whether there was one. Raises the errors of apply().
+
+        The caller has established that the drives have finished the current state. A trial changes nothing.
+        """
+        snapshot = self._snapshot()
+        _check_version(snapshot.manifest, expected_version)
+        _check_own(snapshot)
+        builders = advanced(
+            snapshot.builders, may_begin=not (snapshot.manifest.has_more or snapshot.manifest.is_moving)
+        )
+        if builders and not is_trial:
+            with self._opened() as manifest:
+                _check_version(manifest, expected_version)
+                self._install_beside(builders, manifest)
+        return bool(builders)
 
     def check_next_step(self, expected_version: int) -> None:
         """Raises the error that go_on() would raise, without changing anything."""
@@ -284,6 +310,10 @@ class RingCoordinator:
         manifest, has_more = replace(manifest, replicas=wanted), decision.plan.step_count > 1 or bool(wanted)
         return self._done(self._store.install(decision.builders, manifest, has_more=has_more, arrived=decision.arrived))
 
+    def _install_beside(self, builders: Mapping[str, RingBuilder], manifest: RingManifest) -> RingSet:
+        """Installs builders in which no replica has moved. A change that is in progress continues."""
+        return self._done(self._store.install(builders, manifest, has_more=manifest.has_more))
+
     def _done(self, manifest: RingManifest) -> RingSet:
         self._manifest, self._seen = manifest, self._store.signatures()
         return self._store.ring_set(manifest)
@@ -313,7 +343,7 @@ class RingCoordinator:
             policies = self._policies()
         except ConfigError as error:
             return _Decision(ChangePlan(snapshot.manifest.version, (), (str(error.problems[0]),)), {}, ())
-        if isinstance(change, RaiseReplicas):
+        if isinstance(change, RaiseReplicas | RaisePower):
             return self._decide_growth(change, snapshot, policies, usage)
         try:
             affected = affected_rings(change, builders, policies)
@@ -334,6 +364,7 @@ class RingCoordinator:
                 # A partition has only one move at a time, however long ago that move began.
                 builder.hold(moves, now_s)
             try:
+                hold_replicas(builder, change, now_s)
                 rules = replace(RingRules.of(name, policies), wanted_replicas=snapshot.manifest.replicas.get(name, 0))
                 placed[name] = place(
                     name, builder, change, now_s, usage, rules, unfinished=None if name in arrived else moves
@@ -341,6 +372,8 @@ class RingCoordinator:
             except ChangeRefused as error:
                 refusals += error.reasons
         notes = dict.fromkeys(note for each in placed.values() for note in each.notes)
+        if isinstance(change, AddDrives):
+            notes |= dict.fromkeys(power_advice({name: each.builder for name, each in placed.items()}))
         released = 0 if has_arrived else sum(len(snapshot.moves[name]) for name in arrived)
         if released:
             notes[_RELEASED.format(count=released)] = None
@@ -354,12 +387,12 @@ class RingCoordinator:
         return _Decision(plan, {name: each.builder for name, each in placed.items()}, arrived)
 
     def _decide_growth(
-        self, change: RaiseReplicas, snapshot: _Snapshot, policies: Policies, usage: DriveUsage
+        self, change: RaiseReplicas | RaisePower, snapshot: _Snapshot, policies: Policies, usage: DriveUsage
     ) -> _Decision:
         try:
-            if snapshot.foreign:
-                raise ChangeRefused(*snapshot.foreign)
-            _check_unedited(snapshot.builders)
+            _check_own(snapshot)
+            if isinstance(change, RaisePower):
+                return _Decision(*plan_power(change, snapshot.builders, policies, snapshot.manifest), ())
             plan, wanted = plan_growth(change, snapshot.builders, policies, snapshot.manifest, usage, self._now_s())
         except ChangeRefused as error:
             return _Decision(ChangePlan(snapshot.manifest.version, (), error.reasons), {}, ())
@@ -390,6 +423,12 @@ class RingCoordinator:
 def _check_version(manifest: RingManifest, expected: int) -> None:
     if manifest.version != expected:
         raise VersionConflict(expected, manifest.version)
+
+
+def _check_own(snapshot: _Snapshot) -> None:
+    if snapshot.foreign:
+        raise ChangeRefused(*snapshot.foreign)
+    _check_unedited(snapshot.builders)
 
 
 def _check_unedited(builders: Mapping[str, RingBuilder]) -> None:

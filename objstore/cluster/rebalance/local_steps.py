@@ -50,7 +50,12 @@ class LocalStepScheduler:
 
     def go_on(self) -> bool:
         """Applies the next step if it is due, and returns whether the rings changed."""
-        return self._is_in_progress() and self._steps.go_on(*self._view())
+        if not self._is_in_progress():
+            return False
+        facts, known = self._view()
+        return self._steps.go_on(
+            self._with_outages(facts) if self._coordinator.following().is_growing else facts, known
+        )
 
     def text(self) -> str:
         """Describes what the next step is waiting for, or returns "" if there is no next step."""
@@ -86,18 +91,18 @@ class LocalStepScheduler:
     def _is_in_progress(self) -> bool:
         """Returns whether a change is in progress. Usually none is, and only the manifest is read."""
         manifest = read_manifest(self._directory.etc, self._fs)
-        return manifest is not None and (manifest.has_more or manifest.is_moving)
+        return manifest is not None and (manifest.has_more or manifest.is_moving or manifest.is_growing)
 
     def _view(self) -> tuple[ClusterView, frozenset[Address]]:
         """Returns the state of the local nodes and the addresses of their servers."""
         version = self._coordinator.version()
         servers = of_servers(scan_servers(self._directory)).values()
-        nodes = tuple(
-            ObservedNode(node.name, node.ip, 0.0, RingState(version, {}), "", self._converged_version(node.name))
-            for node in servers
-        )
+        nodes = tuple(self._observed(node, version) for node in servers)
         known = frozenset((node.ip, node.port(kind)) for node in servers for kind in STORAGE_KINDS)
         return ClusterView("", version, {}, nodes), known
 
-    def _converged_version(self, node: str) -> int:
-        return Convergence(self._directory, node, self._fs, self._clock).version()
+    def _observed(self, node: NodeAddress, version: int) -> ObservedNode:
+        own = Convergence(
+            self._directory, node.name, self._fs, self._clock, NodeDriveMonitor(self._directory, self._clock)
+        )
+        return ObservedNode(node.name, node.ip, 0.0, RingState(version, {}), "", own.version(), layout=own.layout())

@@ -5,23 +5,30 @@ The rings change first. A crash in between leaves a member without drives, and r
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
 
-from objstore.cluster.rebalance.changes import Change, NodeAddress, RemoveNode
+from objstore.cluster.rebalance.changes import Change, NodeAddress, RaisePower, RemoveNode
 from objstore.cluster.rebalance.coordinator import RingCoordinator
+from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.node_addresses import devices_of
 from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
+from objstore.cluster.rebalance.power_growth import release_refusals
 from objstore.cluster.state.members import Members
 from objstore.cluster.state.membership import Membership
+from objstore.cluster.state.node_state import ClusterView
 from objstore.cluster.state.ring_manifest import RING_SUFFIX, RingSet
 from objstore.ring.formats.ring_file import load
 
 
 class MemberChanges:
     """Changes on the coordinator's agent. The methods raise NotCoordinator, MembersError and the errors of
-    RingCoordinator."""
+    RingCoordinator. `facts` returns the state of all nodes."""
 
-    def __init__(self, etc: Path, membership: Membership, holder: RingCoordinator) -> None:
+    def __init__(
+        self, etc: Path, membership: Membership, holder: RingCoordinator, facts: Callable[[], ClusterView] | None = None
+    ) -> None:
+        self._facts = facts
         self._etc = etc
         self._membership = membership
         self._coordinator = holder
@@ -30,10 +37,14 @@ class MemberChanges:
         if _leaving(change, self._membership.require_coordinator()) is not None and self._is_without_drives(change):
             note = "the node has no drives in the rings, and will be removed from the members"
             return ChangePlan(self._coordinator.version(), (), notes=(note,))
+        if refusals := self._release_refusals(change):
+            return ChangePlan(self._coordinator.version(), (), refusals)
         return self._coordinator.plan(change, usage)
 
     def apply(self, change: Change, expected_version: int, usage: DriveUsage) -> RingSet:
         removed_id = _leaving(change, self._membership.require_coordinator())
+        if refusals := self._release_refusals(change):
+            raise ChangeRefused(*refusals)
         if removed_id is not None and self._is_without_drives(change):
             rings = self._coordinator.rings()
         else:
@@ -41,6 +52,9 @@ class MemberChanges:
         if removed_id is not None:
             self._membership.change(lambda now: now.without_node(removed_id))
         return rings
+
+    def _release_refusals(self, change: Change) -> tuple[str, ...]:
+        return tuple(release_refusals(self._facts())) if self._facts and isinstance(change, RaisePower) else ()
 
     def _is_without_drives(self, change: Change) -> bool:
         node: NodeAddress | None = getattr(change, "node", None)

@@ -43,7 +43,8 @@ def create_policy(
         policy = checked_policy(etc, known, wanted, own)
         if known.by_index(policy.index) is None:
             assert wanted.scheme is not None, "checked"
-            plan = RingPlan(ring_replicas(wanted.scheme), model_ring(etc, known).part_power)
+            model = model_ring(etc, known)
+            plan = RingPlan(ring_replicas(wanted.scheme), model.wanted_part_power or model.part_power)
             builder = first_builder(policy.ring_name, plan, policy_devices(etc, known, wanted.name, own))
             # The ring comes first, because a node does not start with a policy that has none.
             coordinator.add_ring(policy.ring_name, builder)

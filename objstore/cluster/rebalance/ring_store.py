@@ -170,7 +170,7 @@ class RingStore:
         draft = self.etc / _NEXT
         self._remove(draft)
         self._fs.make_directories(str(draft))
-        is_moving = False
+        is_moving = is_growing = False
         for name in sorted({*builders, *self.ring_names()}):
             ring = before = self._usable_ring(name)
             if name in builders:
@@ -183,6 +183,7 @@ class RingStore:
             if name in builders or (before is not None and ring.moves != before.moves):
                 self._write(draft, name, ring)
             is_moving = is_moving or bool(ring.moves)
+            is_growing = is_growing or ring.wanted_part_power is not None
         written = {path.name: digest_of(path.read_bytes()) for path in draft.iterdir()}
         rings = {name: digest for name, digest in written.items() if is_ring_name(name)}
         made = {name: digest for name, digest in written.items() if name not in rings}
@@ -193,6 +194,7 @@ class RingStore:
             builders={**manifest.builders, **made},
             has_more=has_more,
             is_moving=is_moving,
+            is_growing=is_growing,
         )
         self._fs.replace_file(str(draft / FILE_NAME), new.to_bytes(), FILE_MODE)
         # This rename commits the change.

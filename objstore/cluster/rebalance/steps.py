@@ -14,6 +14,10 @@ Only a requested change has automatic steps. A manual change to the rings or bui
 
 The old replicas of a step stay in their quorums until the same evidence is present (ring/moves.py). The next step
 releases them. If there is no next step, or steps are paused, a ring that changes nothing else releases them.
+
+The steps that raise a partition power (power_growth.py) move no replica, and have their own evidence: every available
+drive has finished the rings' state. They do not wait for a minority of nodes that are down, whose drives catch up by
+themselves. A doubling begins only when no other steps remain, and no other step runs until it has ended.
 """
 
 from __future__ import annotations
@@ -25,8 +29,9 @@ from collections.abc import Set as AbstractSet
 from objstore.cluster.rebalance.coordinator import RingCoordinator, VersionConflict
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.foreign_nodes import ForeignNodes
-from objstore.cluster.state.node_state import ClusterView
+from objstore.cluster.state.node_state import ClusterView, ObservedNode
 from objstore.cluster.state.ring_manifest import RingManifest
+from objstore.ring.model import Ring
 from objstore.runtime.clock import Clock
 from objstore.runtime.net.listen import Address, format_address
 
@@ -54,6 +59,63 @@ class StepScheduler:
     def text(self, facts: ClusterView, known: AbstractSet[Address]) -> str:
         """Describes what the next step is waiting for, or returns "" if there is no next step."""
         manifest = self._coordinator.following()
+        if rings := self._growing_rings(manifest):
+            return self._power_text(rings, manifest, facts, known)
+        text = self._move_text(manifest, facts, known)
+        return f"{text}; the partition power rises afterwards" if manifest.is_growing else text
+
+    def _growing_rings(self, manifest: RingManifest) -> list[Ring]:
+        """Returns the rings whose power is being raised, if the next step is theirs."""
+        rings = self._coordinator.growing_rings() if manifest.is_growing else []
+        is_doubling = any(ring.next_part_power is not None for ring in rings)
+        return rings if is_doubling or not (manifest.has_more or manifest.is_moving) else []
+
+    def _power_text(
+        self, rings: list[Ring], manifest: RingManifest, facts: ClusterView, known: AbstractSet[Address]
+    ) -> str:
+        slowest = min(rings, key=lambda ring: (ring.part_power, ring.next_part_power is None))
+        wanted = max(ring.wanted_part_power or 0 for ring in rings)
+        head = f"the partition power is {slowest.part_power} ({slowest.power_state.name}) and rises to {wanted}"
+        if manifest.is_paused:
+            return f"{head}; paused; to continue, run: objstore ring resume DIR"
+        if self._refused[0] == manifest.version:
+            return f"{head}; stopped: {self._refused[1]}"
+        waiting, down = self._power_waits(manifest, facts, known), _unavailable(facts)
+        when = f"when the drives have finished this one; waiting for: {_named(waiting)}" if waiting else "now"
+        later = f"; unavailable, and converted on return: {_named(down)}" if down else ""
+        return f"{head}; the next step follows {when}{later}"
+
+    def _power_waits(self, manifest: RingManifest, facts: ClusterView, known: AbstractSet[Address]) -> list[str]:
+        """Returns the nodes and drives for which the next step of a growing power waits."""
+        waiting = [f"{format_address(each)} (not a member)" for each in self._foreign.among(known, manifest.version)]
+        running = [node for node in facts.nodes if not _is_down(node)]
+        if 2 * len(running) <= len(facts.nodes):
+            waiting.append("a majority of the nodes")
+        for node in running:
+            if node.layout is None:
+                waiting.append(f"{node.name} (needs an upgrade)")
+            elif node.layout.behind:
+                waiting += [f"{node.name}/{drive}" for drive in node.layout.behind]
+            elif node.layout.version != manifest.version or node.problem:
+                waiting.append(node.name)
+        return waiting
+
+    def _power_step(
+        self, manifest: RingManifest, facts: ClusterView, known: AbstractSet[Address], *, is_trial: bool = False
+    ) -> bool:
+        """Takes the growing rings to their next state if that is due, and returns whether it was."""
+        is_held = manifest.is_paused or self._refused[0] == manifest.version or facts.version != manifest.version
+        if is_held or self._power_waits(manifest, facts, known):
+            return False
+        try:
+            return self._coordinator.advance_power(manifest.version, is_trial=is_trial)
+        except ChangeRefused as error:
+            self._refused = manifest.version, str(error)
+        except VersionConflict:
+            pass  # The rings have just changed. The next round checks again.
+        return False
+
+    def _move_text(self, manifest: RingManifest, facts: ClusterView, known: AbstractSet[Address]) -> str:
         if self._is_step_due(manifest):
             goal = f" towards {max(manifest.replicas.values())} replicas" if manifest.replicas else ""
             return self._waiting_text(f"the next step{goal} follows", manifest, facts, known)
@@ -86,7 +148,9 @@ class StepScheduler:
         """Returns the same as text(), for a caller that does not apply steps. It first checks whether a step that is
         due would be refused."""
         manifest = self._coordinator.following()
-        if self._is_step_due(manifest) and self._has_converged(manifest, facts, known):
+        if self._growing_rings(manifest):
+            self._power_step(manifest, facts, known, is_trial=True)
+        elif self._is_step_due(manifest) and self._has_converged(manifest, facts, known):
             try:
                 self._coordinator.check_next_step(manifest.version)
             except ChangeRefused as error:
@@ -97,6 +161,10 @@ class StepScheduler:
         """Applies the next step if it is due, and returns whether the rings changed. `facts` is from the round that
         just ended."""
         manifest = self._coordinator.following()
+        if self._growing_rings(manifest):
+            if has_advanced := self._power_step(manifest, facts, known):
+                _log.info("the drives have finished a state; applied the next step of raising the partition power")
+            return has_advanced
         is_due = self._is_step_due(manifest)
         if not (is_due or manifest.is_moving) or not self._has_converged(manifest, facts, known):
             return False
@@ -156,9 +224,17 @@ def _waiting_for(facts: ClusterView, version: int) -> Iterator[str]:
 def _cause(facts: ClusterView) -> str:
     """Names the nodes and drives that are down. Any one of them keeps the replicators of all its peers from
     finishing."""
-    down = [node.name for node in facts.nodes if node.age_s is None or node.age_s > UNRESPONSIVE_S]
-    down += [f"{node.name}/{drive}" for node in facts.nodes if node.name not in down for drive in node.unavailable]
+    down = _unavailable(facts)
     return f"; unavailable: {_named(down)} (bring it back, or remove it with --lost)" if down else ""
+
+
+def _unavailable(facts: ClusterView) -> list[str]:
+    down = [node.name for node in facts.nodes if _is_down(node)]
+    return down + [f"{node.name}/{drive}" for node in facts.nodes if not _is_down(node) for drive in node.unavailable]
+
+
+def _is_down(node: ObservedNode) -> bool:
+    return node.age_s is None or node.age_s > UNRESPONSIVE_S
 
 
 def _named(names: list[str]) -> str:

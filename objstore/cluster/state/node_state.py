@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
 from objstore.cluster.state.config_summary import ConfigSummary, summary_in
@@ -21,6 +21,18 @@ from objstore.cluster.trust.cluster_key import OLDEST, KeyVersion
 _DRIVE_NAME_MAX = 255
 _STALE_PARTITIONS = "voteless"
 """The JSON key of `stale_partitions`, which nodes of earlier releases read and write."""
+
+
+@dataclass(frozen=True, slots=True)
+class LayoutReport:
+    """A node's progress in raising a partition power. The nodes of earlier releases send none.
+
+    version: The ring version that all its processes have loaded, or 0 if that is unknown or no power is being raised.
+    behind: The names of its available drives that have not finished the state of those rings.
+    """
+
+    version: int = 0
+    behind: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +54,7 @@ class NodeState:
     stale_partitions: int = 0
     unavailable: tuple[str, ...] = ()
     config: ConfigSummary = field(default_factory=ConfigSummary)
+    layout: LayoutReport | None = None
 
     def to_json(self) -> dict[str, Any]:
         """Returns the state as JSON values."""
@@ -54,6 +67,7 @@ class NodeState:
             _STALE_PARTITIONS: self.stale_partitions,
             "unavailable": list(self.unavailable),
             "config": self.config.to_json(),
+            **({} if self.layout is None else {"layout": asdict(self.layout)}),
         }
 
 
@@ -65,6 +79,7 @@ class ObservedNode:
     problem: Why the node is not up to date, or "" if it is.
     settled, stale_partitions, unavailable, config: The values from its last NodeState.
     is_silent: Whether it did not respond in the last round. Its other fields are then older than `problem`.
+    layout: From its last NodeState. Only the coordinator uses it, so it is not sent on.
     """
 
     name: str
@@ -77,6 +92,7 @@ class ObservedNode:
     unavailable: tuple[str, ...] = ()
     config: ConfigSummary = field(default_factory=ConfigSummary)
     is_silent: bool = False
+    layout: LayoutReport | None = None
 
     def to_json(self) -> dict[str, Any]:
         """Returns the node as JSON values."""
@@ -171,7 +187,7 @@ def node_state_of(fields: Fields) -> NodeState:
                 _optional_number(fields, _STALE_PARTITIONS),
             )
             rest = _key_stamp(fields), stale_partitions, _unavailable(fields), summary_in(fields)
-            return NodeState((term, version), holder, rings, settled, *rest)
+            return NodeState((term, version), holder, rings, settled, *rest, layout=_layout(fields))
     raise BadFields("state: members: expected a term and a version")
 
 
@@ -238,11 +254,22 @@ def _is_silent(fields: Fields) -> bool:
     return fields.text("ip", HOST_MAX) in fields.text("problem", 4096)
 
 
+def _layout(fields: Fields) -> LayoutReport | None:
+    if "layout" not in fields:
+        return None
+    own = fields.object("layout")
+    return LayoutReport(own.number("version"), _drive_names(own, "behind"))
+
+
 def _unavailable(fields: Fields) -> tuple[str, ...]:
     """Parses the unavailable drives. A node of an older release reports none."""
-    names = fields.plain().get("unavailable", [])
+    return _drive_names(fields, "unavailable")
+
+
+def _drive_names(fields: Fields, key: str) -> tuple[str, ...]:
+    names = fields.plain().get(key, [])
     if not isinstance(names, list) or not all(isinstance(name, str) and name.isprintable() for name in names):
-        raise BadFields("unavailable: expected a list of drive names")
+        raise BadFields(f"{key}: expected a list of drive names")
     return tuple(name[:_DRIVE_NAME_MAX] for name in names)
 
 

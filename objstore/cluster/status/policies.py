@@ -15,6 +15,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.rules import ClusterHealth, HealthProblem, StaleReplicas
 from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.policies.guarantees import failures_text, scheme_text
+from objstore.cluster.rebalance.power_growth import power_advice
 from objstore.cluster.state.ring_manifest import InvalidManifest, read_manifest
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
@@ -76,6 +77,7 @@ def policy_status(
             rings = {name: load(directory.etc / f"{name}.ring.gz") for name in names}
             rows = policy_rows(policies, rings, lost, strong_rings(directory), report, stale)
             advice = [] if _is_growing(directory) else replica_advice(policies, rings, str(directory.root))
+            advice += power_advice(rings, str(directory.root))
         except RingFileError:
             pass  # The comparison of the rings reports it.
     return {

@@ -14,7 +14,7 @@ from objstore.admin import drive_changes
 from objstore.admin.drive_changes import ACTIONS, WEIGHT_MAX, ChangeRequest
 from objstore.admin.planned import LocalChange
 from objstore.admin.rings import RingAdmin
-from objstore.cluster.rebalance.changes import REPLICAS_MAX, address_to_json
+from objstore.cluster.rebalance.changes import POWER_MAX, REPLICAS_MAX, address_to_json
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.console.api.request import AdminRequest
 
@@ -68,6 +68,8 @@ def _request(fields: Fields) -> ChangeRequest:
     policy = fields.text("policy", _NAME_MAX) if "policy" in fields else ""
     if action == "replicas":
         return ChangeRequest(action, replicas=fields.number("replicas", 1, REPLICAS_MAX), policy=policy)
+    if action == "power":
+        return ChangeRequest(action, power=fields.number("power", 1, POWER_MAX), policy=policy)
     return ChangeRequest(
         action,
         fields.text("node", _NAME_MAX),

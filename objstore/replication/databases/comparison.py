@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from objstore.core.change_tokens import is_same
+from objstore.core.part_power import partition_at
 from objstore.db.database import Databases
 from objstore.db.location import ACCOUNTS
 from objstore.db.maintenance.reclaim import Cutoffs
@@ -69,8 +70,13 @@ class SummaryComparison:
         # A row that an account sends again replaces newer counts, so its sync points must not lag at all.
         self._lag_max = 0 if databases.kind.datadir == ACCOUNTS else PER_DIFF
 
-    def compare(self, device_path: str, others: Others, peers: DatabasePeers, cutoffs: Cutoffs) -> ComparedPartitions:
-        """Compares the first of these partitions, or all if they are small. Raises DeviceUnavailable or OSError."""
+    def compare(
+        self, device_path: str, others: Others, peers: DatabasePeers, cutoffs: Cutoffs, power: int | None = None
+    ) -> ComparedPartitions:
+        """Compares the first of these partitions, or all if they are small. Raises DeviceUnavailable or OSError.
+
+        power: The ring's partition power. A database that belongs in another partition always needs a visit.
+        """
         found, theirs = ComparedPartitions(), {}
         partitions = self._reader.read(device_path, list(others))
         for node, numbers in _by_node({each.number: others[each.number] for each in partitions}):
@@ -87,6 +93,7 @@ class SummaryComparison:
                 name
                 for name, summary in local.summaries.items()
                 if summary is None
+                or (power is not None and partition_at(name, power) != local.number)
                 or self._is_due((device_path, name), summary, cutoffs)
                 or any(self._differs(name, summary, remote) for _, remote in remotes)
             ]

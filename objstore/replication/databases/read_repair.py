@@ -42,6 +42,7 @@ from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.wire.consistency import backfill
 from objstore.wire.consistency.times import DIGEST, LATEST, NO_DATABASE, SPREAD, TIMES, TO, URGENT, devices_in
 from objstore.wire.container_change import CLOSED, is_closed
+from objstore.wire.part_power import stated_power
 
 PEER_TIMEOUT_S = 5.0
 """The timeout for one response from another server. It is short because a client is waiting."""
@@ -131,25 +132,28 @@ class DatabaseRepairHandlers:
         target, partitions = backfill.parse_request(request.header, request.body.read(backfill.BYTES_MAX + 1))
         until_s = green.monotonic() + backfill.TIME_BUDGET_S
         check = partial(self.node.databases.threads.check, device_path)
-        done = []
+        ring, done = self.node.ring.find(), []
+        power = stated_power(request.header)
+        if power is None:
+            power = 0 if ring is None else ring.part_power
         for partition in partitions:
-            node = self.node.ring.established_primary(partition, target)
+            node = self.node.ring.established_primary(partition, target, power)
             if node is not None and unless_stalled(
-                partial(self._push_partition, node, device_path, partition, until_s), check
+                partial(self._push_partition, node, device_path, partition, power, until_s), check
             ):
                 done.append(partition)
             if green.monotonic() > until_s:
                 break
         return Response(HTTPStatus.OK, {"content-type": backfill.CONTENT_TYPE}, backfill.encode(done))
 
-    def _push_partition(self, node: ReplicaLocation, device_path: str, partition: int, until_s: float) -> bool:
+    def _push_partition(
+        self, node: ReplicaLocation, device_path: str, partition: int, power: int, until_s: float
+    ) -> bool:
         """Pushes a partition's databases to a replica, and returns whether it now has all of them."""
         databases = self.node.databases
-        found = databases.threads.run(
-            device_path, lambda: list(on_disk.locations(device_path, databases.kind.datadir, partition))
-        )
-        for location in found:
-            database = Database(databases, location)
+        found = on_disk.locations_under_any_power(device_path, databases.kind.datadir, partition, power)
+        for location in databases.threads.run(device_path, lambda: list(found)):
+            database = Database(databases, location, follows=True)
             try:
                 if green.monotonic() > until_s:
                     return False
@@ -212,9 +216,10 @@ class DatabaseRepairHandlers:
 
 def _current_state(database: Database) -> outbound.LocalState:
     """Returns a state that includes every acknowledged row, even on a full drive. Raises NotFound or LockTimeout."""
-    location = database.location
-    read = partial(outbound.local_state, datadir=location.datadir)
-    state = database.query(lambda each: None if records.size(location.pending_path) else read(each), fresh=False)
+    read = partial(outbound.local_state, datadir=database.location.datadir)
+    state = database.query(
+        lambda each: None if records.size(database.location.pending_path) else read(each), fresh=False
+    )
     if state is not None:
         return state
     with suppress(InsufficientStorage):

@@ -12,6 +12,7 @@ Every database on a handoff is visited. A visit does the following:
 - A database on a primary is pushed to the other primaries. If a primary's drive is unavailable, the next handoff is
   used instead.
 - A database on a handoff is pushed to all primaries, and removed after each has confirmed that it has everything.
+- A database in the partition of another power is moved within the drive (relocation.py).
 - A database that was deleted long ago is removed once no other replica has newer data. It is never sent to a replica
   that has already removed it.
 
@@ -47,6 +48,7 @@ from objstore.peers.database_replication import DatabaseLocation
 from objstore.replication.backfill import Backfill, StalePartitions
 from objstore.replication.databases.comparison import PartitionProgress, SummaryComparison
 from objstore.replication.databases.plan import PeerStatus, may_reclaim, may_remove_handoff
+from objstore.replication.databases.relocation import relocate, unmoved
 from objstore.replication.databases.removal import remove_empty, remove_old_copies, remove_unchanged
 from objstore.replication.databases.sender import DatabaseSender, SendResult
 from objstore.replication.horizon import HorizonTracker
@@ -56,6 +58,7 @@ from objstore.ring.local import has_local_device_named, local_devices
 from objstore.ring.model import Device, ReplicaLocation, Ring
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.drive_layout import is_record_due, write_layout
 from objstore.storage.reclaim import retention_s
 from objstore.wire.replication.database_summaries import PARTITIONS_MAX
 
@@ -70,6 +73,7 @@ empty: Empty directories removed.
 """
 _CALLS_PER_DATABASE = 5
 """The number of system calls that the scrubber is charged for one database."""
+_MOVED_AT_A_TIME = 100
 HANDOFFS_MAX = 1
 """The number of handoffs that receive a database in one pass, in place of one primary whose drive is unavailable."""
 
@@ -122,7 +126,21 @@ class DatabaseBackfillJob(PassJob):
     lacking: StalePartitions
 
 
-ReplicateJob = DatabaseJob | DatabaseSummaryJob | DatabaseTokenCheckJob | DatabaseBackfillJob | UnreadableDatabasesJob
+@dataclass(frozen=True, slots=True)
+class DatabaseLayoutJob(PassJob):
+    """The work of a drive for a new state of the ring's partition power."""
+
+    path: str
+
+
+ReplicateJob = (
+    DatabaseJob
+    | DatabaseSummaryJob
+    | DatabaseTokenCheckJob
+    | DatabaseBackfillJob
+    | DatabaseLayoutJob
+    | UnreadableDatabasesJob
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -227,6 +245,8 @@ class DatabaseReplicator:
 
     def _jobs_of(self, ring: Ring, device: str, path: str, scope: PassScope) -> Iterator[ReplicateJob]:
         datadir, here = self.databases.kind.datadir, local_devices(ring, self.addresses, self.port).get(device)
+        if scope.partitions is None and is_record_due(path, datadir, ring.power_state):
+            yield DatabaseLayoutJob(f"{device}/{datadir}: layout", device, path)
         if here is not None:
             yield from self._backfill_jobs(ring, device, here.id)
         found = [partition for partition in on_disk.partitions(path, datadir) if scope.has_partition(partition)]
@@ -309,6 +329,8 @@ class DatabaseReplicator:
             return self._compare_summaries(job)
         if isinstance(job, DatabaseBackfillJob):
             return self._backfill(job)
+        if isinstance(job, DatabaseLayoutJob):
+            return self._lay_out(job)
         stamps: list[tuple[ReplicaLocation, bytes]] = []
         counts = self.replicate(job.location, stamps, job.silent)
         if job.together is not None:
@@ -328,6 +350,20 @@ class DatabaseReplicator:
             self.logger.warning("job=%r problem=%r: backfill failed", job.key, str(error))
             return {STALE_PARTITIONS: len(job.lacking.partitions), FAILURES: 1}
 
+    def _lay_out(self, job: DatabaseLayoutJob) -> Counts:
+        """Moves all of a drive's databases to the ring's power, and reports that to the ring coordinator."""
+        state, datadir, counts = self.ring().power_state, self.databases.kind.datadir, Counter[str]()
+        run, found = partial(self.databases.threads.run, job.path), unmoved(job.path, datadir, state.power)
+        try:
+            while some := run(lambda: list(islice(found, _MOVED_AT_A_TIME))):
+                for location in some:
+                    counts.update(self.replicate(location))
+            if not counts[FAILURES]:
+                run(write_layout, self.databases.fs, job.path, datadir, state)
+        except (OSError, DomainError) as error:
+            return self.run(UnreadableDatabasesJob(job.key, job.device, str(error)))
+        return dict(counts)
+
     def _compare(self, job: DatabaseTokenCheckJob) -> Counts:
         """Checks the peers' change tokens, and queues jobs for the partitions that have changed."""
         found = self._agreements[job.device].compare(job.partitions, self.sender.peers.stamps)
@@ -346,7 +382,8 @@ class DatabaseReplicator:
         here = local_devices(ring, self.addresses, self.port).get(job.device)
         others = {number: list(_others(iter(_members(ring, number)), here)) for number in job.partitions}
         try:
-            found = self._comparison.compare(job.path, others, self.sender.peers, Cutoffs.of(now, self._age_s(now)))
+            cutoffs = Cutoffs.of(now, self._age_s(now))
+            found = self._comparison.compare(job.path, others, self.sender.peers, cutoffs, ring.part_power)
         except (OSError, DomainError) as error:
             return self.run(UnreadableDatabasesJob(job.key, job.device, str(error)))
         for failure in found.failures.values():
@@ -433,6 +470,12 @@ class DatabaseReplicator:
             if remove_empty(database):
                 counts["empty"] += 1
             return
+        power = self.ring().part_power
+        if location.is_of_other_power(power) and (moved := relocate(database, power, now.seconds)):
+            self.kindred.after_exchange(moved)
+            self.kindred.after_exchange(database)
+            counts.update(("relocated", DEFERRED))  # This pass may have listed its new partition already.
+            return
         counts["rows_reclaimed"] += reclaim(database, now, age_s)
         state = self._state(database)
         more = self.kindred.prepare(database, state)
@@ -460,6 +503,11 @@ class DatabaseReplicator:
         """Sends the database to all other primaries, and then removes it if that is allowed."""
         ring, location = self.ring(), database.location
         partition = ring.partition(bytes.fromhex(location.hash))
+        if location.is_of_other_power(ring.part_power):
+            if not Database(self.databases, location.under(ring.part_power)).exists:
+                # The ring has just changed. This drive's server would find this very copy, and confirm it.
+                counts[DEFERRED] += 1
+                return
         here = local_devices(ring, self.addresses, self.port).get(location.device)
         is_primary = here is not None and partition == int(location.partition) and _is_primary(ring, partition, here.id)
         others = [node for node in ring.members(partition) if not is_primary or here is None or node.id != here.id]

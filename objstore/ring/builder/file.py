@@ -16,6 +16,7 @@ from objstore.core.pickles import UnsafePickle, dumps, loads_builder
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.formats.device_fields import device_of, fields_of
 from objstore.ring.formats.gzip_member import GZIP_MAGIC
+from objstore.ring.formats.header_json import WANTED_POWER
 from objstore.ring.formats.table import MAX_REPLICAS, MAX_TABLE_BYTES
 from objstore.ring.model import HASH_BITS, Device, InvalidRing, Row
 from objstore.runtime.disk.fs import Fs
@@ -85,6 +86,7 @@ def state_of(builder: RingBuilder) -> dict[str, Any]:
         "dispersion": builder.dispersion,
         "_remove_devs": [fields(builder.device(device_id)) for device_id in sorted(builder.removed)],
         "id": builder.id,
+        **({} if builder.wanted_part_power is None else {WANTED_POWER: builder.wanted_part_power}),
     }
 
 
@@ -111,6 +113,7 @@ def builder_of(state: object) -> RingBuilder:
         dispersion=fields.number("dispersion", 1e9, 0.0),
         id=fields.text("id"),
         gather_start=fields.integer("_last_part_gather_start", 1 << 62, 0),
+        wanted_part_power=None if state.get(WANTED_POWER) is None else fields.integer(WANTED_POWER, HASH_BITS),
     )
     if isinstance(graph := state.get("_dispersion_graph"), dict):
         builder.graph = graph

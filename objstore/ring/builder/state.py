@@ -81,6 +81,7 @@ class RingBuilder:
     graph: dict[Any, list[int]] = field(default_factory=dict)  # Any, because tiers are tuples of int and str.
     id: str | None = None
     gather_start: int = 0  # Used only by Swift's tools, and preserved for them.
+    wanted_part_power: int | None = None
 
     @classmethod
     def create(cls, part_power: int, replicas: float, min_part_hours: int) -> RingBuilder:
@@ -104,6 +105,7 @@ class RingBuilder:
             version=ring.version or 0,
             rows=[row[:] for row in ring.rows],
             next_part_power=ring.next_part_power,
+            wanted_part_power=ring.wanted_part_power,
         )
         builder.set_min_part_hours(min_part_hours)
         builder.version, builder.is_changed = ring.version or 0, False
@@ -281,13 +283,19 @@ class RingBuilder:
             self.last_moves = None if self.last_moves is None else _doubled(self.last_moves)
             self.graph = {tier: [2 * count for count in counts] for tier, counts in self.graph.items()}
         self.part_power, self.next_part_power = state
+        self.want_part_power(self.wanted_part_power)
+
+    def want_part_power(self, power: int | None) -> None:
+        """Records the power to which the ring coordinator raises the ring, unless the ring has reached it."""
+        is_reached = power is None or (self.next_part_power is None and self.part_power >= power)
+        self.wanted_part_power = None if is_reached else power
         self._change(for_rebalance=False)
 
     def cancel_part_power(self) -> None:
         """Abandons a prepared increase, which must then be finished like a completed one. Raises BuilderError."""
         self._check_power_state("prepared")
         self.next_part_power = self.part_power
-        self._change(for_rebalance=False)
+        self.want_part_power(self.wanted_part_power and self.part_power)
 
     def check_part_power(self, power: int) -> None:
         """Raises BuilderError if servers could not read this ring with that partition power."""
@@ -308,6 +316,11 @@ class RingBuilder:
     def note_all_moved(self, now_s: int) -> None:
         """Counts every partition as just moved, for a caller that does not know the real move times."""
         self._note_moves(b"\x01" * self.partition_count, now_s)
+
+    def hold_all(self, now_s: int) -> None:
+        """Limits the next rebalance to the replicas that have no drive, or that share a host with another."""
+        self.min_part_hours = max(1, self.min_part_hours)
+        self.note_all_moved(now_s)
 
     def hold(self, partitions: Collection[int], now_s: int) -> None:
         """Counts these partitions as just moved, so that min_part_hours keeps their other replicas in place."""
@@ -370,7 +383,7 @@ class RingBuilder:
         """Returns the ring that servers use. Raises BuilderError before the first rebalance."""
         if self.rows is None:
             raise BuilderError("the ring has no assignments yet: rebalance it first")
-        header = RingHeader(HASH_BITS - self.part_power, self.version, self.next_part_power)
+        header = RingHeader(HASH_BITS - self.part_power, self.version, self.next_part_power, self.wanted_part_power)
         return Ring(header, [row[:] for row in self.rows], self.devices)
 
     def row_lengths(self) -> list[int]:

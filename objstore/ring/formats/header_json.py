@@ -10,6 +10,8 @@ from objstore.ring.model import HASH_BITS, InvalidRing, RingHeader
 
 # A drive takes about 200 bytes of JSON, so this is enough for 300,000 drives.
 MAX_JSON_BYTES = 64 << 20
+WANTED_POWER = "objstore_wanted_part_power"
+"""A key of ring and builder files, which Swift and earlier releases ignore."""
 
 
 def parsed(data: bytes, what: str) -> Any:
@@ -38,17 +40,19 @@ def written(value: object) -> bytes:
 
 
 def header_of(fields: dict[str, Any]) -> RingHeader:
-    """Reads part_shift, version and next_part_power. Raises InvalidRing."""
+    """Reads the fields of header_fields(). Raises InvalidRing."""
     return RingHeader(
         _bounded(fields, "part_shift", HASH_BITS),
         None if fields.get("version") is None else _bounded(fields, "version"),
         None if fields.get("next_part_power") is None else _bounded(fields, "next_part_power", HASH_BITS),
+        None if fields.get(WANTED_POWER) is None else _bounded(fields, WANTED_POWER, HASH_BITS),
     )
 
 
 def header_fields(header: RingHeader) -> dict[str, int]:
     """Converts a header to its JSON fields, and omits unknown values."""
-    return {name: value for name, value in header._asdict().items() if value is not None}
+    names = "part_shift", "version", "next_part_power", WANTED_POWER
+    return {name: value for name, value in zip(names, header, strict=True) if value is not None}
 
 
 def replica_count(fields: dict[str, Any]) -> float:

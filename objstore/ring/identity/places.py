@@ -12,7 +12,7 @@ from pathlib import Path
 
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.ring.local import has_local_device_named, served_devices
-from objstore.ring.model import HASH_BITS, Device, Ring
+from objstore.ring.model import Device, Ring
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import Address, format_address
 
@@ -45,7 +45,12 @@ class RingPlaces:
                 name for name in {device.device for device in devices} if has_local_device_named(ring, ips, name)
             ),
             frozenset((address, device.device) for device in devices for address in addresses_of(device)),
-            frozenset({ring.part_shift, HASH_BITS - (ring.next_part_power or ring.part_power)}),
+            frozenset(
+                {
+                    ring.part_shift,
+                    ring.part_shift + {"settled": 0, "prepared": -1, "increased": 1}[ring.power_state.name],
+                }
+            ),
         )
 
 

@@ -31,6 +31,13 @@ def read_layout(drive: Path | str, datadir: str) -> PowerState | None:
     return PowerState(*powers) if len(powers) in (1, 2) and all(0 <= each <= HASH_BITS for each in powers) else None
 
 
+def is_record_due(drive: Path | str, datadir: str, state: PowerState) -> bool:
+    """Returns whether a drive has yet to report a state. It needs no record until a power is increased. Raises
+    OSError."""
+    found = read_layout(drive, datadir)
+    return found != state and (found is not None or state.next_power is not None)
+
+
 def write_layout(fs: Fs, drive: Path | str, datadir: str, state: PowerState) -> None:
     """Replaces the record atomically and durably. The work must already be durable. Raises OSError."""
     with suppress(FileExistsError):

@@ -121,9 +121,17 @@ def test_a_file_that_was_not_put_in_place_changes_nothing(drive):
     assert os.listdir(drive.path / "votes") == ["objects"]
 
 
-@pytest.mark.parametrize("count, partitions", [(8, {"0", "3"}), (16, {"0", "1", "6", "7"}), (4, set()), (32, set())])
-def test_a_partition_becomes_two_when_their_number_is_doubled(count, partitions):
-    assert SyncState(frozenset({"0", "3"}), 8).under(count) == partitions
+@pytest.mark.parametrize(
+    "count, partitions",
+    [(8, {0, 2, 3}), (16, {0, 1, 4, 5, 6, 7}), (32, {0, 1, 2, 3, *range(8, 16)}), (4, {1}), (2, set())],
+)
+def test_the_same_hashes_are_in_sync_under_any_power(count, partitions):
+    assert SyncState(frozenset({"0", "2", "3"}), 8).under(count) == set(map(str, partitions))
+
+
+@pytest.mark.parametrize("first, is_covered", [("00", True), ("1f", True), ("20", False), ("7f", True), ("80", False)])
+def test_a_hash_is_looked_up_under_the_power_of_the_sync_state(first, is_covered):
+    assert SyncState(frozenset({"0", "2", "3"}), 8).covers(first + "0" * 30) == is_covered
 
 
 class ObservedFs(Fs):

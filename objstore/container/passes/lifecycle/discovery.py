@@ -82,6 +82,8 @@ class BucketDiscovery:
         ]
         for partition in partitions:
             for location in self._scanner.matches(path, CONTAINERS, partition):
+                if location.is_of_other_power(ring.part_power):
+                    continue  # The replicator is about to move it.
                 key = f"{device}/{partition}/{location.hash}"
                 try:
                     if (names := self._scanner.result(location)) is not None:

@@ -196,8 +196,9 @@ class ContainerMover:
         progress = seen.usage.get(scan.move.source, (0, 0))
         if progress != work.progress:
             work.progress, work.progress_s = progress, now_s
-        partition = int(job.location.partition)
-        primaries = self.ring().primaries(partition)
+        ring = self.ring()
+        partition = ring.partition(bytes.fromhex(job.location.hash))
+        primaries = ring.primaries(partition)
         position = next((index for index, node in enumerate(primaries) if node.id == job.device_id), len(primaries))
         work.has_taken_over = work.has_taken_over or now_s - work.progress_s >= position * TAKEOVER_S
         if work.has_taken_over:

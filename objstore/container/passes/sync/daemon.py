@@ -72,6 +72,7 @@ class ContainerSyncDaemon:
 
     realms: Returns the current realms.
     client: The pipeline that reads local objects.
+    is_misplaced: Returns whether the replicator has yet to move a database to the ring's partition power.
     """
 
     settings: ContainerSyncDaemonSettings
@@ -85,6 +86,7 @@ class ContainerSyncDaemon:
     clock: Clock
     memory: SyncProgressCache = field(default_factory=SyncProgressCache)
     name: str = "container-sync"
+    is_misplaced: Callable[[Location], bool] = lambda location: False
     _suppressed_until: dict[str, float] = field(default_factory=dict, init=False)
 
     # Finding jobs
@@ -132,7 +134,7 @@ class ContainerSyncDaemon:
         if self.secrets.hash_path(found.info.account, found.info.container) != job.location.hash:
             _log.error("container=%s name=%r: the database's path does not match its name", job.key, found.info.path)
             return {FAILURES: 1}
-        share = self.share_of(job.device, job.location.partition)
+        share = None if self.is_misplaced(job.location) else self.share_of(job.device, job.location.partition)
         if share is None:
             return {"handoffs": 1}
         if found.sharding != UNSHARDED:
@@ -207,6 +209,7 @@ def factory(surroundings: DaemonContext[ContainerSyncDaemonSettings]) -> Contain
             "objstore container-sync",
         ),
         surroundings.clock,
+        is_misplaced=lambda location: location.is_of_other_power(ring.current.part_power),
     )
 
 

@@ -112,6 +112,7 @@ class ContainerUpdater:
     suppression_s: How long an account that does not acknowledge is skipped.
     is_handoff(device, partition): Returns whether the drive is a handoff for the partition.
     rank(device, partition): Returns the drive's index among the partition's primaries.
+    is_misplaced(location): Returns whether the replicator has yet to move a database to the ring's partition power.
     is_strong: The cluster has strong consistency.
     shards: Also reports the counts of a shard to its root.
     late_objects: Empties the containers that have rows although their deletion is confirmed.
@@ -133,6 +134,7 @@ class ContainerUpdater:
     shards: ShardUpkeep | None = None
     late_objects: LateObjects | None = None
     batches: BatchReports | None = None
+    is_misplaced: Callable[[Location], bool] = lambda location: False
     _suppressed_until: dict[str, float] = field(default_factory=dict, init=False)
     _repeats_left: int = field(default=0, init=False)
 
@@ -174,9 +176,10 @@ class ContainerUpdater:
                 elif not self.is_handoff(device, partition):
                     locations = tuple(on_disk.locations(path, CONTAINERS, partition))
                     found.update(location.directory for location in locations)
-                    jobs = [job for location in locations if (job := self._job_of(device, location)) is not None]
+                    placed = [location for location in locations if not self.is_misplaced(location)]
+                    jobs = [job for location in placed if (job := self._job_of(device, location)) is not None]
                     yield from jobs
-                    if not jobs:
+                    if not jobs and len(placed) == len(locations):
                         self.seen.note_quiet(place, token, now_s, tuple(each.directory for each in locations))
         except (OSError, DeviceUnavailable) as error:
             yield UnreadableContainersJob(f"{device}/{CONTAINERS}", device, str(error))
@@ -343,6 +346,7 @@ def factory(surroundings: DaemonContext[ContainerUpdaterSettings]) -> ContainerU
             started_s=surroundings.clock.now().seconds,
         ),
         is_handoff=lambda device, partition: belongs_elsewhere(containers.current, addresses, port, device, partition),
+        is_misplaced=lambda location: location.is_of_other_power(containers.current.part_power),
         rank=lambda device, partition: rank_of(containers.current, addresses, port, device, partition),
         is_strong=cluster.is_strong,
         shards=ShardUpkeep(calls, lambda: containers.current, cluster.secrets, surroundings.clock),
