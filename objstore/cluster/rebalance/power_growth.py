@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import copy
 import math
+import shlex
 from collections.abc import Iterator, Mapping
 
 from objstore.cluster.rebalance.changes import DriveChange, RaisePower, RemoveDrive, RemoveNode, ReplaceDrive
@@ -133,7 +134,8 @@ def power_advice(rings: Mapping[str, Ring | RingBuilder], directory: str = "DIR"
                 wanted, fewest = max(wanted, power), min(fewest, replicas * ring.partition_count / drives)
     if not wanted:
         return []
+    command = shlex.join(["objstore", "ring", "power", directory, str(wanted)])
     return [
-        f"the drives have only {math.floor(fewest)} partitions each, and fill unevenly with fewer than "
-        f"{REPLICAS_PER_DRIVE_MIN}; raise the partition power with: objstore ring power {directory} {wanted}"
+        f"The drives have only {math.floor(fewest)} partitions each, and fill unevenly with fewer than "
+        f"{REPLICAS_PER_DRIVE_MIN}. Raise the partition power: {command}"
     ]

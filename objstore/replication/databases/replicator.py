@@ -353,13 +353,13 @@ class DatabaseReplicator:
     def _lay_out(self, job: DatabaseLayoutJob) -> Counts:
         """Moves all of a drive's databases to the ring's power, and reports that to the ring coordinator."""
         state, datadir, counts = self.ring().power_state, self.databases.kind.datadir, Counter[str]()
-        run, found = partial(self.databases.threads.run, job.path), unmoved(job.path, datadir, state.power)
+        threads, found = self.databases.threads, unmoved(job.path, datadir, state.power)
         try:
-            while some := run(lambda: list(islice(found, _MOVED_AT_A_TIME))):
+            while some := threads.run(job.path, lambda: list(islice(found, _MOVED_AT_A_TIME))):
                 for location in some:
                     counts.update(self.replicate(location))
             if not counts[FAILURES]:
-                run(write_layout, self.databases.fs, job.path, datadir, state)
+                threads.run(job.path, write_layout, self.databases.fs, job.path, datadir, state)
         except (OSError, DomainError) as error:
             return self.run(UnreadableDatabasesJob(job.key, job.device, str(error)))
         return dict(counts)
