@@ -170,6 +170,10 @@ def grown_from_one_drive(patient):
     assert objstore("ring", "continue", patient.directory, "--plan")[0] == 0
 
 
+def few_partitions(patient):
+    patient.start("abcd")
+
+
 def readable_secrets(patient):
     patient.create().directory.swift_conf.chmod(0o644)
 
@@ -214,6 +218,7 @@ REPAIRS = {
     "node gone": ("status", "objstore node remove", absent_for_days(lambda it: it.kill_node("n2"))),
     "foreign ring": ("status", "objstore ring push", ring_copied_by_hand),
     "few replicas": ("status", "objstore ring replicas", grown_from_one_drive),
+    "few partitions": ("status", "objstore ring power", few_partitions),
     "doctor: new drive": ("doctor", "objstore drive replace", new_drive_at_the_old_place),
     "doctor: lost links": ("doctor", "or name their paths", lost_links),
     "doctor: secrets": ("doctor", "chmod", readable_secrets),

@@ -81,7 +81,8 @@ def replica_counts(peers):
 
 
 def advice(peer):
-    return json.loads(peer.objstore("status", peer.directory.root, "--json")[1])["advice"]
+    found = json.loads(peer.objstore("status", peer.directory.root, "--json")[1])["advice"]
+    return [text for text in found if "ring replicas" in text]
 
 
 def test_one_replica_becomes_three_under_load_and_the_founder_is_no_longer_needed(tmp_path):

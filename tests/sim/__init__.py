@@ -14,6 +14,7 @@
     python -m tests.sim --mix versions --seeds 1..10   the same through S3, with versions and wrong clocks (versions.py)
     python -m tests.sim --mix moves --seeds 1..40      no request may fail when a drive is lost during a ring change
     python -m tests.sim --mix growth --seeds 1..40     reads stay consistent while the replica count rises (growing.py)
+    python -m tests.sim --mix power --seeds 1..40      no request may fail while the partition power rises (power.py)
     python -m tests.sim --mix buckets --seeds 1..10    clients notice nothing while buckets change policy (buckets.py)
     python -m tests.sim --mix classes --seeds 1..10    the same while objects change their storage class (classes.py)
     python -m tests.sim --mix locks --faults 3         no locked version is lost, although clocks are ahead (locks.py)

@@ -90,7 +90,7 @@ def _judge_reads(seeds: Sequence[int], arguments: argparse.Namespace) -> int:
     choices = (
         [arguments.faults]
         if arguments.faults
-        else ["none", *(() if arguments.mix in ("moves", "growth") else _known(arguments))]
+        else ["none", *(() if arguments.mix in ("moves", "growth", "power") else _known(arguments))]
     )
     failed = 0
     with suppress(KeyboardInterrupt):
@@ -148,6 +148,7 @@ def _parser() -> argparse.ArgumentParser:
         "reads: whether every read sees what was acknowledged (reads.py); churn: the same, of one container; "
         "race: of one object; moves: whether every request succeeds when a drive is lost during a change (moving.py); "
         "growth: the same while the replica count rises (growing.py); "
+        "power: the same while the partition power rises (power.py); "
         "versions: the check of reads for versions, multipart uploads and conditions through S3 (versions.py); "
         "snapshots: whether snapshots have the right versions and keep them (snapshots.py)",
     )

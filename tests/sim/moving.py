@@ -133,9 +133,12 @@ class Change:
         world = self._world
         world.rebalance(lists_moves=True, has_arrived=has_arrived)
         HOST.trace(f"new rings: { {kind: dict(world.ring(kind).moves) for kind in world.builders} }")
+        self._distribute()
+
+    def _distribute(self) -> None:
         self._pushed_s = HOST.now_s + RINGS_KNOWN_S
         for name in self._recipients:
-            HOST.hub.schedule_plainly(self._chance.uniform(0, RINGS_KNOWN_S), world.push_rings, name)
+            HOST.hub.schedule_plainly(self._chance.uniform(0, RINGS_KNOWN_S), self._world.push_rings, name)
 
     def _is_moving(self) -> bool:
         return any(self._world.ring(kind).moves for kind in self._world.builders)

@@ -21,6 +21,7 @@ from objstore.container.passes.notify import delivery
 from objstore.container.passes.reconcile.daemon import ContainerReconciler
 from objstore.core.timestamp import ZERO
 from objstore.db import rows
+from objstore.db.location import Location
 from objstore.db.pending.tail import Tail
 from objstore.http.wsgi.events import EventQueueError
 from objstore.http.wsgi.response import Response
@@ -225,6 +226,11 @@ def _fewer_replicas_suffice() -> None:
     in_sync_replicas.required_primaries_in = lambda _: 0
 
 
+def _databases_are_not_followed() -> None:
+    """A server looks for a database only in the partition that the request names."""
+    Location.elsewhere = lambda _: None
+
+
 def _nothing_withdrawn() -> None:
     """A write that meets a newer timestamp is retried with a new one without being aborted first."""
     ObjectChanges.is_withdrawn = lambda *_: True
@@ -323,6 +329,7 @@ MUTATIONS: dict[str, Callable[[], None]] = {
     "a quorum less": _a_quorum_less,
     "old rings trusted": _old_rings_trusted,
     "fewer replicas suffice": _fewer_replicas_suffice,
+    "databases are not followed": _databases_are_not_followed,
     "nothing withdrawn": _nothing_withdrawn,
     "old replicas leave at once": _old_replicas_leave_at_once,
     "no fsync": _no_fsync,

@@ -17,7 +17,7 @@ import eventlet
 
 from objstore.core.policy import ErasureScheme
 from objstore.replication import backfill
-from tests.sim import blackout, buckets, classes, growing, lost_write, moving, rsync
+from tests.sim import blackout, buckets, classes, growing, lost_write, moving, power, rsync
 from tests.sim.checks import Checks
 from tests.sim.clients import ACCOUNT, Clients
 from tests.sim.conversation import Conversation, Script, churn, race, script
@@ -47,7 +47,7 @@ from tests.support.memory_files import MEMORY, has_attributes
 ROUNDS_AT_LEAST, ROUNDS_AT_MOST = 2, 7
 JUDGED = {
     "reads": script, "churn": churn, "race": race, "moves": moving.script, "growth": growing.script,
-    "buckets": buckets.script, "classes": buckets.script,
+    "buckets": buckets.script, "classes": buckets.script, "power": power.script,
 }  # fmt: skip
 """The mixes that check the responses to clients, and the script that the clients follow in each."""
 MIXES = (
@@ -65,7 +65,7 @@ ERASURE_MIXES = (
     *SCENARIOS,
 )
 """The mixes that can run on an erasure-coded policy. The others aim at mechanisms of replication."""
-_CHANGES = {moving.script: moving.Change, growing.script: growing.Growth}
+_CHANGES = {moving.script: moving.Change, growing.script: growing.Growth, power.script: power.PowerGrowth}
 """The change of the rings that accompanies a script."""
 _PAUSE_S = 61.0
 """Longer than a proxy's error limiting of a failed node, and than the interval between ring reloads."""

@@ -73,6 +73,8 @@ MOVES_CAUGHT_BY = {"old replicas leave at once": "1..20"}
 """Mutations with which requests fail during a planned change, and seeds."""
 GROWTH_CAUGHT_BY = {"fewer replicas suffice": "left-behind"}
 """Mutations with which a read misses a write while the replica count rises, and faults."""
+POWER_CAUGHT_BY = {"databases are not followed": "none"}
+"""The same while the partition power rises."""
 PACKED_CAUGHT_BY = {
     "batch unsynced": ("deep", "1..40"),
     "held rows dropped": ("deep", "1..20"),
@@ -353,6 +355,19 @@ def test_a_proxy_whose_ring_has_too_few_replicas_is_noticed(mutation):
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("engine", ["files", "packed"])
+@pytest.mark.parametrize("faults", ["none", "left-behind", "3"])
+def test_clients_notice_nothing_while_the_partition_power_rises(engine, faults):
+    seeds_pass(1, 9, "--mix", "power", "--engine", engine, "--faults", faults)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("mutation", POWER_CAUGHT_BY)
+def test_a_server_that_misses_data_under_another_power_is_noticed(mutation):
+    assert_heard("power", mutation, POWER_CAUGHT_BY[mutation])
+
+
+@pytest.mark.long
 def test_what_clients_heard_gives_away_that_the_oldest_wins():
     found = simulate("--mix", "reads", "--seed", "1", "--faults", "none", "--mutation", "oldest wins")
     assert found.returncode == 1 and "c/o1: an object older than an acknowledged write: #" in found.stdout
@@ -424,7 +439,7 @@ def test_the_directed_scenarios_expose_their_mutations(mutation):
 def test_every_mutation_is_tried():
     assert not CAUGHT_BY.keys() & CAUGHT_BY_MORE.keys()
     caught = CAUGHT_BY | CAUGHT_BY_MORE | PROMISE_CAUGHT_BY | RACE_CAUGHT_BY | MOVES_CAUGHT_BY | LOCKS_CAUGHT_BY
-    caught |= PACKED_CAUGHT_BY | FRAGMENTS_CAUGHT_BY | SCENARIO_CAUGHT_BY | GROWTH_CAUGHT_BY
+    caught |= PACKED_CAUGHT_BY | FRAGMENTS_CAUGHT_BY | SCENARIO_CAUGHT_BY | GROWTH_CAUGHT_BY | POWER_CAUGHT_BY
     source = "".join((ROOT / "tests/sim" / name).read_text() for name in ("mutations.py", "fragment_mutations.py"))
     known = re.findall(r'^    "(.+)": _\w+,$', source, re.MULTILINE)
     assert sorted(known) == sorted(caught)

@@ -38,6 +38,15 @@ def test_the_replica_count_is_raised_like_any_other_change(ask, directory):
     assert RingCoordinator(directory.etc).following().replicas["object"] == 2
 
 
+def test_the_partition_power_is_raised_like_any_other_change(ask, directory):
+    wanted = {"action": "power", "power": 12}
+    assert ask("POST", "drive-plans", {**wanted, "power": 25})[0] == 400
+    plan = ask("POST", "drive-plans", wanted)[1]
+    assert (plan["refusals"], plan["command"]) == ([], f"objstore ring power {directory.root} 12")
+    assert ask("POST", "drive-changes", {**wanted, "version": plan["version"]})[0] == 200
+    assert {ring.wanted_part_power for ring in RingCoordinator(directory.etc).growing_rings()} == {12}
+
+
 def test_a_refusal_is_part_of_the_plan(ask):
     status, plan = ask("POST", "drive-plans", {"action": "remove", "node": "n1", "drive": "d1"})
     assert status == 200 and "drain it first" in plan["refusals"][0]
