@@ -31,6 +31,7 @@ from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.foreign_nodes import ForeignNodes
 from objstore.cluster.state.node_state import ClusterView, ObservedNode
 from objstore.cluster.state.ring_manifest import RingManifest
+from objstore.consistency.quorum import majority
 from objstore.ring.model import Ring
 from objstore.runtime.clock import Clock
 from objstore.runtime.net.listen import Address, format_address
@@ -89,7 +90,7 @@ class StepScheduler:
         """Returns the nodes and drives for which the next step of a growing power waits."""
         waiting = [f"{format_address(each)} (not a member)" for each in self._foreign.among(known, manifest.version)]
         running = [node for node in facts.nodes if not _is_down(node)]
-        if 2 * len(running) <= len(facts.nodes):
+        if len(running) < majority(len(facts.nodes)):
             waiting.append("a majority of the nodes")
         for node in running:
             if node.layout is None:
