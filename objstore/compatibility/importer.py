@@ -16,7 +16,7 @@ from importlib.util import find_spec
 from types import CodeType, ModuleType
 from typing import Any
 
-from objstore.compatibility.moved_names import ARGUMENTS, ATTRIBUTES, COMMANDS, FIELDS, MODULES, NAMES
+from objstore.compatibility.moved_names import ARGUMENTS, ATTRIBUTES, COMMANDS, FIELDS, MODULES, NAMES, NEXT_PART_POWER
 
 _NOW_PACKAGES = frozenset(MODULES) & {new.rpartition(".")[0] for new in MODULES.values()}
 """The old module paths that are packages now, such as objstore.cli.doctor.command. They offer the names of the old
@@ -104,6 +104,10 @@ class _AmendingLoader(SourceFileLoader):
             holder, key = (found, "__init__") if isinstance(found, type) else (module, name)
             released = f"self {released}" if holder is found else released
             setattr(holder, key, _with_old_arguments(getattr(holder, key), f"{self.name}.{name}", released))
+        for qualified, position in NEXT_PART_POWER.get(self.name, {}).items():
+            owner, _, method = qualified.partition(".")
+            found = getattr(module, owner)
+            setattr(found, method, _with_next_part_power(getattr(found, method), f"{self.name}.{qualified}", position))
 
 
 def _with_old_keyword(function: Callable[..., Any], name: str, old: str, new: str) -> Callable[..., Any]:
@@ -132,6 +136,26 @@ def _with_old_arguments(function: Callable[..., Any], name: str, released: str) 
             return function(*args, **kwargs)
         _warn(f"{name}({', '.join(old)})", f"{name}({', '.join(current)})")
         return function(**_resolve("objstore.compatibility.retired_arguments:current_arguments")(given, current))
+
+    return call
+
+
+def _with_next_part_power(method: Callable[..., Any], name: str, position: int | None) -> Callable[..., Any]:
+    """Returns a method that also accepts the released parameter, which is a row of NEXT_PART_POWER."""
+
+    @wraps(method)
+    def call(self: object, *args: Any, **kwargs: Any) -> Any:
+        if "next_part_power" in kwargs:
+            power = kwargs.pop("next_part_power")
+        elif position is not None and len(args) > position and isinstance(args[position], int | None):
+            power, args = args[position], args[:position] + args[position + 1 :]
+        else:
+            return method(self, *args, **kwargs)
+        _warn(f"{name}(next_part_power=...)", "Engine.link_ahead()")
+        result = method(self, *args, **kwargs)
+        if power is not None:
+            _resolve("objstore.compatibility.retired_arguments:link_ahead")(self, args, kwargs, power)
+        return result
 
     return call
 

@@ -1903,6 +1903,16 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
 }
 """For each current module, the old names of methods and attributes ("Class.old") and their replacements."""
 
+NEXT_PART_POWER: dict[str, dict[str, int | None]] = {
+    "objstore.object.upload": {"UploadReceiver.commit": 2},
+    "objstore.storage.files.engine": dict.fromkeys(("DiskEngine.store", "DiskEngine.post", "DiskEngine.delete")),
+    "objstore.storage.files.writer": {"AnonymousFile.publish": 2, "DiskWriter.commit": None},
+    "objstore.storage.memory.engine": dict.fromkeys(
+        ("MemoryEngine.store", "MemoryEngine.post", "MemoryEngine.delete", "_MemoryWriter.commit")
+    ),
+}
+"""The methods that had the parameter `next_part_power`, with its position unless it was a keyword only."""
+
 ARGUMENTS: dict[str, dict[str, str]] = {
     "objstore.object.context": {
         "ObjectContext": "engine.open policies secrets clock settings updates changes threads expiry placement votes"

@@ -7,16 +7,20 @@ from __future__ import annotations
 
 import os
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from tempfile import TemporaryDirectory
 from typing import Any
 
+from objstore.core.part_power import partition_at
 from objstore.object_layer.store import ObjectStore
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from objstore.storage.drive import ReplicationSlots
 from objstore.storage.engine import Engines
 from objstore.storage.engines import EngineContext, engines_for
+from objstore.storage.files.relinking import link
+from objstore.storage.files.writer import AnonymousFile
+from objstore.storage.reclaim import RECLAIM_AGE_S, CleaningRules
 
 _Given = Mapping[str, Any]
 
@@ -28,6 +32,21 @@ def current_arguments(given: _Given, parameters: Collection[str]) -> dict[str, A
     if "devices" in given:
         found["devices"] = _TemporaryDevices(given["devices"])
     return found
+
+
+def link_ahead(writer: Any, args: Sequence[Any], kwargs: _Given, next_part_power: int) -> None:
+    """Makes the second link that a write with the released parameter `next_part_power` made."""
+    if hasattr(writer, "link_ahead"):
+        writer.link_ahead(args[0] if args else kwargs["address"], next_part_power)
+    elif isinstance(file := getattr(writer, "_file", writer), AnonymousFile):
+        _, partition, policy_index, _, hash_hex = file.address
+        target, rules = (
+            partition_at(hash_hex, next_part_power),
+            CleaningRules.of(SystemClock().now(), RECLAIM_AGE_S, 0.0),
+        )
+        link(file.fs, file.layout.data(policy_index), int(partition), hash_hex, target, rules)
+    else:
+        writer._engine.link_ahead(writer._address, next_part_power)
 
 
 class _TemporaryDevices(Devices):

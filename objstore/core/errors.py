@@ -137,6 +137,13 @@ class LockTimeout(DomainError):
         self.waited_s = waited_s
 
 
+class PowerMismatch(DomainError):
+    """A drive numbers its partitions by another partition power than the caller, until both have the same ring."""
+
+    def __init__(self, place: str, power: int, expected: int) -> None:
+        super().__init__(f"{place} has the partition power {power}, not {expected}; waiting for the same ring")
+
+
 class StagedBodyMissing(DomainError):
     """A write names a staged body that has been released, or that a restart of the server has lost."""
 

@@ -36,7 +36,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
-from objstore.core.errors import DeviceUnavailable
+from objstore.core.errors import DeviceUnavailable, PowerMismatch
 from objstore.daemon import recon
 from objstore.daemon.backlog import Backlog
 from objstore.daemon.metric_names import job_metrics
@@ -332,7 +332,7 @@ class Runner(Generic[J]):
                 return self._pass.run(job)
             with disk_errors(job.device):
                 return self._unless_stalled(partial(self._pass.run, job), partial(self._check_drive_of, job))
-        except DeviceUnavailable as error:
+        except (DeviceUnavailable, PowerMismatch) as error:
             _log.warning("daemon=%s job=%r problem=%r: job not completed", self.name, job.key, str(error))
             return {FAILURES: 1}
         except Exception:  # The job boundary: a bug in one job must not prevent the others from running.

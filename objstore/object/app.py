@@ -28,6 +28,7 @@ from objstore.object.handlers.promise import PromiseHandler
 from objstore.object.handlers.put import PutHandler
 from objstore.object.handlers.read import ReadHandler
 from objstore.object.handlers.replicate import ReplicateHandler
+from objstore.object.handlers.second_links import linking_ahead
 from objstore.object.handlers.ssync import SsyncHandler
 from objstore.object.handlers.ssync_records import RecordReceiver
 from objstore.object.handlers.stage import StageHandler
@@ -124,10 +125,10 @@ def build(
     held = HeldRows(context.updates, context.logger)
     app = BackendApp(
         "object",
-        {"GET": read, "HEAD": read, **late.wrap_proxied(_writes(context))},
+        {"GET": read, "HEAD": read, **linking_ahead(context, late.wrap_proxied(_writes(context)))},
         {
             "REPLICATE": ReplicateHandler(
-                replication, BackfillHandler(replication, _calls(settings), _sender(settings, TIME_BUDGET_S))
+                replication, BackfillHandler(replication, _calls(context), _sender(settings, TIME_BUDGET_S))
             ),
             "SSYNC": SsyncHandler(
                 replication,
@@ -139,7 +140,8 @@ def build(
         own_handlers={
             COLLECT: CollectHandler(context),
             BATCH: BatchHandler(lambda request: app.respond(request)),
-            **dict.fromkeys((COMMIT, ABORT, DISCARD), commits),
+            **linking_ahead(context, {COMMIT: commits}),
+            **dict.fromkeys((ABORT, DISCARD), commits),
             PROBE: DriveProbeHandler(devices, settings.fallocate_reserve),
             TIMES: TimesHandler(context),
             WRITES: write_channel_handler(RecordCommits(context, held, late).commit, context.logger),
@@ -170,8 +172,9 @@ def _sender(settings: ObjectServerSettings, timeout_s: float) -> SsyncSender:
     return SsyncSender(BackendCaller(ConnectionPool(), settings.conn_timeout, timeout_s), timeout_s, timeout_s)
 
 
-def _calls(settings: ObjectServerSettings) -> ReplicateCalls:
-    return ReplicateCalls(NodeClient("object-server", Timeouts(settings.conn_timeout, TIME_BUDGET_S)))
+def _calls(context: ObjectContext) -> ReplicateCalls:
+    client = NodeClient("object-server", Timeouts(context.settings.conn_timeout, TIME_BUDGET_S))
+    return ReplicateCalls(client, context.placement.part_power)
 
 
 def _sync_states(settings: ObjectServerSettings, cluster: Cluster, clock: Clock) -> Mapping[int, SyncStateStore]:

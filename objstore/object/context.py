@@ -137,7 +137,7 @@ class ObjectContext:
         the earlier read. read_vouched() also covers a replica that becomes stale in between.
         """
         is_in_sync = self.threads.read_short(
-            address.device, self.votes[address.policy_index].has, address.device, address.partition
+            address.device, self.votes[address.policy_index].covers, address.device, address.hash_hex
         )
         return {} if is_in_sync else STALE_HEADERS
 

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from objstore.core.hashing import partition_of
+from objstore.core.part_power import is_partition_of
 from objstore.core.policy import Policies
-from objstore.ring.model import HASH_BITS, ReplicaLocation
+from objstore.ring.model import ReplicaLocation
 from objstore.ring.policy_rings import policy_ring
 from objstore.wire.consistency.times import primaries_header
 
@@ -37,20 +37,19 @@ class Placement:
         ring = self._rings[policy_index].find()
         return () if ring is None else ring.members(ring.partition(bytes.fromhex(hash_hex)))
 
-    def established_primary(self, policy_index: int, partition: int, device_id: int) -> ReplicaLocation | None:
+    def established_primary(
+        self, policy_index: int, partition: int, device_id: int, power: int | None = None
+    ) -> ReplicaLocation | None:
         """See ReloadingRing.established_primary()."""
-        return self._rings[policy_index].established_primary(partition, device_id)
+        return self._rings[policy_index].established_primary(partition, device_id, power)
+
+    def part_power(self, policy_index: int) -> int | None:
+        ring = self._rings[policy_index].find()
+        return None if ring is None else ring.part_power
 
     def fits(self, policy_index: int, partition: str, hash_hex: str) -> bool:
-        """Returns False if the ring puts the hash in another partition. During a partition power increase, both
-        partitions are valid."""
-        ring = self._rings[policy_index].find()
-        if ring is None:
-            return True
-        digest, following = bytes.fromhex(hash_hex), ring.next_part_power
-        if partition == str(ring.partition(digest)):
-            return True
-        return following is not None and partition == str(partition_of(digest, HASH_BITS - following))
+        """Returns False if no ring puts the hash in this partition. The sender's ring may have any power."""
+        return self._rings[policy_index].find() is None or is_partition_of(partition, hash_hex)
 
     def nodes(self, policy_index: int, device_ids: Iterable[int]) -> list[ReplicaLocation]:
         """Returns the drives with these IDs in the policy's ring. Unknown IDs are omitted."""

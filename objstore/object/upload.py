@@ -235,7 +235,6 @@ class UploadReceiver:
         self,
         timestamp: Timestamp,
         headers: Mapping[str, str],
-        next_part_power: int | None,
         order: WriteOrder,
         fragment: Fragment | None = None,
     ) -> None:
@@ -246,13 +245,9 @@ class UploadReceiver:
         device = self._address.device
         if self._writer is None:
             assert self._whole is not None, "nothing was copied"
-            self._threads.run_short(
-                device, self._store, self._whole, timestamp, headers, next_part_power, order, fragment
-            )
+            self._threads.run_short(device, self._store, self._whole, timestamp, headers, order, fragment)
             return
-        self._run_to_its_end(
-            device, self._commit_writer, self._writer, timestamp, headers, next_part_power, order, fragment
-        )
+        self._run_to_its_end(device, self._commit_writer, self._writer, timestamp, headers, order, fragment)
 
     def __enter__(self) -> Self:
         return self
@@ -300,13 +295,12 @@ class UploadReceiver:
         data: bytes | memoryview,
         timestamp: Timestamp,
         headers: Mapping[str, str],
-        next_part_power: int | None,
         order: WriteOrder,
         fragment: Fragment | None,
     ) -> None:
         self._engine.store(
             self._address, data, self._crc, timestamp, headers,
-            next_part_power=next_part_power, order=order, fragment=fragment,
+            order=order, fragment=fragment,
         )  # fmt: skip
 
     def _commit_writer(
@@ -314,11 +308,10 @@ class UploadReceiver:
         writer: Writer,
         timestamp: Timestamp,
         headers: Mapping[str, str],
-        next_part_power: int | None,
         order: WriteOrder,
         fragment: Fragment | None,
     ) -> None:
-        writer.commit(timestamp, headers, next_part_power=next_part_power, order=order, fragment=fragment)
+        writer.commit(timestamp, headers, order=order, fragment=fragment)
 
     def _run(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         return self._threads.run(self._address.device, function, *args, **kwargs)

@@ -20,6 +20,7 @@ from objstore.ring.model import ReplicaLocation
 from objstore.runtime.net.listen import format_address
 from objstore.wire.consistency.times import TO
 from objstore.wire.object_change import REPLICATION
+from objstore.wire.part_power import power_headers
 from objstore.wire.replication import fragments
 from objstore.wire.replication.fragments import FragmentSummary, Holding
 from objstore.wire.replication.records import ReplicatedRecord, parse_frame
@@ -42,11 +43,15 @@ class NamedObject(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class FragmentCalls:
-    """The calls. `caller` opens the requests whose bodies are streamed, and each wait for one takes `timeout_s`."""
+    """The calls. `caller` opens the requests whose bodies are streamed, and each wait for one takes `timeout_s`.
+
+    part_power: As in ReplicateCalls.
+    """
 
     client: NodeClient
     caller: BackendCaller
     timeout_s: float
+    part_power: Callable[[int], int | None] = lambda policy_index: None
 
     def summaries(
         self, node: ReplicaLocation, policy_index: int, indexes: Mapping[int, int], own: int
@@ -56,7 +61,7 @@ class FragmentCalls:
         indexes: The peer's fragment index, by partition.
         own: The ID of the requesting drive.
         """
-        headers = [of_policy(policy_index), (title(TO), str(own))]
+        headers = [*self._subject(policy_index), (title(TO), str(own))]
         parse = partial(fragments.parse_summaries, list(indexes))
         body = fragments.encode_slots(indexes)
         return self._replicate(node, next(iter(indexes)), fragments.SUMMARIES, headers, body, parse)
@@ -65,14 +70,14 @@ class FragmentCalls:
         self, node: ReplicaLocation, policy_index: int, partition: int, suffixes: Sequence[str]
     ) -> dict[str, Holding] | NodeFailure | None:
         """Returns what the peer has of each object in these suffixes, by hash."""
-        headers, body = [of_policy(policy_index)], fragments.encode_words(suffixes)
+        headers, body = self._subject(policy_index), fragments.encode_words(suffixes)
         return self._replicate(node, partition, fragments.INVENTORY, headers, body, fragments.parse_inventory)
 
     def records(
         self, node: ReplicaLocation, policy_index: int, partition: int, hashes: Sequence[str]
     ) -> list[ReplicatedRecord] | NodeFailure | None:
         """Returns the small, committed fragments that the peer has of these objects."""
-        headers, body = [of_policy(policy_index)], fragments.encode_words(hashes)
+        headers, body = self._subject(policy_index), fragments.encode_words(hashes)
         return self._replicate(node, partition, fragments.RECORDS, headers, body, lambda b: list(parse_frame(b)))
 
     def request(
@@ -87,6 +92,9 @@ class FragmentCalls:
         host = ("Host", format_address(node.replication_address))
         headers = [host, of_policy(subject.policy_index), (title(REPLICATION), "True"), *headers]
         return self.caller.start(node, BackendRequest("GET", subject.path, headers), use_replication=True)
+
+    def _subject(self, policy_index: int) -> Headers:
+        return [of_policy(policy_index), *power_headers(self.part_power(policy_index))]
 
     def _replicate(
         self,

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Headers, NodeClient, Reply
 from objstore.ring.model import ReplicaLocation
+from objstore.wire.part_power import power_headers
 from objstore.wire.replication import change_tokens, replicate_objects, summaries
 from objstore.wire.replication.summaries import PartitionSummary
 from objstore.wire.request import of_policy
@@ -31,9 +32,13 @@ class RemoteHashes:
 
 @dataclass(frozen=True, slots=True)
 class ReplicateCalls:
-    """The calls. `client` needs long timeouts, because a peer may have to hash a partition first."""
+    """The calls. `client` needs long timeouts, because a peer may have to hash a partition first.
+
+    part_power: Returns the power by which the caller numbers the partitions of a policy, or None to state none.
+    """
 
     client: NodeClient
+    part_power: Callable[[int], int | None] = lambda policy_index: None
 
     def suffix_hashes(
         self, node: ReplicaLocation, policy_index: int, partition: str, *, is_erasure_coded: bool = False
@@ -50,7 +55,7 @@ class ReplicateCalls:
 
     def stamps(self, node: ReplicaLocation, policy_index: int, partition: int, question: bytes) -> Reply | NodeFailure:
         """Queries whether the peer's partitions have changed (replication/in_sync_cache.py). Any status is returned."""
-        headers = [of_policy(policy_index), ("Content-Type", change_tokens.CONTENT_TYPE)]
+        headers = [*self._subject(policy_index), ("Content-Type", change_tokens.CONTENT_TYPE)]
         return self.client.request(node, "REPLICATE", f"/{partition}", headers, question, answer_s=TOKENS_TIMEOUT_S)
 
     def summaries(
@@ -90,10 +95,13 @@ class ReplicateCalls:
                 return response
         return None
 
+    def _subject(self, policy_index: int) -> Headers:
+        return [of_policy(policy_index), *power_headers(self.part_power(policy_index))]
+
     def _request_summaries(
         self, node: ReplicaLocation, policy_index: int, partitions: Sequence[int], content_type: str
     ) -> Reply | NodeFailure:
-        headers = [of_policy(policy_index), ("Content-Type", content_type)]
+        headers = [*self._subject(policy_index), ("Content-Type", content_type)]
         return self.client.request(
             node, "REPLICATE", f"/{partitions[0]}", headers, summaries.encode_request(partitions),
             answer_bytes_max=replicate_objects.RESPONSE_BYTES,
@@ -102,7 +110,7 @@ class ReplicateCalls:
     def _request(
         self, node: ReplicaLocation, policy_index: int, path: str, *more: tuple[str, str]
     ) -> Reply | NodeFailure:
-        headers = [of_policy(policy_index), *more]
+        headers = [*self._subject(policy_index), *more]
         response = self.client.request(
             node, "REPLICATE", path, headers, answer_bytes_max=replicate_objects.RESPONSE_BYTES
         )

@@ -17,11 +17,13 @@ from dataclasses import dataclass
 from types import TracebackType
 from typing import Protocol, Self, runtime_checkable
 
+from objstore.core.part_power import PowerState
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.checksum import crc_text, parse_crc
 from objstore.storage.address import ObjectAddress
 from objstore.storage.block_checksums import ChecksumStore
 from objstore.storage.body import StoredBody, VolatileBody
+from objstore.storage.drive_power import DrivePower
 from objstore.storage.fragments import Wanted, fragment_in
 from objstore.storage.packing import PackedObjects
 from objstore.storage.replicas import ObjectReplica, OpenReplica, ScrubResult
@@ -187,7 +189,6 @@ class Writer(Protocol):
         timestamp: Timestamp,
         headers: Mapping[str, str],
         *,
-        next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
         fragment: Fragment | None = None,
     ) -> None:
@@ -396,6 +397,9 @@ class CachedReader(Protocol):
 class Engine(Protocol):
     """The objects on the drives of one node. One instance serves all policies that use its kind of engine.
 
+    With a ring, an engine finds an object by its hash, whatever partition its address names. A method that lists a
+    partition raises PowerMismatch while the drive has a higher partition power than that ring.
+
     Every method that writes an object can raise these errors:
 
     Promised: A promise to another write blocks this write.
@@ -427,7 +431,6 @@ class Engine(Protocol):
         timestamp: Timestamp,
         headers: Mapping[str, str],
         *,
-        next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
         fragment: Fragment | None = None,
     ) -> None:
@@ -446,7 +449,6 @@ class Engine(Protocol):
         headers: Mapping[str, str],
         content_type_timestamp: Timestamp | None,
         *,
-        next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         """Replaces the user metadata.
@@ -459,7 +461,6 @@ class Engine(Protocol):
         address: ObjectAddress,
         timestamp: Timestamp,
         *,
-        next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         """Writes a tombstone, whether or not the object exists.
@@ -473,7 +474,6 @@ class Engine(Protocol):
         timestamp: Timestamp,
         *,
         is_forced: bool = False,
-        next_part_power: int | None = None,
     ) -> CommitResult:
         """Durably commits the prepared fragments of a version, and then removes what they supersede.
 
@@ -579,6 +579,22 @@ class Engine(Protocol):
         The packed engine erases dead records, reclaims their space and rebuilds its index. A daemon calls this until
         it returns False. Raises DeviceUnavailable, LockTimeout or OSError.
         """
+
+    def placement(self, device: str, policy_index: int) -> DrivePower | None:
+        """Returns the partition power by which a drive places objects, or None if it goes by their addresses.
+
+        Raises DeviceUnavailable, or PowerMismatch if this process's ring has another power.
+        """
+
+    def relink(self, device: str, policy_index: int, state: PowerState) -> Iterator[int]:
+        """Lazily does the work that a state of the ring requires of a drive, and yields the objects moved per step.
+
+        The work is durable when the iterator ends, and a later call continues after an interruption. Raises
+        DeviceUnavailable, PowerMismatch, LockTimeout or OSError.
+        """
+
+    def link_ahead(self, address: ObjectAddress, next_power: int) -> None:
+        """Durably links an object's files into the partition of the next power, as Swift's servers need it."""
 
     def change_tokens(self, device: str, policy_index: int, partitions: Sequence[int], now_s: float) -> list[bytes]:
         """Returns the change token of each partition (core/change_tokens.py), whether or not it exists.

@@ -90,6 +90,7 @@ def _file_engine(context: EngineContext) -> Engine:
         settings=context.writes,
         erasure_coded=context.erasure_coded,
         horizon=context.horizon,
+        part_power=context.part_power,
     )
 
 

@@ -9,8 +9,8 @@ Some of these headers also apply to PUT (object_put.py).
                                                     repeats; 409 if the stored body is later
     > X-Backend-Clean-Expiring-Object-Queue: f      leave the queue entry of an old X-Delete-At to other servers;
                                                     without it, this server removes the entry (expiry_queue.py)
-    > X-Backend-Next-Part-Power: <number>           the ring will soon have 2^number partitions, so the file gets a
-                                                    second link in its future partition
+    > X-Backend-Next-Part-Power: <number>           the ring will soon have 2^number partitions, so a server without
+                                                    a ring links the file into its future partition too
     > X-Backend-Replication: true                   a replicated copy: no rows are sent, and it may have expired
     > X-Backend-Replication-Headers: <name> …       with it: headers to store even if the server does not allow them
 

@@ -44,7 +44,7 @@ from objstore.wire.container_update import (
     text_if_utf8,
 )
 from objstore.wire.fragments import NO_COMMIT
-from objstore.wire.object_change import CLEANS_QUEUE
+from objstore.wire.object_change import CLEANS_QUEUE, NEXT_PART_POWER
 from objstore.wire.object_lock import CHECKED
 from objstore.wire.request import POLICY_INDEX, USES_RESERVE
 from objstore.wire.staging import STAGED
@@ -58,7 +58,7 @@ _ORDERS = {order.value: order for order in WriteOrder}
 _LEFT_OUT = frozenset({
     "host", "user-agent", "x-trans-id", "x-timestamp", "content-length", "transfer-encoding", POLICY_INDEX,
     SHARDING_STATE, "x-backend-allow-reserved-names", "x-backend-use-replication-network", USES_RESERVE,
-    *[order.value.lower() for order in WriteOrder],
+    NEXT_PART_POWER, *[order.value.lower() for order in WriteOrder],
 })  # fmt: skip
 """The headers that a record expresses in its fields, or that it does not need. A drive that has reached its reserve
 declines the record, and gets the whole request."""

@@ -65,7 +65,6 @@ def put(
     address: ObjectAddress,
     body: bytes = b"hello",
     at: float = 1_700_000_000.0,
-    next_part_power: int | None = None,
     **headers: str,
 ) -> None:
     """Stores an object. Underscores in header names become dashes."""
@@ -73,7 +72,7 @@ def put(
     kept = {"content-type": "text/plain", "etag": MD5_OF_HELLO, **named}
     with engine.create(address, len(body)) as writer:
         writer.write(body)
-        writer.commit(ts(at), kept, next_part_power=next_part_power)
+        writer.commit(ts(at), kept)
 
 
 def directory_of(root: Path, address: ObjectAddress) -> Path:

@@ -27,7 +27,6 @@ from objstore.peers.exchange import BackendCaller
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.object_replication import ReplicateCalls
 from objstore.replication.objects.ssync_sender import SsyncSender
-from objstore.ring.part_powers import part_powers
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.device_threads import DeviceThreads
@@ -52,18 +51,18 @@ def make_replicator(nodes, node, *, rsync=None, clock=None, timeout_s=60.0, port
 
 
 def assemble(devices, cluster, clock, port, *, rsync=None, timeout_s=60.0, **rules) -> ObjectReplicator:
-    powers = part_powers(cluster.swift_dir, cluster.policies)
+    rings = ObjectRings(cluster.swift_dir, cluster.policies)
     engines = engines_for(
-        cluster.policies, EngineContext(devices, cluster.secrets, clock, GreenFs(), part_power=powers)
+        cluster.policies, EngineContext(devices, cluster.secrets, clock, GreenFs(), part_power=rings.part_power)
     )
     threads = DeviceThreads(2)
     caller = BackendCaller(ConnectionPool(), 10.0, timeout_s)
-    calls = ReplicateCalls(NodeClient("object-replicator", Timeouts(10.0, timeout_s)))
+    calls = ReplicateCalls(NodeClient("object-replicator", Timeouts(10.0, timeout_s)), rings.part_power)
     return ObjectReplicator(
         engines=engines,
         devices=devices,
         policies=cluster.policies,
-        rings=ObjectRings(cluster.swift_dir, cluster.policies),
+        rings=rings,
         here=LocalServer(frozenset({"127.0.0.1"}), port),
         calls=calls,
         deliverer=ObjectTransfers(

@@ -30,6 +30,7 @@ _STATUS: tuple[tuple[type[Exception], int], ...] = (
     (errors.Corrupt, HTTPStatus.NOT_FOUND),
     (errors.UnknownPolicy, HTTPStatus.SERVICE_UNAVAILABLE),
     (errors.LockTimeout, HTTPStatus.SERVICE_UNAVAILABLE),
+    (errors.PowerMismatch, HTTPStatus.SERVICE_UNAVAILABLE),
     (errors.StagedBodyMissing, HTTPStatus.SERVICE_UNAVAILABLE),
     (errors.DeviceUnavailable, HTTPStatus.INSUFFICIENT_STORAGE),
 )

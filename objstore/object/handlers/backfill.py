@@ -23,6 +23,7 @@ from objstore.runtime import green
 from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.storage.packing import PackedObjects, packing
 from objstore.wire.consistency import backfill
+from objstore.wire.part_power import stated_power
 from objstore.wire.replication import summaries
 
 
@@ -50,7 +51,8 @@ class BackfillHandler:
         target, partitions = backfill.parse_request(request.header, request.body.read(backfill.BYTES_MAX + 1))
         until_s = green.monotonic() + backfill.TIME_BUDGET_S
         check = partial(self._context.threads.check, device)
-        nodes = {each: self._context.placement.established_primary(policy_index, each, target) for each in partitions}
+        established, power = self._context.placement.established_primary, stated_power(request.header)
+        nodes = {each: established(policy_index, each, target, power) for each in partitions}
         node = next(filter(None, nodes.values()), None)
         waiting = [each for each in partitions if nodes[each] is not None]
         done: list[int] = []

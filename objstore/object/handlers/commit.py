@@ -30,7 +30,6 @@ from objstore.object.updates.stored_row import row_of
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent, StoredObject
 from objstore.wire.fragments import ABORT, COMMIT, FORCED, KEEP_ROW, WRITE_ID, CommitResult, commit_token
-from objstore.wire.object_change import next_part_power
 from objstore.wire.update_targets import AGAIN
 
 _REASONS = {
@@ -85,7 +84,6 @@ class VersionCommits:
                 address,
                 timestamp,
                 is_forced=is_true(request.header(FORCED)),
-                next_part_power=next_part_power(request.header),
             )
             with context.change(request, address.device) as change:
                 change.begin()

@@ -28,7 +28,7 @@ from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_TYPE, Absent, StoredObject
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.container_update import ContainerUpdate
-from objstore.wire.object_change import TYPE, if_delete_at, is_replicated, next_part_power, replacement_headers
+from objstore.wire.object_change import TYPE, if_delete_at, is_replicated, replacement_headers
 from objstore.wire.object_lock import UNCHECKED, is_unchecked
 from objstore.wire.object_read import CHANGED
 
@@ -94,7 +94,7 @@ class DeleteHandler:
         stored: StoredObject | Absent,
         timestamp: Timestamp,
     ) -> MoreHeaders:
-        part_power, order = next_part_power(request.header), WriteOrder.of(request.header)
+        order = WriteOrder.of(request.header)
         engine = self._context.engine(address)
         replicas = container_replicas(request, path)
         with self._context.change(request, address.device) as change:
@@ -102,7 +102,7 @@ class DeleteHandler:
             with self._context.updates.announced(replicas):
                 self._context.threads.run_short(
                     address.device,
-                    lambda: engine.delete(address, timestamp, next_part_power=part_power, order=order),
+                    lambda: engine.delete(address, timestamp, order=order),
                 )
             if not isinstance(stored, Absent):
                 old_s = stored.delete_at_s

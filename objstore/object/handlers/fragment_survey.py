@@ -13,6 +13,7 @@ from objstore.replication.fragments.local import LocalFragments
 from objstore.storage.address import is_partition
 from objstore.wire.consistency.times import TO, devices_in
 from objstore.wire.header_values import Header
+from objstore.wire.part_power import stated_power
 from objstore.wire.replication import fragments
 
 _SUFFIXES_MAX = 4096
@@ -31,7 +32,7 @@ def respond_to_survey(context: ObjectContext, request: Request) -> Response:
     local = LocalFragments(context.engines[policy_index], path.device, policy_index)
     body, read = request.body.read(fragments.REQUEST_BYTES + 1), context.threads.read
     if kind == fragments.SUMMARIES:
-        content = _summaries(context, local, fragments.parse_slots(body), request.header(TO))
+        content = _summaries(context, local, fragments.parse_slots(body), request.header)
     elif kind == fragments.INVENTORY:
         content = read(path.device, _inventory, local, partition, fragments.parse_words(body, 3, _SUFFIXES_MAX))
     else:
@@ -39,17 +40,22 @@ def respond_to_survey(context: ObjectContext, request: Request) -> Response:
     return Response(HTTPStatus.OK, {"content-type": kind}, content)
 
 
-def _summaries(
-    context: ObjectContext, local: LocalFragments, indexes: Mapping[int, int], requester: str | None
-) -> bytes:
+def _summaries(context: ObjectContext, local: LocalFragments, indexes: Mapping[int, int], header: Header) -> bytes:
+    requester, power = header(TO), stated_power(header)
     devices, established = devices_in(requester), context.placement.established_primary
     if len(devices) != 1:
         raise BadRequest(f"{TO} is {requester!r:.40}; expected the ID of one drive")
-    knowing = {each for each in indexes if established(local.policy_index, each, devices[0]) is not None}
+    knowing = {each for each in indexes if established(local.policy_index, each, devices[0], power) is not None}
 
     def in_sync() -> set[int]:
         state = context.votes[local.policy_index].ballot(local.device)
-        return {each for each in indexes if state is None or str(each) in state.partitions}
+        if state is None:
+            return set(indexes)
+        return {
+            each
+            for each in indexes
+            if (str(each) in state.partitions if power is None else state.has_partition(each, power))
+        }
 
     def read() -> bytes:
         before, found = in_sync(), local.summaries(indexes, context.clock)

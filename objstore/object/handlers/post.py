@@ -8,7 +8,6 @@ doc/formats/objects.md and doc/formats/servers.md.
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import partial
 from typing import NamedTuple
 
 from objstore.core.errors import BadRequest, Conflict, InvalidTimestamp
@@ -35,7 +34,7 @@ from objstore.storage.metadata_merge import MANIFEST, MANIFEST_AT
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.container_update import ContainerUpdate, listing_values
 from objstore.wire.header_values import Header
-from objstore.wire.object_change import TYPE, is_replaced_since_read, is_replicated, next_part_power
+from objstore.wire.object_change import TYPE, is_replaced_since_read, is_replicated
 from objstore.wire.object_lock import UNCHECKED, is_unchecked
 from objstore.wire.object_read import WRITTEN, not_found_headers, opens_expired
 
@@ -84,7 +83,7 @@ class PostHandler:
                 more = self._report(request, path, address, post, None, replicas, is_again=True)
             return refused(Conflict(address.name, stored.timestamp), more)
         order = WriteOrder.of(request.header)
-        write = partial(self._context.engine(address).post, next_part_power=next_part_power(request.header))
+        write = self._context.engine(address).post
         with self._context.change(request, address.device) as change:
             change.begin()
             with self._context.updates.announced(replicas):

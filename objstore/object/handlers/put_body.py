@@ -32,7 +32,7 @@ from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, ETAG, StoredObject
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.container_update import SENT_OVERRIDE
 from objstore.wire.fragments import OBJECT_ETAG, Fragment
-from objstore.wire.object_change import is_replicated, next_part_power
+from objstore.wire.object_change import is_replicated
 from objstore.wire.object_put import (
     CRC_FOOTER,
     TIMESTAMP_FOOTER,
@@ -224,16 +224,13 @@ class PutBody:
         until the promise is resolved.
         """
         header, (timestamp, headers, footers) = self._request.header, received
-        part_power = next_part_power(header)
         order = WriteOrder.of(header if self._framing is None else footers.get)
         if order is WriteOrder.BY_DATE and not is_replicated(header):
             order = WriteOrder.UNIQUE
         if self._framing is None:
-            self.intake.commit(timestamp, headers, part_power, order, fragment)
+            self.intake.commit(timestamp, headers, order, fragment)
         else:
-            retry_while_promised(
-                lambda: self.intake.commit(timestamp, headers, part_power, order, fragment), lambda _: True
-            )
+            retry_while_promised(lambda: self.intake.commit(timestamp, headers, order, fragment), lambda _: True)
 
     def _crc_in_head(self) -> int | None:
         """Returns the CRC32C of a staged body, a replicated object or a fragment, or None without one.

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
+from objstore.core.errors import PowerMismatch
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.dispatch import Handler
 from objstore.http.wsgi.request import Request
@@ -22,6 +23,7 @@ from objstore.replication.objects.packed_digests import summarise_packed
 from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.storage.address import is_partition
 from objstore.wire.consistency import backfill
+from objstore.wire.part_power import stated_power
 from objstore.wire.replication import change_tokens, replicate_objects, summaries
 
 
@@ -32,6 +34,21 @@ class ReplicateHandler:
         self._backfill = bring
 
     def __call__(self, request: Request) -> Response:
+        """Raises PowerMismatch unless the drive has the partition power that the request states, from start to end."""
+        if (power := stated_power(request.header)) is None:
+            return self._respond(request)
+        device, policy_index = request.backend_path(2, 3).device, self._context.policy_index(request)
+        self._require_power(device, policy_index, power)
+        response = self._respond(request)
+        self._require_power(device, policy_index, power)
+        return response
+
+    def _require_power(self, device: str, policy_index: int, power: int) -> None:
+        found = self._context.threads.read(device, self._context.engines[policy_index].placement, device, policy_index)
+        if found is not None and found.power != power:
+            raise PowerMismatch(device, found.power, power)
+
+    def _respond(self, request: Request) -> Response:
         if backfill.is_request(request.header):
             return self._backfill(request)
         if is_survey(request.header):

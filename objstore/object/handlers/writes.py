@@ -193,10 +193,10 @@ class RecordCommits:
                             record.headers = replacement_headers(stored.headers)
                 except DomainError:
                     continue
-                if state is not None and address.partition not in state.partitions:
+                if state is not None and not state.covers(address.hash_hex):
                     record.headers = {**record.headers, **STALE_HEADERS}
             if posts is not None:
-                posts.apply(batch, lambda address: state is not None and address.partition not in state.partitions)
+                posts.apply(batch, lambda address: state is not None and not state.covers(address.hash_hex))
         return batch.follow_up
 
     def _write(

@@ -15,6 +15,7 @@ from objstore.object.passes.local_rings import LocalServer
 from objstore.replication.backfill import Backfill, StalePartitions
 from objstore.ring.model import Ring
 from objstore.runtime.disk.device_threads import DeviceThreads
+from objstore.storage.engine import Engine
 
 _log = logging.getLogger("objstore.replication")
 
@@ -79,7 +80,10 @@ def place(device: str, policy_index: int) -> str:
     return f"{device}/{policy_directory('objects', policy_index)}"
 
 
-def is_growing(ring: Ring) -> bool:
-    """Returns whether the partition power is being increased. Objects are then linked into two partitions, and must not
-    be moved."""
-    return ring.next_part_power is not None
+def is_settled(engine: Engine, device: str, policy_index: int, ring: Ring) -> bool:
+    """Returns whether a pass over the drive may advance the reclaim horizon. Blocks.
+
+    During an increase of the partition power, an object may have an old second link, which its tombstone must outlive.
+    """
+    found = engine.placement(device, policy_index)
+    return ring.next_part_power is None and (found is None or found.is_settled)

@@ -79,7 +79,8 @@ class ObjectRings:
     def reload(self) -> Mapping[int, Ring]:
         """Returns the current rings by policy index. A pass must begin with this, or it would miss a new drive."""
         for policy in self.policies:
-            self.current(policy.index)
+            if (ring := self._newest(policy.index)) is not None:
+                self.seen[policy.index] = ring
         return dict(self.seen)
 
     def by_directory(self) -> dict[str, Ring]:
@@ -89,13 +90,29 @@ class ObjectRings:
         return {policy_directory("objects", index): ring for index, ring in self.seen.items()}
 
     def current(self, policy_index: int) -> Ring | None:
-        """Returns the current ring, or None if the policy is unknown or has never had a usable ring."""
+        """Returns the current ring, or None if the policy is unknown or has never had a usable ring.
+
+        A ring with another partition power waits for reload(), because the jobs of a pass name partitions by number.
+        """
+        ring = self._newest(policy_index)
+        if ring is not None and self.part_power(policy_index) in (None, ring.part_power):
+            self.seen[policy_index] = ring
+        return None if ring is None else self.seen[policy_index]
+
+    def part_power(self, policy_index: int) -> int | None:
+        """Returns the power by which the current pass numbers partitions."""
+        ring = self.seen.get(policy_index)
+        return None if ring is None else ring.part_power
+
+    def is_outdated(self, policy_index: int) -> bool:
+        """Returns whether the partition power has changed since reload()."""
+        ring = self._newest(policy_index)
+        return ring is not None and ring.part_power != self.part_power(policy_index)
+
+    def _newest(self, policy_index: int) -> Ring | None:
         file = self._files.get(policy_index)
-        if file is None:
-            return None
         try:
-            self.seen[policy_index] = file.current
+            return None if file is None else file.current
         except RingFileError as error:
             _log.error("policy=%d: %s", policy_index, error)
             return None
-        return self.seen[policy_index]

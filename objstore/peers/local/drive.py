@@ -11,11 +11,13 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from objstore.consistency.sync_state import DIRECTORY, SyncState, SyncStateStore
+from objstore.core.part_power import HASH_BITS
 from objstore.peers.local.reading_thread import DriveGate
 from objstore.peers.local.response_cache import DirectoryToken
 from objstore.runtime import green
 from objstore.runtime.disk.cached_fs import CachedFs, is_local
 from objstore.runtime.disk.devices import Devices
+from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CachedReader
 
 CHECKED_S = 1.0
@@ -60,7 +62,7 @@ class LocalDrive:
         """Returns a directory's change token. Raises OSError, also if the directory is not cached in memory."""
         return _token_of(self._fs.directory_status(directory))
 
-    def is_known_in_sync(self, partition: str) -> bool:
+    def is_known_in_sync(self, address: ObjectAddress) -> bool:
         """Returns whether a still valid check found the partition in sync, so that the hub may call change_token().
 
         Raises OSError.
@@ -68,9 +70,9 @@ class LocalDrive:
         checked = self._checked
         if checked is None or green.monotonic() >= checked.until or checked.stamp != self._cached_state_token():
             return False
-        return checked.ballot is None or partition in checked.ballot.partitions
+        return _counts(checked.ballot, address)
 
-    def is_in_sync(self, partition: str) -> bool:
+    def is_in_sync(self, address: ObjectAddress) -> bool:
         """Checks the drive and its sync state, which may wait for the drive. Raises DeviceUnavailable or OSError."""
         try:
             token: DirectoryToken | None = _token_of(os.stat(self._state_path))
@@ -87,7 +89,7 @@ class LocalDrive:
             self.gate.is_local = is_local(self._path)
             if may_keep and self.gate.is_local:
                 self._checked = _Checked(state, token, green.monotonic() + CHECKED_S)
-        return state is None or partition in state.partitions
+        return _counts(state, address)
 
     def _cached_state_token(self) -> DirectoryToken | None:
         try:
@@ -95,6 +97,14 @@ class LocalDrive:
         except (FileNotFoundError, BlockingIOError):
             # Some file systems do not cache missing names. A directory that was just created is always cached.
             return None
+
+
+def _counts(state: SyncState | None, address: ObjectAddress) -> bool:
+    """A proxy whose ring has another partition power than the sync state leaves the read to the server."""
+    if state is None:
+        return True
+    partition = str(int(address.hash_hex[:8], 16) * state.count >> HASH_BITS)
+    return partition == address.partition and partition in state.partitions
 
 
 def _token_of(status: os.stat_result) -> DirectoryToken:

@@ -212,7 +212,7 @@ class LocalObjects:
 
     def _cached(self, drive: LocalDrive, address: ObjectAddress, method: str) -> LocalResponse | None:
         # Check this first, so that a backfill in between cannot validate data that was read earlier.
-        if not drive.is_known_in_sync(address.partition) or (directory := drive.reader.directory(address)) is None:
+        if not drive.is_known_in_sync(address) or (directory := drive.reader.directory(address)) is None:
             return None
         return self._recent.find(directory, method, drive.change_token(directory))
 
@@ -223,13 +223,13 @@ class LocalObjects:
         reader, token = drive.reader, None
         try:
             # Check this first, so that a backfill in between cannot validate older data.
-            if not drive.is_in_sync(address.partition):
+            if not drive.is_in_sync(address):
                 return None
             generation, directory = reader.generation, reader.directory(address) if reader.has_directories else None
             if directory is not None and not self._recent.is_stable(token := drive.change_token(directory)):
                 token = None
             response = self._read(reader, address, method, opens_files and drive.gate.is_local, wanted)
-            if response is None or (reader.generation != generation and not drive.is_in_sync(address.partition)):
+            if response is None or (reader.generation != generation and not drive.is_in_sync(address)):
                 return None
         except (OSError, DomainError, DamagedObject, NameMismatch):
             return None  # The error must end here: its traceback may hold open files, which the hub must not close.

@@ -5,12 +5,15 @@ from __future__ import annotations
 import os
 import stat
 import uuid
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from functools import cached_property, partial
+from typing import TypeVar
 
-from objstore.core.errors import Corrupt, DeviceUnavailable, NameCollision, Promised, StagedBodyMissing
-from objstore.core.hashing import HashSecrets, partition_of
+from objstore.core.change_tokens import UNSTABLE
+from objstore.core.errors import Corrupt, DeviceUnavailable, NameCollision, PowerMismatch, Promised, StagedBodyMissing
+from objstore.core.hashing import HashSecrets
+from objstore.core.part_power import PowerState, partition_at
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import NO_RESERVE, Devices, FreeSpaceTracker, Reserve
@@ -18,6 +21,7 @@ from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.block_checksums import BLOCK_BYTES_MIN, BlockChecksums, BlockHasher
+from objstore.storage.drive_power import DrivePower
 from objstore.storage.engine import (
     CONTENT_TYPE_TIMESTAMP,
     TIMESTAMP,
@@ -34,7 +38,9 @@ from objstore.storage.files.hashes import PartitionHashes
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.files.metadata import Metadata
 from objstore.storage.files.partitions import PartitionDirectories
-from objstore.storage.files.reader import live_in, open_object
+from objstore.storage.files.places import ObjectPlaces
+from objstore.storage.files.reader import close_object, live_in, open_object
+from objstore.storage.files.relinking import link
 from objstore.storage.files.scrub import scrub_partition
 from objstore.storage.files.staging import DiskStagingWriter, claim, copy_staged
 from objstore.storage.files.stored_partition import FilePartition
@@ -65,6 +71,8 @@ from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
 from objstore.wire.fragments import CommitResult, Fragment
 from objstore.wire.staging import StagedBody
 
+T = TypeVar("T")
+
 
 class DiskEngine:
     """The Engine for the drives of one node.
@@ -74,6 +82,7 @@ class DiskEngine:
     horizon: Returns the reclaim horizon (storage/reclaim.py).
     other_records: The records of an engine that leaves only some objects to this one.
     erasure_coded: The indexes of the policies whose hashes.pkl has a hash for each fragment index.
+    part_power: Returns the partition power of a policy's ring, or None without a ring.
     """
 
     def __init__(
@@ -89,6 +98,7 @@ class DiskEngine:
         other_records: OtherRecords = no_other_records,
         erasure_coded: Collection[int] = (),
         horizon: Callable[[], float] = no_horizon,
+        part_power: Callable[[int], int | None] = lambda policy_index: None,
     ) -> None:
         self.devices = devices
         self._secrets = secrets
@@ -101,24 +111,30 @@ class DiskEngine:
         self._settings = settings or WriteSettings()
         self._other_records = other_records
         self.erasure_coded = erasure_coded
+        self._part_power = part_power
+        self._places: dict[tuple[str, int], ObjectPlaces] = {}
 
     def open(self, address: ObjectAddress, preferences: Wanted = None) -> StoredObject | Absent:
-        directory = self._layout(address.device, address.policy_index).object(address)
+        layout = self._layout(address.device, address.policy_index)
         try:
             with disk_errors(address.device):
-                return open_object(self.fs, directory, address, preferences)
+                return self._places_of(address).read(
+                    address, lambda at: open_object(self.fs, layout.object(at), at, preferences), close_object
+                )
         except DamagedObject as error:
-            self._quarantine_damaged(address, preferences)
-            raise Corrupt(directory, error.reason) from None
+            reason = error.reason
         except NameMismatch as error:
             if self._hash_of(error.name) == address.hash_hex:
                 raise NameCollision(address.name) from None
-            self._quarantine_damaged(address, preferences)
-            raise Corrupt(directory, f"holds {error.name!r}, which belongs elsewhere") from None
+            reason = f"holds {error.name!r}, which belongs elsewhere"
+        address = self.placed(address)
+        self._quarantine_damaged(address, preferences)
+        raise Corrupt(layout.object(address), reason)
 
     def live(self, address: ObjectAddress) -> LiveSet:
+        layout = self._layout(address.device, address.policy_index)
         with disk_errors(address.device):
-            return live_in(self._layout(address.device, address.policy_index).object(address))
+            return self._places_of(address).read(address, lambda at: live_in(layout.object(at)))
 
     def check_free_space(self, device: str, incoming_bytes: int) -> None:
         self.free_space.check(self.devices.path(device), incoming_bytes)
@@ -155,7 +171,8 @@ class DiskEngine:
         return writer
 
     def _new_file(self, address: ObjectAddress) -> AnonymousFile:
-        return AnonymousFile(self.fs, self._layout(address.device, address.policy_index), address, self._other_records)
+        layout = self._layout(address.device, address.policy_index)
+        return AnonymousFile(self.fs, layout, self.placed(address), self._other_records, self._places_of(address))
 
     def _begin(self, file: AnonymousFile, open_file: Callable[[], None], writer: DiskWriter, size: int | None) -> None:
         if not file.address.may_use_reserve:
@@ -179,7 +196,6 @@ class DiskEngine:
         timestamp: Timestamp,
         headers: Mapping[str, str],
         *,
-        next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
         fragment: Fragment | None = None,
     ) -> None:
@@ -194,7 +210,7 @@ class DiskEngine:
             hasher.update(body)
             checksums = hasher.checksums if hasher.crc32c == crc else None
         name = data_name(timestamp, fragment)
-        self._write(layout, address, body, name, stored, next_part_power, admission, checksums)
+        self._write(layout, address, body, name, stored, admission, checksums)
 
     def post(
         self,
@@ -203,7 +219,6 @@ class DiskEngine:
         headers: Mapping[str, str],
         content_type_timestamp: Timestamp | None,
         *,
-        next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         stored = {TIMESTAMP: timestamp.internal, **headers}
@@ -214,14 +229,13 @@ class DiskEngine:
             self._layout(address.device, address.policy_index),
             WriteAdmission(timestamp, order, self.boot_time, is_post=True),
         )
-        self._write(layout, address, b"", name, Metadata(address.name, stored), next_part_power, admission)
+        self._write(layout, address, b"", name, Metadata(address.name, stored), admission)
 
     def delete(
         self,
         address: ObjectAddress,
         timestamp: Timestamp,
         *,
-        next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         stored = Metadata(address.name, {TIMESTAMP: timestamp.internal})
@@ -229,13 +243,13 @@ class DiskEngine:
             self._layout(address.device, address.policy_index),
             WriteAdmission(timestamp, order, self.boot_time),
         )
-        self._write(layout, address, b"", tombstone_name(timestamp), stored, next_part_power, admission)
+        self._write(layout, address, b"", tombstone_name(timestamp), stored, admission)
 
     def restore(self, address: ObjectAddress, name: str, headers: dict[str, str], body: bytes) -> None:
         """Durably writes the file for a record of another form. No promise blocks it, because it changes no name."""
         layout = self._layout(address.device, address.policy_index)
         self.free_space.take(layout.path, len(body))
-        self._write(layout, address, body, name, Metadata(address.name, headers), None, None)
+        self._write(layout, address, body, name, Metadata(address.name, headers), None)
 
     def commit_version(
         self,
@@ -243,44 +257,47 @@ class DiskEngine:
         timestamp: Timestamp,
         *,
         is_forced: bool = False,
-        next_part_power: int | None = None,
     ) -> CommitResult:
-        with disk_errors(address.device):
-            result = self.fragments(address).commit(timestamp, is_forced, self._rules())
-            if result is CommitResult.COMMITTED and next_part_power is not None:
-                partition = str(partition_of(bytes.fromhex(address.hash_hex), 32 - next_part_power))
-                self.fragments(address._replace(partition=partition)).commit(timestamp, True, self._rules())
-        return result
+        return self._change(address, lambda at: self._fragments(at).commit(timestamp, is_forced, self._rules()))
 
     def abort_version(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
-        with disk_errors(address.device):
-            return self.fragments(address).abort(timestamp)
+        return self._change(address, lambda at: self._fragments(at).abort(timestamp), is_repeatable=False)
 
     def is_aborted(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
         return os.access(self._layout(address.device, address.policy_index).abort(address, timestamp), os.F_OK)
 
     def discard_version(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
-        with disk_errors(address.device):
-            self.fragments(address).remove(lambda live: discarded_names(live, timestamp))
+        self.remove_fragments(address, lambda live: discarded_names(live, timestamp))
         return not is_committed(self.live(address), timestamp)
 
     def remove_fragment(self, address: ObjectAddress, fragment: Fragment) -> None:
         self._remove(address, fragment.timestamp, fragment.index, is_damaged=False)
 
-    def fragments(self, address: ObjectAddress) -> FragmentFiles:
-        return FragmentFiles(self.fs, self._layout(address.device, address.policy_index), address, self._other_records)
+    def remove_fragments(
+        self, address: ObjectAddress, choose: Callable[[LiveSet], list[str]], *, is_damaged: bool = False
+    ) -> str | None:
+        """Works like FragmentFiles.remove()."""
+        return self._change(address, lambda at: self._fragments(at).remove(choose, is_damaged=is_damaged))
+
+    def _fragments(self, address: ObjectAddress) -> FragmentFiles:
+        return FragmentFiles(
+            self.fs, self._layout(address.device, address.policy_index), address, self._checked_records
+        )
 
     def batch(self, device: str, policy_index: int) -> AbstractContextManager[Batch]:
         return nullcontext(SeparateWrites(self))
 
     def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
+        self._change(address, lambda at: self._promise(at, timestamp, data, touched), is_repeatable=False)
+
+    def _promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
         layout = self._layout(address.device, address.policy_index)
         partition = layout.partition(address.policy_index, address.partition)
         with disk_errors(address.device):
             for directory in (partition, layout.temporary(address.policy_index)):
                 # Create them durably: the write will find them, and it syncs only the directories that it creates.
                 self.fs.make_directories(directory)
-            with PartitionHashes(self.fs, partition).locked(), self._other_records(address, True) as others:
+            with PartitionHashes(self.fs, partition).locked(), self._checked_records(address, True) as others:
                 live = live_in(layout.object(address), others)
                 refuse_newer(address.name, live, timestamp, data, touched)
                 now = self.boot_time()
@@ -295,11 +312,15 @@ class DiskEngine:
                 Promise(timestamp, now.now_s, now.boot, live.visible_names).write(self.fs, path)
 
     def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
+        self._change(address, lambda at: self._withdraw(at, timestamp), is_repeatable=False)
+
+    def _withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
         layout = self._layout(address.device, address.policy_index)
         partition = layout.partition(address.policy_index, address.partition)
         with disk_errors(address.device):
             self.fs.make_directories(partition)
             with PartitionHashes(self.fs, partition).locked():
+                self._places_of(address).check(address)
                 for path in (layout.promise(address), layout.earlier_promise(address)):
                     found = Promise.read(self.fs, path)
                     if found is not None and found.timestamp == timestamp:
@@ -313,11 +334,14 @@ class DiskEngine:
             return unresolved_promises(last, Promise.read(self.fs, layout.earlier_promise(address)), self.boot_time())
 
     def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None, index: int | None = None) -> str | None:
+        layout = self._layout(address.device, address.policy_index)
+        if not os.path.lexists(layout.object(address)):  # The auditor also finds files in wrong partitions.
+            address = self.placed(address)
         if seen is None:
             return self.quarantine_if(address, lambda: True)
         if is_one_of_several(self.live(address), seen, index):
             return self._remove(address, seen, index, is_damaged=True)
-        return self.quarantine_if(address, lambda: holds_only(self.live(address), seen, index))
+        return self.quarantine_if(address, lambda: holds_only(live_in(layout.object(address)), seen, index))
 
     def quarantine_if(self, address: ObjectAddress, still: Callable[[], bool]) -> str | None:
         """Quarantines an object if still() confirms, under the partition's lock, that it is the corrupt version.
@@ -344,15 +368,25 @@ class DiskEngine:
     ) -> dict[str, str]:
         layout = self._layout(device, policy_index)
         directory = layout.partition(policy_index, partition)
-        if not _is_partition(partition) or not _is_directory(device, directory):
+        if not _is_partition(partition):
             return {}
         with disk_errors(device):
-            return PartitionHashes(self.fs, directory, policy_index in self.erasure_coded).current(
+            places = self.places(device, policy_index)
+            belongs = places.gather(partition)
+            if not _is_directory(device, directory):
+                return {}
+            stored = PartitionHashes(self.fs, directory, policy_index in self.erasure_coded, belongs)
+            before = places.current()
+            found = stored.current(
                 self._rules(),
                 lambda path: self._move_to_quarantine(layout, policy_index, path),
                 recalculate=recalculate,
                 list_all=relist,
             )
+            if before is not None and (after := places.current()) is not None and after.power != before.power:
+                stored.forget()  # The hashes may omit objects that have arrived.
+                raise PowerMismatch(directory, after.power, before.power)
+            return found
 
     def overlooked(
         self, device: str, policy_index: int, partition: str, *, is_quick: bool = False, since_ns: int | None = None
@@ -369,7 +403,7 @@ class DiskEngine:
 
     def partitions(self, device: str, policy_index: int) -> list[str]:
         self._layout(device, policy_index)
-        return self._directories.numbered(device, policy_index)
+        return self.places(device, policy_index).partitions(self._directories.numbered(device, policy_index))
 
     def partition(self, device: str, policy_index: int, partition: str) -> FilePartition:
         return FilePartition(
@@ -380,6 +414,7 @@ class DiskEngine:
             ObjectAddress(device, partition, policy_index, "", ""),
             self.quarantine,
             partial(self._directories.replicating, device, policy_index, partition),
+            self.places(device, policy_index),
         )
 
     def packed(self, device: str, policy_index: int) -> None:
@@ -388,9 +423,51 @@ class DiskEngine:
     def maintain(self, device: str, policy_index: int) -> bool:
         return False
 
+    def placement(self, device: str, policy_index: int) -> DrivePower | None:
+        self._layout(device, policy_index)
+        with disk_errors(device):
+            return self.places(device, policy_index).agreed()
+
+    def relink(self, device: str, policy_index: int, state: PowerState) -> Iterator[int]:
+        self._layout(device, policy_index)
+        return self.places(device, policy_index).sweep(state)
+
+    def link_ahead(self, address: ObjectAddress, next_power: int) -> None:
+        top, hash_hex = self._layout(address.device, address.policy_index).data(address.policy_index), address.hash_hex
+        with disk_errors(address.device):
+            link(self.fs, top, int(address.partition), hash_hex, partition_at(hash_hex, next_power), self._rules())
+
     def change_tokens(self, device: str, policy_index: int, partitions: Sequence[int], now_s: float) -> list[bytes]:
         self._layout(device, policy_index)
-        return self._directories.stamps(device, policy_index, partitions, now_s)
+        ungathered = self.places(device, policy_index).ungathered(partitions)
+        tokens = self._directories.stamps(device, policy_index, partitions, now_s)
+        return [UNSTABLE if each in ungathered else token for each, token in zip(partitions, tokens, strict=True)]
+
+    def places(self, device: str, policy_index: int) -> ObjectPlaces:
+        """Returns the places of a drive that the caller has checked."""
+        places = self._places.get((device, policy_index))
+        if places is None:
+            power = partial(self._part_power, policy_index)
+            places = ObjectPlaces(self.fs, self._clock, self.devices.path(device), policy_index, power)
+            places = self._places.setdefault((device, policy_index), places)
+        return places
+
+    def placed(self, address: ObjectAddress) -> ObjectAddress:
+        """Works like ObjectPlaces.placed()."""
+        with disk_errors(address.device):
+            return self._places_of(address).placed(address)
+
+    def _places_of(self, address: ObjectAddress) -> ObjectPlaces:
+        return self.places(address.device, address.policy_index)
+
+    def _change(self, address: ObjectAddress, change: Callable[[ObjectAddress], T], *, is_repeatable: bool = True) -> T:
+        self._layout(address.device, address.policy_index)
+        with disk_errors(address.device):
+            return self._places_of(address).change(address, change, is_repeatable=is_repeatable)
+
+    def _checked_records(self, address: ObjectAddress, is_promise: bool) -> AbstractContextManager[tuple[str, ...]]:
+        self._places_of(address).check(address)
+        return self._other_records(address, is_promise)
 
     def _write(
         self,
@@ -399,21 +476,18 @@ class DiskEngine:
         body: bytes | bytearray | memoryview,
         name: str,
         stored: Metadata,
-        next_part_power: int | None,
         admission: WriteAdmission | None,
         checksums: BlockChecksums | None = None,
     ) -> None:
         """Durably writes one complete file of a hash directory."""
-        file = AnonymousFile(self.fs, layout, address, self._other_records)
+        file = AnonymousFile(self.fs, layout, self.placed(address), self._other_records, self._places_of(address))
         with disk_errors(address.device):
             try:
                 # A POST or DELETE usually targets an existing object.
                 file.open(expects_directory=not body)
                 if body:
                     self.fs.write(file.fd, body)
-                file.publish(
-                    name, stored, next_part_power, self._rules(), admission, is_small=True, checksums=checksums
-                )
+                file.publish(name, stored, self._rules(), admission, is_small=True, checksums=checksums)
             finally:
                 file.close()
 
@@ -422,9 +496,8 @@ class DiskEngine:
     ) -> str | None:
         if is_committed(self.live(address), timestamp):
             self.commit_version(address, timestamp)  # The other indexes may be committed only through this one.
-        with disk_errors(address.device):
-            choose = partial(removed_names, timestamp=timestamp, index=index)
-            return self.fragments(address).remove(choose, is_damaged=is_damaged)
+        choose = partial(removed_names, timestamp=timestamp, index=index)
+        return self.remove_fragments(address, choose, is_damaged=is_damaged)
 
     def _quarantine_damaged(self, address: ObjectAddress, wanted: Wanted) -> None:
         live = self.live(address)
@@ -440,8 +513,7 @@ class DiskEngine:
             found = open_object(self.fs, directory, address, wanted)
         except (DamagedObject, NameMismatch):
             return True
-        if not isinstance(found, Absent):
-            found.close()
+        close_object(found)
         return False
 
     def _move_to_quarantine(self, layout: DeviceLayout, policy_index: int, path: str) -> str | None:

@@ -49,10 +49,16 @@ SuffixHashes = dict[str, str | None]
 
 
 class PartitionHashes:
-    """The suffix hashes of one existing partition directory."""
+    """The suffix hashes of one existing partition directory.
 
-    def __init__(self, fs: Fs, directory: str, is_erasure_coded: bool = False) -> None:
+    belongs: Returns whether a hash counts. The directory may also have second links of another partition's objects.
+    """
+
+    def __init__(
+        self, fs: Fs, directory: str, is_erasure_coded: bool = False, belongs: Callable[[str], bool] = bool
+    ) -> None:
         self._fs = fs
+        self._belongs = belongs
         self._is_erasure_coded = is_erasure_coded
         self._directory = directory
 
@@ -69,6 +75,12 @@ class PartitionHashes:
         with self.locked():
             for suffix in suffixes:
                 self.list_changed(suffix)
+
+    def forget(self) -> None:
+        """Durably discards all hashes."""
+        with self.locked():
+            self._fs.unlink(f"{self._directory}/{PICKLE}")
+            self._fs.sync_directory(self._directory)
 
     def current(
         self,
@@ -149,7 +161,8 @@ class PartitionHashes:
         """Returns the hashes with each None computed. A suffix that has no hash is omitted."""
         found = dict(hashes)
         for suffix in sorted(suffix for suffix, digest in hashes.items() if digest is None):
-            found[suffix] = hash_suffix(self._fs, f"{self._directory}/{suffix}", rules, set_aside, remove_empty)
+            directory = f"{self._directory}/{suffix}"
+            found[suffix] = hash_suffix(self._fs, directory, rules, set_aside, remove_empty, self._belongs)
         return {suffix: digest for suffix, digest in found.items() if digest is not None}
 
     def stored(self) -> SuffixHashes:
@@ -288,6 +301,7 @@ def hash_suffix(
     rules: CleaningRules,
     set_aside: Callable[[str], object],
     remove_empty: Callable[[str], object],
+    belongs: Callable[[str], bool] = bool,
 ) -> str | None:
     """Cleans one suffix directory and returns its hash. If it is then empty, removes it and returns None.
 
@@ -311,7 +325,8 @@ def hash_suffix(
             remove_empty(path)
             continue
         is_empty = False
-        live_sets.append(live)
+        if belongs(name):
+            live_sets.append(live)
     if is_empty:
         remove_empty(directory)
     return suffix_hash(live_sets) or (EMPTY_HASH if has_unknown else None)

@@ -108,6 +108,11 @@ def open_object(fs: Fs, directory: str, address: ObjectAddress, wanted: Wanted =
     raise AssertionError("the last attempt returns or raises")
 
 
+def close_object(found: StoredObject | Absent) -> None:
+    if not isinstance(found, Absent):
+        found.close()
+
+
 def read_metadata(fs: Fs, directory: str, name: str, fd: int | None = None) -> Metadata:
     """Returns the metadata of one file, which may be open as `fd`. Raises BadMetadata or FileNotFoundError."""
     if fd is not None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
@@ -14,6 +15,7 @@ from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent, StoredObject
 from objstore.storage.files import audit, recent, removal, replica
+from objstore.storage.files.places import ObjectPlaces
 from objstore.storage.reclaim import CleaningRules
 from objstore.storage.replicas import DamagedObject, ObjectReplica, OpenReplica
 from objstore.storage.resolve import LiveSet, data_name
@@ -27,6 +29,7 @@ class FilePartition:
     address: The address of the partition's objects, without a name or hash.
     quarantine: Quarantines an object.
     lock: Returns the replication lock, given a timeout.
+    places: Finds the objects that a peer names by hash, whatever the power of the peer's ring.
     """
 
     fs: Fs
@@ -36,45 +39,55 @@ class FilePartition:
     address: ObjectAddress
     quarantine: Callable[[ObjectAddress], object]
     lock: Callable[[float], AbstractContextManager[object]]
+    places: ObjectPlaces
+
+    def gather(self) -> Callable[[str], bool]:
+        """Works like ObjectPlaces.gather()."""
+        return self.places.gather(self.address.partition)
 
     def suffixes(self) -> list[str]:
+        self.gather()
         return replica.suffixes(self.path)
 
     def inventory(self, suffix: str) -> list[ObjectReplica]:
-        return replica.inventory(self.path, suffix)
+        belongs = self.gather()
+        return [each for each in replica.inventory(self.path, suffix) if belongs(each.hash_hex)]
 
     def live_sets(self, hashes: Iterable[str]) -> list[LiveSet]:
-        return replica.live_sets(self.path, hashes)
+        return [live for each in hashes for live in replica.live_sets(self._path_of(each), [each])]
 
     def body_bytes(self, replicas: Iterable[ObjectReplica]) -> int:
         return replica.body_bytes(self.path, replicas)
 
     def open_replica(self, hash_hex: str, fragment: Fragment | None = None) -> OpenReplica | None:
-        return replica.open_replica(self.fs, self.path, hash_hex, self.secrets, fragment)
+        return replica.open_replica(self.fs, self._path_of(hash_hex), hash_hex, self.secrets, fragment)
 
     def confirm(self, hashes: Iterable[str]) -> set[str]:
-        intact = set()
+        intact = defaultdict[str, set[str]](set)
         for hash_hex in hashes:
+            path = self._path_of(hash_hex)
             try:
-                if replica.confirm(self.fs, self.path, hash_hex, self.secrets):
-                    intact.add(hash_hex)
+                if replica.confirm(self.fs, path, hash_hex, self.secrets):
+                    intact[path].add(hash_hex)
             except DamagedObject:
                 self.quarantine(self.address._replace(hash_hex=hash_hex))
-        if intact:
-            replica.sync_parents(self.fs, self.path, intact)
-        return intact
+        for path, some in intact.items():
+            replica.sync_parents(self.fs, path, some)
+        return set().union(*intact.values())
 
     def replicating(self, timeout_s: float) -> AbstractContextManager[object]:
         return self.lock(timeout_s)
 
     def remove_confirmed(self, suffix: str, confirmed: Iterable[ObjectReplica], unsafe_since_ns: int | None) -> int:
-        return removal.remove_confirmed(self.fs, self.path, suffix, confirmed, unsafe_since_ns)
+        belongs = self.gather()
+        own = [each for each in confirmed if belongs(each.hash_hex)]
+        return removal.remove_confirmed(self.fs, self.path, suffix, own, unsafe_since_ns)
 
     def remove_if_empty(self) -> bool:
         return removal.remove_partition(self.fs, self.path)
 
     def changed_since(self, since_ns: int) -> Iterator[str]:
-        return recent.changed_since(self.fs, self.path, since_ns)
+        return filter(self.gather(), recent.changed_since(self.fs, self.path, since_ns))
 
     def convert(self, limit: int) -> int:
         return 0
@@ -109,3 +122,7 @@ class FilePartition:
 
     def location(self, hash_hex: str) -> str:
         return f"{self.path}/{suffix_of(hash_hex)}/{hash_hex}"
+
+    def _path_of(self, hash_hex: str) -> str:
+        placed = self.places.placed(self.address._replace(hash_hex=hash_hex), is_write=False)
+        return f"{self.places.top}/{placed.partition}"

@@ -27,7 +27,6 @@ from types import TracebackType
 from typing import Self
 
 from objstore.core.errors import Conflict
-from objstore.core.hashing import partition_of
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.fs import Fs
@@ -40,6 +39,7 @@ from objstore.storage.files.cleanup import clean
 from objstore.storage.files.hashes import PartitionHashes
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.files.metadata import Metadata
+from objstore.storage.files.places import ObjectMoved, ObjectPlaces
 from objstore.storage.files.reader import live_in
 from objstore.storage.promises import BootTime, Promise, WriteAdmission
 from objstore.storage.reclaim import CleaningRules
@@ -73,17 +73,24 @@ def refuse_aborted(layout: DeviceLayout, address: ObjectAddress, admission: Writ
 
 
 class AnonymousFile:
-    """A new file of one hash directory that is not linked into it yet."""
+    """A new file of one hash directory that is not linked into it yet.
+
+    places: Follows the directory if the partition power rises meanwhile. Without it, the address is final.
+    """
 
     def __init__(
-        self, fs: Fs, layout: DeviceLayout, address: ObjectAddress, other_records: OtherRecords = no_other_records
+        self,
+        fs: Fs,
+        layout: DeviceLayout,
+        address: ObjectAddress,
+        other_records: OtherRecords = no_other_records,
+        places: ObjectPlaces | None = None,
     ) -> None:
         self.fs = fs
         self._other_records = other_records
         self.layout = layout
-        self.address = address
-        self.partition = layout.partition(address.policy_index, address.partition)
-        self.directory = f"{self.partition}/{address.suffix}/{address.hash_hex}"
+        self._places = places
+        self._set_address(address)
         self.fd = -1
         self._temporary: str | None = None
         self._unsynced: list[str] = []
@@ -141,7 +148,6 @@ class AnonymousFile:
         self,
         name: str,
         found: Metadata,
-        next_part_power: int | None,
         rules: CleaningRules,
         admission: WriteAdmission | None,
         *,
@@ -154,28 +160,25 @@ class AnonymousFile:
         checksums: The block checksums of the body, if it has any.
         """
         blob = metadata.encode(found)
-        if not metadata.write(self.fs, self.fd, blob):
-            self._write_overflow(name, blob)
+        has_overflow = not metadata.write(self.fs, self.fd, blob)
+        if checksums is not None:
+            FileChecksums(self.fs, self.fd, self.directory, name, checksums.size, found.headers).save_attribute(
+                checksums
+            )
+        while True:
+            try:
+                if has_overflow:
+                    self._write_overflow(name, blob)
+                if not is_small:
+                    self.fs.sync(self.fd)
+                self._link_under_lock(name, admission, (self.fd,) if is_small else ())
+                break
+            except (ObjectMoved, FileNotFoundError):
+                if not self._follow():
+                    raise
+        self._finish(name, blob, rules)
         if checksums is not None:
             store = FileChecksums(self.fs, self.fd, self.directory, name, checksums.size, found.headers)
-            store.save_attribute(checksums)
-        if not is_small:
-            self.fs.sync(self.fd)
-        self._link_under_lock(name, admission, (self.fd,) if is_small else ())
-        try:
-            # Any order will do: until all directories are durable, a crash loses only an unacknowledged write.
-            self.fs.sync_directories([self.directory, *dict.fromkeys(self._unsynced)])
-            self._unsynced = []
-            if next_part_power is not None:
-                self._link_in_next_partition(name, blob, next_part_power, rules)
-            if not self.is_new_directory:
-                clean(self.fs, self.directory, rules)
-            if self._has_replaced:
-                self._drop_overflow_of_replaced(name, blob)
-        except FileNotFoundError:
-            if not self._is_replaced_by_record(name):
-                raise
-        if checksums is not None:
             with suppress(OSError):  # The object is stored, and the auditor adds the file.
                 store.save_side_file(checksums)
 
@@ -190,6 +193,39 @@ class AnonymousFile:
         if self._temporary is not None:
             self.fs.unlink(self._temporary)
             self._temporary = None
+
+    def _set_address(self, address: ObjectAddress) -> None:
+        self.address = address
+        self.partition = self.layout.partition(address.policy_index, address.partition)
+        self.directory = f"{self.partition}/{address.suffix}/{address.hash_hex}"
+
+    def _follow(self) -> bool:
+        """Continues in the object's new directory, if the partition power has risen. Returns whether it has."""
+        if self._places is None or self._places.is_current(self.address):
+            return False
+        self._set_address(self._places.placed(self.address))
+        self._unsynced = self.fs.create_directories(self.directory)
+        self.is_new_directory = False
+        return True
+
+    def _finish(self, name: str, blob: bytes, rules: CleaningRules) -> None:
+        """Performs steps 6 and 7, and repeats them if the directory has been moved meanwhile."""
+        while True:
+            try:
+                # Any order will do: until all directories are durable, a crash loses only an unacknowledged write.
+                self.fs.sync_directories([self.directory, *dict.fromkeys(self._unsynced)])
+                self._unsynced = []
+                if not self.is_new_directory:
+                    clean(self.fs, self.directory, rules)
+                if self._has_replaced:
+                    self._drop_overflow_of_replaced(name, blob)
+            except FileNotFoundError:
+                if self._follow():
+                    continue
+                if not self._is_replaced_by_record(name):
+                    raise
+            if not self._follow():
+                return
 
     def _is_replaced_by_record(self, name: str) -> bool:
         """Returns whether a durable packed record has made the file unnecessary. Its writer removes the directory."""
@@ -238,6 +274,8 @@ class AnonymousFile:
                 PartitionHashes(self.fs, self.partition).changing(self.address.suffix, unsynced),
                 self._other_records(self.address, False) as others,
             ):
+                if self._places is not None:
+                    self._places.check(self.address)
                 if admission is not None:
                     refuse_aborted(self.layout, self.address, admission)
                     found = Promise.read(self.fs, promise)
@@ -278,27 +316,6 @@ class AnonymousFile:
         for name in os.listdir(self.directory):
             if name != own_overflow and overflow_owner(name) == owner:
                 self.fs.unlink(f"{self.directory}/{name}")
-
-    def _link_in_next_partition(self, name: str, blob: bytes, part_power: int, rules: CleaningRules) -> None:
-        """Also links the file into the partition that the object will belong to after the partition power increase."""
-        partition = str(partition_of(bytes.fromhex(self.address.hash_hex), 32 - part_power))
-        if partition == self.address.partition:
-            return
-        directory = self.layout.object(
-            ObjectAddress(
-                self.address.device, partition, self.address.policy_index, self.address.name, self.address.hash_hex
-            )
-        )
-        changed = self.fs.create_directories(directory)
-        with PartitionHashes(self.fs, self.layout.partition(self.address.policy_index, partition)).changing(
-            self.address.suffix
-        ):
-            changed += self.fs.create_directories(directory)  # The hasher may have removed it before the lock was free.
-            for each in (overflow_name(name, metadata.checksum_of(blob)), name):
-                with suppress(FileNotFoundError, FileExistsError):
-                    self.fs.link_name(f"{self.directory}/{each}", f"{directory}/{each}")
-        self.fs.sync_directories([directory, *changed])
-        clean(self.fs, directory, rules)
 
 
 class DiskWriter:
@@ -366,7 +383,6 @@ class DiskWriter:
         timestamp: Timestamp,
         headers: Mapping[str, str],
         *,
-        next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
         fragment: Fragment | None = None,
     ) -> None:
@@ -376,7 +392,6 @@ class DiskWriter:
             self._file.publish(
                 data_name(timestamp, fragment),
                 stored,
-                next_part_power,
                 self._rules(),
                 admission,
                 is_small=self.ends_quickly,

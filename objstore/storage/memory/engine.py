@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from types import TracebackType
@@ -10,6 +10,7 @@ from typing import Self
 
 from objstore.core.errors import Conflict, Corrupt, NameCollision, Promised, StagedBodyMissing
 from objstore.core.hashing import suffix_of
+from objstore.core.part_power import PowerState
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
 from objstore.runtime.checksum import EMPTY, crc32c
 from objstore.runtime.clock import Clock
@@ -121,7 +122,6 @@ class MemoryEngine:
         timestamp: Timestamp,
         headers: Mapping[str, str],
         *,
-        next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
         fragment: Fragment | None = None,
     ) -> None:
@@ -136,7 +136,6 @@ class MemoryEngine:
         headers: Mapping[str, str],
         content_type_timestamp: Timestamp | None,
         *,
-        next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         stored = {TIMESTAMP: timestamp.internal, **headers}
@@ -150,7 +149,6 @@ class MemoryEngine:
         address: ObjectAddress,
         timestamp: Timestamp,
         *,
-        next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         file = MemoryFile({TIMESTAMP: timestamp.internal})
@@ -162,7 +160,6 @@ class MemoryEngine:
         timestamp: Timestamp,
         *,
         is_forced: bool = False,
-        next_part_power: int | None = None,
     ) -> CommitResult:
         drive, key = self.drive(address.device), (*_promise_key(address), timestamp)
         with drive.lock:
@@ -283,6 +280,15 @@ class MemoryEngine:
     def maintain(self, device: str, policy_index: int) -> bool:
         return False
 
+    def placement(self, device: str, policy_index: int) -> None:
+        return None
+
+    def relink(self, device: str, policy_index: int, state: PowerState) -> Iterator[int]:
+        return iter(())
+
+    def link_ahead(self, address: ObjectAddress, next_power: int) -> None:
+        return None
+
     def change_tokens(self, device: str, policy_index: int, partitions: Sequence[int], now_s: float) -> list[bytes]:
         drive = self.drive(device)
         with drive.lock:
@@ -366,7 +372,6 @@ class _MemoryWriter:
         timestamp: Timestamp,
         headers: Mapping[str, str],
         *,
-        next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
         fragment: Fragment | None = None,
     ) -> None:

@@ -7,7 +7,7 @@ import time
 from objstore.core.change_tokens import UNSTABLE
 from objstore.runtime.disk.change_tokens import change_token_of
 from objstore.storage.files.layout import ABORT_PREFIX
-from objstore.storage.packed.objects import file_names
+from objstore.storage.files.relinking import file_names
 
 
 class AbortCensus:

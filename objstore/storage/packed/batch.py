@@ -1,6 +1,6 @@
 """The Batch of the packed engine, and the group commit through which concurrent single writes share one.
 
-A write becomes a record unless its body is too large, its address does not match the ring, or the object keeps a live
+A write becomes a record unless its body is too large, the process has no ring, or the object keeps a live
 file, as when a large object gets a POST. Such a write goes to the file engine, outside the log's lock.
 
 A prepared fragment is a record beside those of the older version. Its commit is a commit marker, a record without
@@ -26,7 +26,7 @@ from objstore.storage.files.writer import refuse_aborted
 from objstore.storage.fragments import commit_result, files_of, unmarked
 from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.log import Transaction
-from objstore.storage.packed.objects import ObjectParts, file_names, never_read
+from objstore.storage.packed.objects import ObjectParts, never_read
 from objstore.storage.packed.records import ADDED, BODY_BYTES_MAX, ONLY, encode_metadata
 from objstore.storage.packed.rows import ENTRY_BYTES, NAME_SIZE_AT, awaits_marker, committed_index, names_of
 from objstore.storage.promises import HELD_S, Promise, WriteAdmission
@@ -60,9 +60,8 @@ class RecordWrites:
     def __init__(self, drive: PolicyDrive, expected: Sequence[ObjectAddress] = ()) -> None:
         self._drive = drive
         self._has_aborts: bool | None = None
-        power = drive.log.power()
-        self._shift = None if power is None else 32 - power
-        self._files: dict[str, tuple[str, ...]] = {}
+        self._has_ring = drive.log.power() is not None
+        self._files: dict[str, tuple[str, tuple[str, ...]]] = {}
         self._fulfilled: list[str] = []
         self._superseded: list[tuple[ObjectAddress, tuple[str, ...]]] = []
         self._transaction: Transaction = drive.log.begin()
@@ -82,7 +81,7 @@ class RecordWrites:
         row, files = transaction.row(key), self._files_of(address) if self._has_files else ()
         if not row and not files:
             return _NEVER_WRITTEN
-        directory = self._drive.directory(address.partition, address.hash_hex) if files else ""
+        directory = self._files[address.hash_hex][0] if files else ""
         try:
             parts = ObjectParts(self._drive.fs, key, row, transaction.read, directory, files, None, transaction.view)
             stored = parts.open(address, None, never_read)
@@ -105,7 +104,7 @@ class RecordWrites:
     ) -> bool:
         """Adds a write as a record. Returns False, having done nothing, if it must become a file."""
         transaction, key = self._transaction, bytes.fromhex(address.hash_hex)
-        if self._shift is None or str(int.from_bytes(key[:4]) >> self._shift) != address.partition:
+        if not self._has_ring:
             return False
         row, files = transaction.row(key), self._files_of(address) if self._has_files else ()
         encoded, kind = name.encode(), ONLY
@@ -192,12 +191,10 @@ class RecordWrites:
         return None if path in self._fulfilled or not os.access(path, os.F_OK) else Promise.read(self._drive.fs, path)
 
     def _files_of(self, address: ObjectAddress) -> tuple[str, ...]:
-        files = self._files.get(address.hash_hex)
-        if files is None:
-            files = self._files[address.hash_hex] = file_names(
-                self._drive.directory(address.partition, address.hash_hex)
-            )
-        return files
+        found = self._files.get(address.hash_hex)
+        if found is None:
+            found = self._files[address.hash_hex] = self._drive.places.files(address)
+        return found[1]
 
 
 def _belongs_with_files(name: str, live: LiveSet, files: tuple[str, ...]) -> bool:

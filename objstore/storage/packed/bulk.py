@@ -11,12 +11,13 @@ from hashlib import blake2b
 from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.storage.address import is_suffix
 from objstore.storage.files import removal
+from objstore.storage.files.relinking import file_names
 from objstore.storage.fragments import parts_to_verify
 from objstore.storage.outbox import intent_markers
 from objstore.storage.packed import extents
 from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.hashes import expired_keys
-from objstore.storage.packed.objects import ObjectParts, file_names
+from objstore.storage.packed.objects import ObjectParts
 from objstore.storage.packed.rows import ENTRY, ENTRY_BYTES, committed_index, names_of
 from objstore.storage.packed.sums import EMPTY
 from objstore.storage.packed.view import LogView
@@ -212,11 +213,13 @@ class BulkAccess:
 
     def _file_hashes(self, partition: str) -> dict[str, str]:
         drive = self.drive
+        drive.places.gather(partition)
         if not os.access(f"{drive.top}/{partition}", os.F_OK):
             return {}
         return drive.files.hashes(drive.device, drive.policy_index, partition, relist=True)
 
     def _file_suffixes(self, partition: str) -> set[str]:
+        self.drive.places.gather(partition)
         return set(filter(is_suffix, file_names(f"{self.drive.top}/{partition}")))
 
 

@@ -70,6 +70,7 @@ class Conversion:
 
     def _packable(self) -> Iterator[_Move]:
         drive = self._drive
+        drive.places.gather(self._partition)
         hashes, errors = audit.hash_directories(f"{drive.top}/{self._partition}")
         if errors:
             raise errors[0]

@@ -21,10 +21,11 @@ from objstore.storage.files import removal, replica
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.files.metadata import BadMetadata
+from objstore.storage.files.relinking import file_names
 from objstore.storage.fragments import Wanted, focused, removed_names
 from objstore.storage.packed.aborts import AbortCensus
 from objstore.storage.packed.log import Log, Transaction
-from objstore.storage.packed.objects import ObjectParts, consistently, file_names, look_up
+from objstore.storage.packed.objects import ObjectParts, consistently, look_up
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, entries_of, names_of, restricted
 from objstore.storage.packed.view import LogView
 from objstore.storage.replicas import DamagedObject, NameMismatch
@@ -55,6 +56,7 @@ class PolicyDrive:
         self.log = log
         self.fs = log.fs
         self.files = files
+        self.places = files.places(device, policy_index)
         self.secrets = secrets
         self.is_packing = is_packing
         self.aborts = AbortCensus(layout.temporary(policy_index))
@@ -68,6 +70,9 @@ class PolicyDrive:
         return ObjectAddress(self.device, partition, self.policy_index, "", hash_hex)
 
     def look(self, address: ObjectAddress) -> ObjectParts:
+        return self.places.read(address, self._look)
+
+    def _look(self, address: ObjectAddress) -> ObjectParts:
         _, partition, _, _, hash_hex = address
         directory = f"{self.top}/{partition}/{hash_hex[-3:]}/{hash_hex}"
         return look_up(self.fs, self.log.view, bytes.fromhex(hash_hex), directory)
@@ -79,8 +84,8 @@ class PolicyDrive:
 
     def look_within(self, transaction: Transaction, address: ObjectAddress) -> ObjectParts:
         """Works like look(), for the holder of the log's lock."""
-        key, directory = bytes.fromhex(address.hash_hex), self.directory(address.partition, address.hash_hex)
-        return ObjectParts(self.fs, key, transaction.row(key), transaction.read, directory, file_names(directory))
+        key = bytes.fromhex(address.hash_hex)
+        return ObjectParts(self.fs, key, transaction.row(key), transaction.read, *self.places.files(address))
 
     def power(self) -> int:
         """Returns the partition power. Raises DeviceUnavailable without a ring."""
@@ -97,7 +102,7 @@ class PolicyDrive:
         return (view, int(partition), power) if int(partition) < 1 << power else None
 
     def holds(self, partition: str, key: bytes) -> bool:
-        """Returns whether a key is in a partition's range. Files may be in a partition of an earlier power."""
+        """Returns whether a key is in a partition's range."""
         return str(int.from_bytes(key[:4]) >> 32 - self.power()) == partition
 
     def partition_rows(self, partition: str) -> dict[bytes, bytes]:
@@ -113,10 +118,11 @@ class PolicyDrive:
 
         One listing is cheaper than a failed lookup for each partition, unless the drive has many more directories.
         """
+        ungathered = self.places.ungathered(partitions)
         with suppress(OSError):
             if 3 <= os.stat(self.top).st_nlink <= 3 + len(partitions):
                 listed = set(os.listdir(self.top))
-                return {each for each in partitions if str(each) in listed}
+                return {each for each in partitions if str(each) in listed or each in ungathered}
         return set(partitions)
 
     def hash_of(self, path: str) -> str:
@@ -159,7 +165,7 @@ class PolicyDrive:
         elif file is not None and _is_damaged(parts, address, wanted):
             choose = partial(removed_names, timestamp=file.timestamp, index=file.fragment_index)
             self.remove(address, choose, is_damaged=True)
-        raise Corrupt(self.directory(address.partition, address.hash_hex), reason)
+        raise Corrupt(parts.directory, reason)
 
     # Changes
 
@@ -187,11 +193,9 @@ class PolicyDrive:
             if self.has_records(address):
                 self.settle(address, written)
 
-    def commit_files(
-        self, address: ObjectAddress, timestamp: Timestamp, is_forced: bool, next_part_power: int | None = None
-    ) -> CommitResult:
+    def commit_files(self, address: ObjectAddress, timestamp: Timestamp, is_forced: bool) -> CommitResult:
         """Commits the files of a version, and removes the records that it supersedes."""
-        result = self.files.commit_version(address, timestamp, is_forced=is_forced, next_part_power=next_part_power)
+        result = self.files.commit_version(address, timestamp, is_forced=is_forced)
         if result is CommitResult.COMMITTED:
             self.settle_after(address, "")
         return result
@@ -210,17 +214,22 @@ class PolicyDrive:
                     if is_damaged:
                         place = self._copy_to_quarantine(transaction.view, parts._replace(row=row))
                     transaction.keep(parts.key, [name for name in names_of(parts.row) if name not in names_of(row)])
-        return self.files.fragments(address).remove(choose, is_damaged=is_damaged) or place
+        return self.files.remove_fragments(address, choose, is_damaged=is_damaged) or place
 
     def sync_files(self, address: ObjectAddress) -> None:
         """Makes an object's files durable before a record is removed in reliance on them. rsync does not sync."""
-        partition = f"{self.top}/{address.partition}"
+        self.places.change(address, self._sync_files)
+
+    def _sync_files(self, address: ObjectAddress) -> None:
         with suppress(FileNotFoundError):
             replica.sync_files(self.fs, self.directory(address.partition, address.hash_hex))
-            replica.sync_parents(self.fs, partition, [address.hash_hex])
+            replica.sync_parents(self.fs, f"{self.top}/{address.partition}", [address.hash_hex])
 
     def remove_files(self, address: ObjectAddress, names: Collection[str]) -> None:
         """Durably removes those of an object's files that have these names, with their overflow files."""
+        self.places.change(address, partial(self._remove_files, names=names))
+
+    def _remove_files(self, address: ObjectAddress, names: Collection[str]) -> None:
         present = file_names(self.directory(address.partition, address.hash_hex))
         if superseded := [name for name in present if name in names or overflow_owner(name) in names]:
             removal.remove_superseded(self.fs, f"{self.top}/{address.partition}", address.hash_hex, superseded)
@@ -243,6 +252,7 @@ class PolicyDrive:
                 if parts.row:
                     place = self._copy_to_quarantine(transaction.view, parts)
                     transaction.keep(parts.key)
+        address = self.places.placed(address)
         return self.files.quarantine_if(address, lambda: file_names(parts.directory) == parts.files) or place
 
     def _copy_to_quarantine(self, view: LogView, parts: ObjectParts) -> str:

@@ -9,6 +9,7 @@ from hashlib import blake2b
 
 from objstore.core.change_tokens import TOKEN_BYTES, UNSTABLE
 from objstore.core.hashing import HashSecrets
+from objstore.core.part_power import PowerState
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.change_tokens import missing_directory_token
@@ -16,6 +17,7 @@ from objstore.runtime.disk.devices import NO_RESERVE, Devices, Reserve
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import DeletionAddress, ObjectAddress
+from objstore.storage.drive_power import DrivePower
 from objstore.storage.engine import Absent, Batch, StagingWriter, StoredObject, Writer, WriteSettings
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.files.layout import DeviceLayout
@@ -95,6 +97,7 @@ class PackedEngine:
             other_records=self._records_locked,
             erasure_coded=erasure_coded,
             horizon=horizon,
+            part_power=part_power,
         )
         self._drives: dict[tuple[str, int], tuple[PolicyDrive, GroupCommit]] = {}
 
@@ -138,7 +141,6 @@ class PackedEngine:
         timestamp: Timestamp,
         headers: Mapping[str, str],
         *,
-        next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
         fragment: Fragment | None = None,
     ) -> None:
@@ -148,9 +150,7 @@ class PackedEngine:
                 self._files.free_space.take(drive.layout.path, len(body))
             if self._add(address, name, headers, bytes(body), crc, timestamp, order, fragment):
                 return
-        self._files.store(
-            address, body, crc, timestamp, headers, next_part_power=next_part_power, order=order, fragment=fragment
-        )
+        self._files.store(address, body, crc, timestamp, headers, order=order, fragment=fragment)
         drive.settle_after(address, name)
 
     def post(
@@ -160,7 +160,6 @@ class PackedEngine:
         headers: Mapping[str, str],
         content_type_timestamp: Timestamp | None,
         *,
-        next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         drive, name = self.drive(address.device, address.policy_index), meta_name(timestamp, content_type_timestamp)
@@ -170,9 +169,7 @@ class PackedEngine:
             may_pack = self._is_packing or drive.has_records(address)
         if may_pack and self._add(address, name, stored, b"", 0, timestamp, order):
             return
-        self._files.post(
-            address, timestamp, headers, content_type_timestamp, next_part_power=next_part_power, order=order
-        )
+        self._files.post(address, timestamp, headers, content_type_timestamp, order=order)
         drive.settle_after(address, name)
 
     def delete(
@@ -180,13 +177,12 @@ class PackedEngine:
         address: ObjectAddress,
         timestamp: Timestamp,
         *,
-        next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         drive, name = self.drive(address.device, address.policy_index), tombstone_name(timestamp)
         if self._is_packing and self._add(address, name, {}, b"", 0, timestamp, order):
             return
-        self._files.delete(address, timestamp, next_part_power=next_part_power, order=order)
+        self._files.delete(address, timestamp, order=order)
         drive.settle_after(address, name)
 
     def commit_version(
@@ -195,7 +191,6 @@ class PackedEngine:
         timestamp: Timestamp,
         *,
         is_forced: bool = False,
-        next_part_power: int | None = None,
     ) -> CommitResult:
         drive = self.drive(address.device, address.policy_index)
         group = self._drives[address.device, address.policy_index][1]
@@ -204,7 +199,7 @@ class PackedEngine:
                 result = group.write(lambda writes: writes.commit_version(address, timestamp, is_forced))
                 if result is not CommitResult.MISSING:
                     return result
-        return drive.commit_files(address, timestamp, is_forced, next_part_power)
+        return drive.commit_files(address, timestamp, is_forced)
 
     def abort_version(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
         return self._files.abort_version(address, timestamp)
@@ -288,6 +283,16 @@ class PackedEngine:
 
     def maintain(self, device: str, policy_index: int) -> bool:
         return Compaction(self.drive(device, policy_index).log, is_retiring=not self._is_packing).step()
+
+    def placement(self, device: str, policy_index: int) -> DrivePower | None:
+        return self._files.placement(device, policy_index)
+
+    def relink(self, device: str, policy_index: int, state: PowerState) -> Iterator[int]:
+        yield from self._files.relink(device, policy_index, state)
+        self.drive(device, policy_index).log.renumber()
+
+    def link_ahead(self, address: ObjectAddress, next_power: int) -> None:
+        self._files.link_ahead(address, next_power)
 
     def change_tokens(self, device: str, policy_index: int, partitions: Sequence[int], now_s: float) -> list[bytes]:
         drive = self.drive(device, policy_index)

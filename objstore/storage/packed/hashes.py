@@ -7,13 +7,13 @@ removes what is superseded or has reached the reclaim age.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from hashlib import md5
 
 from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.storage.address import is_hash
+from objstore.storage.files.relinking import file_names
 from objstore.storage.packed.drive import PolicyDrive
-from objstore.storage.packed.objects import file_names
 from objstore.storage.packed.rows import ENTRY_BYTES, committed_index, names_of
 from objstore.storage.reclaim import CleaningRules, reclaimable
 from objstore.storage.resolve import resolve, suffix_hash
@@ -27,6 +27,7 @@ def suffix_hashes(
 ) -> dict[str, str]:
     """Implements Engine.hashes()."""
     directory = f"{drive.top}/{partition}"
+    belongs = drive.places.gather(partition)
     file_suffixes = set(file_names(directory))
     rows = drive.partition_rows(partition)
     shared = [key for key in rows if key.hex()[-3:] in file_suffixes] if file_suffixes else []
@@ -42,7 +43,7 @@ def suffix_hashes(
         by_suffix[hash_hex[-3:]][hash_hex] = row
     for suffix, objects in by_suffix.items():
         if suffix in file_suffixes or suffix in hashes:
-            digest = _hash_with_files(f"{directory}/{suffix}", objects)
+            digest = _hash_with_files(f"{directory}/{suffix}", objects, belongs)
         elif all(map(_is_plain, objects.values())):
             digest = md5(b"".join([row[ENTRY_BYTES:] for row in objects.values()]), usedforsecurity=False).hexdigest()
         else:
@@ -84,8 +85,8 @@ def _is_plain(row: bytes) -> bool:
     return len(row) in _PLAIN_SIZES and not row.endswith(b".meta")
 
 
-def _hash_with_files(directory: str, rows: Mapping[str, bytes]) -> str:
-    listed = set(filter(is_hash, file_names(directory)))
+def _hash_with_files(directory: str, rows: Mapping[str, bytes], belongs: Callable[[str], bool]) -> str:
+    listed = {each for each in file_names(directory) if is_hash(each) and belongs(each)}
     live_sets = []
     for hash_hex in sorted(listed | rows.keys()):
         files = file_names(f"{directory}/{hash_hex}") if hash_hex in listed else ()

@@ -243,6 +243,15 @@ class Index:
             floor = before.floor if before.power == power else before.checkpoint
             self._all("UPDATE progress SET checkpoint = ?, power = ?, floor = ?", (tail.end, power, floor))
 
+    def renumber(self, power: int) -> None:
+        """Computes the sums for a higher partition power. The checkpoint stays."""
+        with self._transaction("IMMEDIATE"):
+            checkpoint, before, _ = self.progress()
+            if before < power:
+                self._all("DELETE FROM partitions")
+                self._update_sums(SumChanges(power), checkpoint, power)
+                self._all("UPDATE progress SET power = ?, floor = checkpoint", (power,))
+
     def note_erased(
         self, last_number: int, dead_bytes: Mapping[int, int], volumes: Collection[int], holes: Mapping[int, int] = {}
     ) -> None:

@@ -6,15 +6,17 @@ import errno
 import os
 import weakref
 from collections.abc import Callable
+from typing import TypeVar
 
 from objstore.runtime.disk.cached_fs import CachedFs
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.idle_files import IDLE_S, IdleFiles
 from objstore.storage.address import ObjectAddress
+from objstore.storage.drive_power import DrivePower, PowerRecord
 from objstore.storage.engine import Absent, StoredObject
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.files.metadata import BadMetadata
-from objstore.storage.files.reader import open_object
+from objstore.storage.files.reader import close_object, open_object
 from objstore.storage.packed.head import HEAD, Head, has_log, witness_path
 from objstore.storage.packed.objects import ObjectParts, look_up, never_read
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK
@@ -22,6 +24,8 @@ from objstore.storage.packed.view import ClosedView, LogView, Outdated
 from objstore.storage.packed.volumes import Descriptor, UnknownVersion
 from objstore.storage.replicas import DamagedObject
 from objstore.storage.resolve import LiveSet, resolve
+
+T = TypeVar("T")
 
 
 class ReadOnlyLog:
@@ -76,6 +80,8 @@ class PackedReader:
         # A reference to the view would keep its files open.
         self._seen: Callable[[], LogView | None] = lambda: None
         self._doubted: Head | None = None
+        self._record = PowerRecord(drive_path, policy_index)
+        self._power: DrivePower | None = None
 
     def directory(self, address: ObjectAddress) -> str | None:
         try:
@@ -86,19 +92,42 @@ class PackedReader:
         return None
 
     def live(self, address: ObjectAddress) -> LiveSet:
+        return self._in_place(address, self._live, id)
+
+    def open(self, address: ObjectAddress) -> StoredObject | Absent:
+        return self._in_place(address, self._open, close_object)
+
+    def _in_place(self, address: ObjectAddress, read: Callable[[ObjectAddress], T], close: Callable[[T], object]) -> T:
+        """Reads an object if its files can be nowhere but in the partition of its address (files/places.py)."""
+        for _ in range(2):
+            before = self._power
+            if before is not None and not before.has_in_place(address):
+                self._power = self._record.read()
+                continue
+            result = read(address)
+            try:
+                self._power = self._record.read()
+            except OSError:
+                close(result)
+                raise
+            if self._power == before:
+                return result
+            close(result)
+        raise BlockingIOError(errno.EAGAIN, "the partition power is changing", self._top)
+
+    def _live(self, address: ObjectAddress) -> LiveSet:
         if self._has_no_log():
             names = self._fs.names(self._directory_of(address))
             if self._has_no_log():
                 return resolve(names)
         return self._look(address).live
 
-    def open(self, address: ObjectAddress) -> StoredObject | Absent:
+    def _open(self, address: ObjectAddress) -> StoredObject | Absent:
         if self._has_no_log():
             found = open_object(self._fs, self._directory_of(address), address)
             if self._has_no_log():
                 return found
-            if not isinstance(found, Absent):
-                found.close()
+            close_object(found)
         try:
             return self._look(address).open(address, None, never_read)
         except BadMetadata as error:

@@ -200,6 +200,13 @@ class Log:
         except (OSError, Outdated, DomainError):
             self._merge_failed_s = self.clock.monotonic()  # A write reports the error if it persists.
 
+    def renumber(self) -> None:
+        """Makes the index count its partitions by the ring's power, while others append. The caller holds no lock."""
+        view, power = self.view(), self.power()
+        if view is not None and power is not None:
+            with self.index_writer(view) as index:
+                index.renumber(power)
+
     @contextmanager
     def index_writer(self, view: LogView) -> Iterator[Index]:
         """Takes the index's lock, and opens the index for writing."""
@@ -266,7 +273,7 @@ class Log:
     def _merge_tail(self, view: LogView, index: Index) -> int:
         """Writes the tail to the index, unless the index is already ahead, and returns the index's checkpoint."""
         progress, power = index.progress(), self.power()
-        power = progress.power if power is None else power
+        power = max(progress.power, power or 0)  # Another process may have loaded a later ring.
         with view.mutex:
             start, tail = view.head.checkpoint, view.tail.frozen()
             changed = {partition: group[0] for partition, group in view.tail.by_partition(power).items()}

@@ -29,6 +29,7 @@ from objstore.storage.engine import (
 from objstore.storage.files.checksums import FileChecksums
 from objstore.storage.files.metadata import BadMetadata
 from objstore.storage.files.reader import MAX_LISTINGS, FileBody, effective_headers, read_metadata
+from objstore.storage.files.relinking import file_names
 from objstore.storage.fragments import Wanted, focused, fragment_in
 from objstore.storage.packed.record_body import Reopen
 from objstore.storage.packed.records import Record
@@ -229,13 +230,6 @@ def consistently(look: Callable[[], ObjectParts], use: Callable[[ObjectParts], T
             if (parts.row, parts.files) == (before.row, before.files) and not has_moved:
                 raise DamagedObject(getattr(error, "reason", str(error))) from None
     raise BlockingIOError(f"{parts.directory}: the object changes faster than it can be read")
-
-
-def file_names(directory: str) -> tuple[str, ...]:
-    try:
-        return tuple(sorted(os.listdir(directory)))
-    except (FileNotFoundError, NotADirectoryError):
-        return ()
 
 
 def base_timestamp(parts: ObjectParts) -> Timestamp | None:

@@ -9,16 +9,18 @@ from contextlib import contextmanager, suppress
 from functools import partial
 
 from objstore.core.errors import LockTimeout
+from objstore.core.part_power import partition_at
 from objstore.core.timestamp import Timestamp
 from objstore.storage.address import is_suffix
 from objstore.storage.engine import Absent, StoredObject
+from objstore.storage.files.relinking import file_names
 from objstore.storage.files.removal import REPLICATION_LOCK
 from objstore.storage.files.stored_partition import FilePartition
 from objstore.storage.fragments import focused, parts_to_verify
 from objstore.storage.integrity import metadata_problem
 from objstore.storage.packed.bulk import BulkAccess, is_written_since
 from objstore.storage.packed.conversion import Conversion
-from objstore.storage.packed.objects import ObjectParts, consistently, file_names
+from objstore.storage.packed.objects import ObjectParts, consistently
 from objstore.storage.packed.rows import ENTRY, names_of
 from objstore.storage.replicas import AuditFailure, DamagedObject, ObjectReplica, OpenReplica, replica_of
 from objstore.storage.resolve import LiveSet, resolve
@@ -43,6 +45,7 @@ class PackedPartition:
         return sorted({*self._files.suffixes(), *self._by_suffix()})
 
     def inventory(self, suffix: str) -> list[ObjectReplica]:
+        self._files.gather()
         directory = f"{self._files.path}/{suffix}"
         before = file_names(directory)
         rows = self._by_suffix().get(suffix)
@@ -59,10 +62,10 @@ class PackedPartition:
 
     def live_sets(self, hashes: Iterable[str]) -> list[LiveSet]:
         hashes = list(hashes)
-        if not self._has_files():
+        if not self._may_have_files(hashes):
             view, keys = self._drive.log.view(), list(map(bytes.fromhex, hashes))
             rows = {} if view is None else view.rows_of(keys)
-            if not self._has_files():
+            if not self._may_have_files(hashes):
                 return [resolve(names_of(rows.get(key, b""))) for key in keys]
         return [self._look(hash_hex).live for hash_hex in hashes]
 
@@ -170,7 +173,12 @@ class PackedPartition:
     def _look(self, hash_hex: str) -> ObjectParts:
         return self._drive.look(self._drive.address(self._partition, hash_hex))
 
-    def _has_files(self) -> bool:
+    def _may_have_files(self, hashes: list[str]) -> bool:
+        found = self._drive.places.current()
+        if found is not None and (
+            found.cursor or {str(partition_at(each, found.power)) for each in hashes} != {self._partition}
+        ):
+            return True
         return any(map(is_suffix, file_names(self._files.path)))
 
     def _by_suffix(self) -> dict[str, dict[str, bytes]]:

@@ -66,17 +66,16 @@ class PackedWriter:
         timestamp: Timestamp,
         headers: Mapping[str, str],
         *,
-        next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
         fragment: Fragment | None = None,
     ) -> None:
         if self._file is None:
             self._engine.store(
                 self._address, self._body, self.crc32c, timestamp, headers,
-                next_part_power=next_part_power, order=order, fragment=fragment,
+                order=order, fragment=fragment,
             )  # fmt: skip
         else:
-            self._file.commit(timestamp, headers, next_part_power=next_part_power, order=order, fragment=fragment)
+            self._file.commit(timestamp, headers, order=order, fragment=fragment)
             self._drive.settle_after(self._address, data_name(timestamp, fragment))
 
     def __enter__(self) -> Self:

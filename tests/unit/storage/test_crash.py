@@ -189,8 +189,11 @@ class _HastyCleaner(Fs):
 @pytest.mark.parametrize("next_part_power", [None, 20])
 def test_every_link_survives_the_removal_of_its_empty_directory(tmp_path, headers, next_part_power):
     fs, count = _HastyCleaner(), 1 if next_part_power is None else 2
-    with make_disk_engine(tmp_path, fs=fs).create(ADDRESS, 3) as writer:
+    engine = make_disk_engine(tmp_path, fs=fs)
+    with engine.create(ADDRESS, 3) as writer:
         writer.write(b"new")
-        writer.commit(ts(NEW), {"etag": "x", **headers}, next_part_power=next_part_power)
+        writer.commit(ts(NEW), {"etag": "x", **headers})
+    if next_part_power is not None:
+        engine.link_ahead(ADDRESS, next_part_power)
     assert len(fs.removed) == len(list(tmp_path.rglob("[0-9]*.data"))) == count
     assert state(tmp_path)[0] == b"new" and headers.items() <= state(tmp_path)[1].items()

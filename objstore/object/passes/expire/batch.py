@@ -103,7 +103,7 @@ class BatchExpirer:
         located = [
             _Located.of(task, policy_index, ring, self._secrets)
             for task, policy_index in tasks.items()
-            if (ring := self._ring(policy_index)) is not None and ring.next_part_power is None
+            if (ring := self._ring(policy_index)) is not None
         ]
         results: dict[_Located, BatchExpiryResult] = {}
         for start in range(0, len(located), TASKS_AT_ONCE):

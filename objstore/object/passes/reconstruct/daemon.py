@@ -33,7 +33,7 @@ from objstore.object.passes.drive_jobs import (
     UnavailableDriveJob,
     backfill_jobs,
     groups,
-    is_growing,
+    is_settled,
     out_of_service,
     place,
 )
@@ -142,15 +142,16 @@ class ObjectReconstructor:
             return
         devices = [device for device in self.devices.names() if scope.has_device(device)]
         for policy_index, ring in rings.items():
-            for device in () if is_growing(ring) else devices:
+            for device in devices:
                 yield from backfill_jobs(self.backfills[policy_index], self.here, device, policy_index, ring)
                 try:
                     yield from self._of_device(device, policy_index, ring)
-                    if self.tracker is not None and scope.partitions is None:
+                    is_whole = is_settled(self.transfers.engines[policy_index], device, policy_index, ring)
+                    if self.tracker is not None and scope.partitions is None and is_whole:
                         self.tracker.covered.add((policy_directory("objects", policy_index), device))
                 except DeviceUnavailable:
                     continue
-                except OSError as error:
+                except (DomainError, OSError) as error:
                     yield UnavailableDriveJob(place(device, policy_index), device, str(error))
         yield from out_of_service(self.transfers.threads, self.here, scope, rings.values(), self.devices.all_names())
 
@@ -191,11 +192,13 @@ class ObjectReconstructor:
 
     def run(self, job: ReconstructJob) -> Counts:
         counts: Counter[str] = Counter()
-        if isinstance(job, ObjectBackfillJob):
-            return job.run(self.backfills[job.policy_index], self.transfers.threads)
         if isinstance(job, UnavailableDriveJob):
             self._fail(counts, job, job.reason)
             return counts
+        if self.rings.is_outdated(job.policy_index):
+            return {DEFERRED: 1}
+        if isinstance(job, ObjectBackfillJob):
+            return job.run(self.backfills[job.policy_index], self.transfers.threads)
         try:
             ring = self.rings.current(job.policy_index)
             assert ring is not None, "a ring that has been loaded is never lost"

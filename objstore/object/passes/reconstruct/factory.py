@@ -24,7 +24,6 @@ from objstore.replication.fragments.containers import ContainerChecks
 from objstore.replication.horizon import horizon_tracker
 from objstore.replication.objects.drive_source import BandwidthLimit
 from objstore.replication.objects.ssync_sender import SsyncSender
-from objstore.ring.part_powers import part_powers
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.runtime.disk.device_threads import DeviceThreads
@@ -38,21 +37,22 @@ from objstore.wire.request import OF_A_DAEMON
 def factory(context: DaemonContext[ObjectReconstructorSettings]) -> ObjectReconstructor:
     settings, cluster, devices, clock = context.settings, context.cluster, context.devices, context.clock
     fs, pool = GreenFs(), ConnectionPool()
-    powers = part_powers(cluster.swift_dir, cluster.policies)
+    schemes = {policy.index: policy.erasure for policy in cluster.policies if policy.erasure is not None}
+    # A cluster without erasure coding pays for no further copy of its rings.
+    rings = ObjectRings(cluster.swift_dir, cluster.policies if schemes else ())
     tracker = horizon_tracker(context, "object", settings.reclaim_age, settings.conn_timeout)
     storage = EngineContext(
-        devices, cluster.secrets, clock, fs, settings.reclaim_age, part_power=powers, horizon=tracker.horizon
+        devices, cluster.secrets, clock, fs, settings.reclaim_age, part_power=rings.part_power, horizon=tracker.horizon
     )
     caller = BackendCaller(pool, settings.conn_timeout, settings.node_timeout)
     client = NodeClient(NAME, Timeouts(settings.conn_timeout, settings.http_timeout), pool=pool)
-    schemes = {policy.index: policy.erasure for policy in cluster.policies if policy.erasure is not None}
     transfers = FragmentTransfers(
         schemes,
         engines_for(cluster.policies, storage) if schemes else {},
         cluster.secrets,
         DeviceThreads(settings.threads_per_disk, devices.root),
-        ReplicateCalls(client),
-        FragmentCalls(client, caller, settings.node_timeout),
+        ReplicateCalls(client, rings.part_power),
+        FragmentCalls(client, caller, settings.node_timeout, rings.part_power),
         SsyncSender(caller, settings.node_timeout, settings.http_timeout),
         TimedOutServers(clock),
         BandwidthLimit(settings.kb_per_second, clock, green.sleep) if settings.kb_per_second else None,
@@ -66,8 +66,7 @@ def factory(context: DaemonContext[ObjectReconstructorSettings]) -> ObjectRecons
     return ObjectReconstructor(
         transfers,
         devices,
-        # A cluster without erasure coding pays for no further copy of its rings.
-        ObjectRings(cluster.swift_dir, cluster.policies if schemes else ()),
+        rings,
         LocalServer(local_addresses(context.address[0]), context.address[1]),
         PreparedVersions(
             clock, settings.commit_window, _container_checks(context, pool) if cluster.is_strong else None

@@ -8,7 +8,8 @@ first compares and pushes those in bulk (packed.py), which usually leaves nothin
 everything to all primaries and then removes its own replica (handoff.py).
 
 The source of a moving replica (ring/moves.py) acts as a primary until the ring no longer lists the move. Of an
-erasure-coded policy, the replicator only maintains the engine, and leaves the fragments to the reconstructor.
+erasure-coded policy, the replicator only maintains the engine and follows the partition power (relink.py),
+ and leaves the fragments to the reconstructor.
 
 A crash at any point leaves too many replicas, never too few. Digests decide only what is compared, never what is
 removed. See doc/formats/replication.md.
@@ -17,23 +18,25 @@ removed. See doc/formats/replication.md.
 from __future__ import annotations
 
 import logging
+import os
 import random
 from collections import Counter, deque
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property, partial
+from itertools import product
 from pathlib import Path
 
 from objstore.core.change_tokens import is_same
 from objstore.core.errors import DeviceUnavailable, DomainError
 from objstore.core.policy import Policies
-from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
+from objstore.daemon.pass_ import DEFERRED, FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.object.passes.drive_jobs import (
     ObjectBackfillJob,
     UnavailableDriveJob,
     backfill_jobs,
     groups,
-    is_growing,
+    is_settled,
     out_of_service,
     place,
 )
@@ -41,6 +44,7 @@ from objstore.object.passes.local_rings import LocalServer, ObjectRings
 from objstore.object.passes.replicate.handoff import Handoff
 from objstore.object.passes.replicate.maintenance import MaintenanceJob
 from objstore.object.passes.replicate.packed import BulkReplication, PackedHandoffsJob, PackedPrimariesJob
+from objstore.object.passes.replicate.relink import RelinkJob
 from objstore.object.passes.replicate.timeouts import TimedOutServers
 from objstore.object.passes.replicate.transfer import ObjectTransfers, TransferResult
 from objstore.object.passes.unchanged import ObjectTokenCheckJob, UnchangedPartitions
@@ -102,6 +106,7 @@ ReplicateJob = (
     | ObjectBackfillJob
     | UnavailableDriveJob
     | MaintenanceJob
+    | RelinkJob
 )
 
 
@@ -167,10 +172,11 @@ class ObjectReplicator:
         devices = [device for device in self.devices.names() if scope.has_device(device)]
         left_out = [device for device in self.devices.all_names() if device not in devices]
         yield from out_of_service(self.threads, self.here, scope, rings.values(), among=left_out)
+        yield from self._relink_jobs(scope, devices, rings)
         later: list[ReplicateJob] = []
         for policy in self.policies:
             ring = rings.get(policy.index)
-            if ring is None or policy.erasure is not None or not scope.has_policy(policy.index) or is_growing(ring):
+            if ring is None or policy.erasure is not None or not scope.has_policy(policy.index):
                 continue
             for device in devices:
                 yield from backfill_jobs(self.catching_up.get(policy.index), self.here, device, policy.index, ring)
@@ -180,15 +186,31 @@ class ObjectReplicator:
                             later.append(job)
                         else:
                             yield job
-                    if self.tracker is not None and scope.partitions is None:
+                    is_whole = is_settled(self.engines[policy.index], device, policy.index, ring)
+                    if self.tracker is not None and scope.partitions is None and is_whole:
                         self.tracker.covered.add((policy.directory("objects"), device))
                 except DeviceUnavailable:
                     continue
-                except OSError as error:
+                except (DomainError, OSError) as error:
                     yield UnavailableDriveJob(place(device, policy.index), device, str(error))
         yield from later
         yield from self._maintenance_jobs(scope, devices)
         yield from out_of_service(self.threads, self.here, scope, rings.values(), among=devices)
+
+    def _relink_jobs(
+        self, scope: PassScope, devices: Sequence[str], rings: Mapping[int, Ring]
+    ) -> Iterator[ReplicateJob]:
+        for (policy_index, ring), device in product(rings.items(), devices):
+            if scope.partitions is None and scope.has_policy(policy_index):
+                try:
+                    drive = DriveDirectories(self.devices.path(device))
+                    if self.here.id_of(ring, device) is not None or os.path.isdir(drive.data(policy_index)):
+                        job = RelinkJob(
+                            f"{place(device, policy_index)}: relink", device, policy_index, ring.power_state, drive.path
+                        )
+                        yield from job.unless_quick(self.engines[policy_index], self.fs)
+                except (DomainError, OSError):
+                    continue  # The drive's other jobs report this, or the next pass succeeds.
 
     def _maintenance_jobs(self, scope: PassScope, devices: Sequence[str]) -> Iterator[MaintenanceJob]:
         for policy in self.policies:
@@ -254,6 +276,10 @@ class ObjectReplicator:
         if isinstance(job, UnavailableDriveJob):
             _log.warning("job=%s: not replicated: %s", job.key, job.reason)
             return {FAILURES: 1}
+        if self.rings.is_outdated(job.policy_index):
+            return {DEFERRED: 1}
+        if isinstance(job, RelinkJob):
+            return job.run(self.engines[job.policy_index], self.fs, self.threads, self.clock)
         if isinstance(job, MaintenanceJob):
             return job.run(self.engines[job.policy_index], self.threads, self.clock)
         if isinstance(job, ObjectBackfillJob):

@@ -22,7 +22,6 @@ from objstore.replication.horizon import horizon_tracker
 from objstore.replication.objects.rsync import RsyncPush
 from objstore.replication.objects.ssync_sender import SsyncSender
 from objstore.replication.rsync_module import is_installed
-from objstore.ring.part_powers import part_powers
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.green_fs import GreenFs
 from objstore.runtime.net.interfaces import local_addresses
@@ -36,21 +35,22 @@ _log = logging.getLogger("objstore.object-replicator")
 def factory(surroundings: DaemonContext[ObjectReplicatorSettings]) -> ObjectReplicator:
     settings, cluster, devices = surroundings.settings, surroundings.cluster, surroundings.devices
     fs, tracker = GreenFs(), horizon_tracker(surroundings, "object", settings.reclaim_age, settings.conn_timeout)
+    rings = ObjectRings(cluster.swift_dir, cluster.policies)
     context = EngineContext(
         devices,
         cluster.secrets,
         surroundings.clock,
         fs,
         settings.reclaim_age,
-        part_power=part_powers(cluster.swift_dir, cluster.policies),
+        part_power=rings.part_power,
         horizon=tracker.horizon,
     )
     engines = engines_for(cluster.policies, context)
     threads = DeviceThreads(settings.threads_per_disk, devices.root)
     caller = BackendCaller(ConnectionPool(), settings.conn_timeout, settings.node_timeout)
-    calls = ReplicateCalls(NodeClient("object-replicator", Timeouts(settings.conn_timeout, settings.http_timeout)))
+    client = NodeClient("object-replicator", Timeouts(settings.conn_timeout, settings.http_timeout))
+    calls = ReplicateCalls(client, rings.part_power)
     here = LocalServer(local_addresses(surroundings.address[0]), surroundings.address[1])
-    rings = ObjectRings(cluster.swift_dir, cluster.policies)
     deliverer = ObjectTransfers(
         engines,
         cluster.secrets,

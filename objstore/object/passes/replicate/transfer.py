@@ -16,6 +16,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
+from http import HTTPStatus
 
 from objstore.core.hashing import HashSecrets
 from objstore.peers.failure import NodeFailure, name_of
@@ -223,6 +224,12 @@ class ObjectTransfers:
         otherwise."""
         path = self._partition(device, subject).rsync_directory
         assert self.rsync is not None and path is not None, "only called where rsync is used"
+        # rsync copies whole directories past the server, so both drives must have one and the same partition power.
+        found = self.threads.run(device, self.engines[subject.policy_index].placement, device, subject.policy_index)
+        if found is not None and not found.is_settled:
+            return USE_SSYNC
+        if (failure := self.calls.rehash(node, subject.policy_index, subject.partition, suffixes[:1])) is not None:
+            return USE_SSYNC if failure.status == HTTPStatus.SERVICE_UNAVAILABLE else failure
         is_far = self.region_of_here is not None and node.region != self.region_of_here
         try:
             command = self.rsync.command(node, subject.policy_index, subject.partition, suffixes, is_far=is_far)

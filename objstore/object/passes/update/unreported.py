@@ -49,14 +49,17 @@ class UnreportedRows:
     def run(self) -> int:
         """Stores a row for every object that may lack one, and returns their number.
 
-        Raises OSError or DeviceUnavailable, in which case the markers stay.
+        Raises OSError, DeviceUnavailable or PowerMismatch, in which case the markers stay.
         """
         # One scan serves all markers, because their processes had ended before it began.
         marks = {mark.path: mark.since_ns for mark in intent_markers.abandoned(self.fs, self.layout, self.boot)}
         since_ns = min((each for each in marks.values() if each is not None), default=None)
+        powers = self._powers()
         changed, count = iter(()) if since_ns is None else self._since(since_ns), 0
         while some := list(islice(changed, _SCANNED_AHEAD)):
             count += sum(self._keep(*found) for found in some)
+        if self._powers() != powers:
+            return count  # The scan may have missed partitions, so the next pass repeats it.
         for mark in intent_markers.abandoned(self.fs, self.layout, self.boot):
             if (mark.path, mark.since_ns) in marks.items():
                 self.fs.unlink(mark.path)
@@ -71,6 +74,10 @@ class UnreportedRows:
         """Stores the rows of a sharded container, which are sent one by one to follow its redirects."""
         for row in rows:
             self._defer(policy_index, row, db_state="sharded")
+
+    def _powers(self) -> list[int | None]:
+        placements = (engine.placement(self.device, policy_index) for policy_index, engine in self.engines.items())
+        return [None if found is None else found.power for found in placements]
 
     def _since(self, since_ns: int) -> Iterator[tuple[int, StoredPartition, str]]:
         """Yields the policy index, partition and hash of each object that has changed since the given time."""
