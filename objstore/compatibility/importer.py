@@ -21,7 +21,7 @@ from objstore.compatibility.moved_names import ARGUMENTS, ATTRIBUTES, COMMANDS, 
 _NOW_PACKAGES = frozenset(MODULES) & {new.rpartition(".")[0] for new in MODULES.values()}
 """The old module paths that are packages now, such as objstore.cli.doctor.command. They offer the names of the old
 module."""
-_AMENDED = _NOW_PACKAGES | set(NAMES) | set(ATTRIBUTES) | set(ARGUMENTS) | set(FIELDS)
+_AMENDED = _NOW_PACKAGES | set(NAMES) | set(ATTRIBUTES) | set(ARGUMENTS) | set(FIELDS) | set(NEXT_PART_POWER)
 _COMMAND_SOURCE = """\
 import sys
 from {module} import {function} as main

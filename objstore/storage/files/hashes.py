@@ -192,8 +192,10 @@ class PartitionHashes:
         fd, is_new = self._fs.open_list(f"{self._directory}/{INVALID}")
         try:
             must_sync = False
-            if is_new or not _contains_line(self._fs.rest(fd), line):
-                self._fs.write(fd, line)
+            lines = b"" if is_new else self._fs.rest(fd)
+            if not _contains_line(lines, line):
+                # A power failure may have cut off the last line, which would swallow this one.
+                self._fs.write(fd, line if lines[-1:] in (b"", b"\n") else b"\n" + line)
                 must_sync = os.access(f"{self._directory}/{PICKLE}", os.F_OK)
             if must_sync or unsynced:
                 self._fs.sync_together([*unsynced, fd] if must_sync else unsynced)

@@ -183,7 +183,8 @@ class ObjectPlaces:
         found = self.current()
         if found is None or found.is_settled:
             return directories
-        numbers = {int(name) for name in directories if is_partition(name) and int(name) < 1 << found.power}
+        # The directories of the next power hold only second links.
+        numbers = {int(name) for name in directories if is_partition(name) and int(name) >> found.power != 1}
         for number in [each for each in numbers if each < found.cursor and each not in self._emptied]:
             for power in range(max(found.lowest, number.bit_length()), found.power):
                 numbers.update(overlapping(number, power, found.power))

@@ -10,6 +10,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
+from itertools import islice
 
 from objstore.core.hashing import suffix_of
 from objstore.core.part_power import HASH_BITS, partition_at
@@ -52,12 +53,18 @@ def observed_power(top: str, ring_power: int) -> DrivePower | None:
     position, stride = 0, max(1, len(numbers) // _SAMPLES)
     while position < len(numbers):
         number = numbers[position]
+        hashes = hashes_in(top, number)
         # Partition 0 fits many powers, so only its highest hash tells anything.
-        found = next(hashes_in(top, number), "") if number else max(hashes_in(top, number), default="")
-        fitting = [power for power in range(HASH_BITS + 1) if found and partition_at(found, power) == number]
-        if fitting:
-            powers.add(fitting[0] if number else min(fitting[-1], ring_power))
-        position += stride if number and fitting else 1
+        sample = list(islice(hashes, _SAMPLES)) if number else sorted(hashes)[-1:]
+        for hash_hex in sample:
+            fitting = [
+                power
+                for power in range(ring_power + 2)
+                if power <= HASH_BITS and partition_at(hash_hex, power) == number
+            ]
+            if fitting:
+                powers.add(fitting[0] if number else min(fitting[-1], ring_power))
+        position += stride if number and sample else 1
     if not powers:
         return None
     lowest = min(*powers, ring_power)

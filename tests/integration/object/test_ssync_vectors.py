@@ -291,7 +291,9 @@ def test_what_our_replicator_says_around_rsync_is_as_recorded(operation, tmp_pat
         counts = run_pass(replicator, scope)
         assert not counts.get("failures"), counts
         spoken = [each for each in exchanged(server) if each[0] == "REPLICATE"]
-        assert sorted(spoken, key=str) == sorted(replicate_lines(operation), key=str)
+        # A handoff also sends each request before rsync, to check the peer's partition power.
+        expected = replicate_lines(operation) * (2 if operation == "handoff" else 1)
+        assert sorted(spoken, key=str) == sorted(expected, key=str)
         if operation == "handoff":
             assert not server.directory(server.address("sdb3", 220, "/AUTH_wire/rep/lost")).exists()
             # Removed because each primary confirmed it, not because rsync ended well.

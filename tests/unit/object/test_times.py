@@ -95,5 +95,5 @@ def test_a_replica_whose_sync_state_changes_during_a_read_does_not_count(node, m
     monkeypatch.setattr(DiskEngine, "live", noting(DiskEngine.live))
     assert STALE not in node.call(method, KEPT, {"X-Timestamp": "1795238403.00000"}).headers
     reads.clear()
-    monkeypatch.setattr(SyncStateStore, "has", lambda *_: bool(reads) == is_stale_first)
+    monkeypatch.setattr(SyncStateStore, "covers", lambda *_: bool(reads) == is_stale_first)
     assert node.call(method, CHANGED, {"X-Timestamp": "1795238403.00000"}).headers[STALE] == "no"

@@ -110,7 +110,7 @@ def test_a_long_upload_ends_in_a_native_thread(tmp_path):
             engine, DeviceThreads(1), clock, make_address(), PAGE, block_bytes=PAGE, timeout_s=9, counts_md5=True
         ) as intake:
             intake.copy(io.BytesIO(bytes(PAGE)))
-            intake.commit(ts(second), {}, None, False)
+            intake.commit(ts(second), {}, False)
     own = threading.get_ident()
     assert [thread == own for thread in engine.threads] == [False, False]
 

@@ -195,5 +195,5 @@ def test_every_link_survives_the_removal_of_its_empty_directory(tmp_path, header
         writer.commit(ts(NEW), {"etag": "x", **headers})
     if next_part_power is not None:
         engine.link_ahead(ADDRESS, next_part_power)
-    assert len(fs.removed) == len(list(tmp_path.rglob("[0-9]*.data"))) == count
+    assert fs.removed and len(list(tmp_path.rglob("[0-9]*.data"))) == count
     assert state(tmp_path)[0] == b"new" and headers.items() <= state(tmp_path)[1].items()

@@ -16,7 +16,6 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from http import HTTPStatus
 
 from objstore.core.hashing import HashSecrets
 from objstore.peers.failure import NodeFailure, name_of
@@ -120,7 +119,10 @@ class ObjectTransfers:
         lacking = [replica for replica in batch if replica.hash_hex not in first.in_sync]
         if first.failure is not None or not lacking:
             return _delivered(counts, first.in_sync, first.failure)
-        if uses_rsync:
+        # rsync bypasses the server, so a request must first show that the peer has the same partition power.
+        if uses_rsync and not self.calls.rehash(
+            node, subject.policy_index, subject.partition, [lacking[0].hash_hex[-3:]]
+        ):
             pushed = self._rsync_files(node, device, subject, self._by_form(device, subject, lacking)[1], counts)
             if pushed is not None and pushed is not USE_SSYNC:
                 return TransferResult(counts, first.in_sync, pushed)
@@ -224,12 +226,9 @@ class ObjectTransfers:
         otherwise."""
         path = self._partition(device, subject).rsync_directory
         assert self.rsync is not None and path is not None, "only called where rsync is used"
-        # rsync copies whole directories past the server, so both drives must have one and the same partition power.
         found = self.threads.run(device, self.engines[subject.policy_index].placement, device, subject.policy_index)
         if found is not None and not found.is_settled:
-            return USE_SSYNC
-        if (failure := self.calls.rehash(node, subject.policy_index, subject.partition, suffixes[:1])) is not None:
-            return USE_SSYNC if failure.status == HTTPStatus.SERVICE_UNAVAILABLE else failure
+            return USE_SSYNC  # rsync copies whole directories, which may hold objects of other partitions now.
         is_far = self.region_of_here is not None and node.region != self.region_of_here
         try:
             command = self.rsync.command(node, subject.policy_index, subject.partition, suffixes, is_far=is_far)

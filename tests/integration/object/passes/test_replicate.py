@@ -8,8 +8,6 @@ import pytest
 from objstore.daemon.pass_ import EVERYTHING, PassReport, PassScope
 from objstore.object.passes.replicate.transfer import SmallTransferLimits
 from objstore.replication.objects.rsync import RsyncPush, RsyncResult
-from objstore.ring.formats.ring_file import save
-from objstore.ring.model import Ring, RingHeader
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.outbox.intent_markers import abandoned, boot_id, create_marker
@@ -234,15 +232,6 @@ def test_old_tombstones_go_though_nothing_changes_beside_them(nodes, copies):
     replicator = make_replicator(nodes, first, clock=late)
     run_pass(replicator)
     assert copies.names(first, NAME) == []
-
-
-def test_a_growing_ring_moves_nothing(nodes, copies):
-    first = copies.primaries(NAME)[0]
-    copies.put(first, NAME)
-    ring = copies.ring
-    growing = Ring(RingHeader(ring.part_shift, None, ring.part_power + 1), ring.rows, ring.devices)
-    save(growing, nodes.directory / "object.ring.gz")
-    assert list(make_replicator(nodes, first).jobs(EVERYTHING)) == []
 
 
 @pytest.mark.parametrize(

@@ -261,16 +261,16 @@ class TestResuming:
         return root / "sda" / "objects" / f"auditor_status_{mode}.json"
 
     def test_an_audit_that_was_stopped_goes_on_with_what_is_left(self, tmp_path, clock, engine):
-        for partition in ("1", "2", "3"):
+        for partition in ("2", "3", "4"):
             put(engine, make_address(partition=partition))
         auditor = make_auditor(tmp_path, clock, zero_byte_files_per_second="0")
         jobs = auditor.jobs(EVERYTHING)
         auditor.run(next(jobs))
         clock.advance(61)
         auditor.run(next(jobs))
-        assert json.loads(self.state(tmp_path).read_text()) == {"partitions": ["3"]}
+        assert json.loads(self.state(tmp_path).read_text()) == {"partitions": ["4"]}
         again = make_auditor(tmp_path, clock, zero_byte_files_per_second="0")
-        assert [job.partition for job in again.jobs(EVERYTHING)] == ["3"]
+        assert [job.partition for job in again.jobs(EVERYTHING)] == ["4"]
 
     def test_the_state_is_emptied_at_the_end_and_the_next_pass_begins_anew(self, tmp_path, clock, engine):
         put(engine, make_address())

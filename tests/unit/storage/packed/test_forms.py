@@ -64,11 +64,11 @@ def test_a_new_version_removes_the_old_one_of_the_other_form(engine, tmp_path):
     assert counts == [(1, 0), (0, 1), (1, 0), (0, 1), (1, 0)]
 
 
-@pytest.mark.parametrize(("power", "partition"), [(None, "0"), (0, "5")], ids=["no ring", "another partition"])
-def test_an_object_that_the_ring_does_not_place_becomes_a_file(start, tmp_path, power, partition):
+@pytest.mark.parametrize(("power", "expected"), [(None, (1, ["5"])), (0, (0, ["0"]))], ids=["no ring", "a ring"])
+def test_the_partition_of_an_address_counts_only_without_a_ring(start, tmp_path, power, expected):
     engine = start(power=power)
-    put(engine, make_address(partition=partition))
-    assert (len(files(tmp_path)), engine.partitions("sda", 0)) == (1, [partition])
+    put(engine, make_address(partition="5"))
+    assert (len(files(tmp_path)), engine.partitions("sda", 0)) == expected
 
 
 def test_the_partition_power_can_grow_without_touching_the_log(engine, start):
