@@ -44,6 +44,7 @@ def conversion_pass(
 
     A partition that fails is left to the next pass. Raises DomainError or OSError if the whole drive fails.
     """
+    power = _power(engine, device, policy_index)
     numbers = sorted(int(name) for name in engine.partitions(device, policy_index) if is_partition(name))
     left = [number for number in numbers if number >= progress.next_partition]
     is_whole, moved_before, problem = not progress.next_partition, progress.moved, ""
@@ -62,5 +63,12 @@ def conversion_pass(
         yield progress
     while engine.maintain(device, policy_index):
         yield progress
+    # The pass may have missed partitions if their power has risen meanwhile.
+    is_whole = is_whole and _power(engine, device, policy_index) == power
     is_finished = is_whole and progress.moved == moved_before and not problem
     yield replace(progress, passes=progress.passes + 1, next_partition=0, is_finished=is_finished, problem=problem)
+
+
+def _power(engine: Engine, device: str, policy_index: int) -> int | None:
+    found = engine.placement(device, policy_index)
+    return None if found is None else found.power

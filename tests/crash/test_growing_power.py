@@ -73,8 +73,14 @@ def address_at_1(at):
     return at._replace(partition=str(int(at.partition) >> 1))
 
 
-@pytest.mark.parametrize("name", operations("files"))
-@pytest.mark.parametrize("kind", ["files", pytest.param("packed", marks=pytest.mark.long)])
+@pytest.mark.parametrize(
+    ("kind", "name"),
+    [
+        pytest.param(kind, name, marks=() if (kind, name) == ("files", "sweep of an old link") else pytest.mark.long)
+        for kind in ("files", "packed")
+        for name in operations(kind)
+    ],
+)
 def test_a_power_cut_leaves_the_old_or_the_new_objects(tmp_path, monkeypatch, kind, name):
     lower_threshold(monkeypatch)
     monkeypatch.setattr(power_cuts, "EFFECTS_AT_MOST", 120)

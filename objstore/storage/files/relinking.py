@@ -20,7 +20,9 @@ from objstore.storage.drive_power import DrivePower
 from objstore.storage.files.cleanup import clean
 from objstore.storage.files.hashes import PICKLE, PartitionHashes
 from objstore.storage.files.replica import removal_order
+from objstore.storage.fragments import is_committed
 from objstore.storage.reclaim import CleaningRules
+from objstore.storage.resolve import resolve
 
 _SAMPLES = 32
 
@@ -83,7 +85,7 @@ def move(fs: Fs, top: str, source: int, targets: Mapping[str, int], is_wanted: C
         for hash_hex, target in present.items():
             old, new = directory_of(top, source, hash_hex), directory_of(top, target, hash_hex)
             if os.path.lexists(new):
-                _link_files(fs, old, new)
+                _link_files(fs, old, new, file_names(old))
                 for name in dict.fromkeys((*removal_order(file_names(old)), *file_names(old))):
                     fs.unlink(f"{old}/{name}")
                 fs.remove_directory(old)
@@ -97,13 +99,19 @@ def move(fs: Fs, top: str, source: int, targets: Mapping[str, int], is_wanted: C
 
 
 def link(fs: Fs, top: str, source: int, hash_hex: str, target: int, rules: CleaningRules) -> None:
-    """Durably gives the files of a hash directory second links, as Swift does before an increase."""
+    """Durably gives the files of a hash directory second links, as Swift does before an increase.
+
+    A prepared fragment gets none, because no tombstone would supersede it after its version is discarded.
+    """
     old, new = directory_of(top, source, hash_hex), directory_of(top, target, hash_hex)
     if source != target and os.path.isdir(old):
         with _changing(fs, top, source, {hash_hex: target}) as present:
             if present:
                 fs.make_directories(new)
-                _link_files(fs, old, new)
+                names = file_names(old)
+                live = resolve(names)
+                prepared = {file.name for file in live.fragments if not is_committed(live, file.timestamp)}
+                _link_files(fs, old, new, [name for name in names if name not in prepared])
                 clean(fs, new, rules)
 
 
@@ -141,8 +149,8 @@ def _invalidate(fs: Fs, partition: str, hashes: Iterable[str]) -> None:
         PartitionHashes(fs, partition).list_changed(suffix)
 
 
-def _link_files(fs: Fs, source: str, target: str) -> None:
-    for name in file_names(source):  # Overflow files sort before their owners.
+def _link_files(fs: Fs, source: str, target: str, names: Iterable[str]) -> None:
+    for name in sorted(names):  # Overflow files sort before their owners.
         with suppress(FileNotFoundError, FileExistsError):
             fs.link_name(f"{source}/{name}", f"{target}/{name}")
     fs.sync_directory(target)

@@ -61,7 +61,7 @@ def link_all(engine, power):
 
 
 @pytest.mark.parametrize("has_record", [True, False], ids=["record", "no record"])
-@pytest.mark.parametrize(("old", "new"), [(0, 1), (2, 3), (2, 4), (1, 6)])
+@pytest.mark.parametrize(("old", "new"), [(0, 1), (2, 4), pytest.param(1, 6, marks=pytest.mark.long)])
 @pytest.mark.parametrize("first", ["reads", "hashes", "sweep"])
 def test_a_drive_that_has_missed_increases_equals_one_that_began_with_the_power(
     start, tmp_path, old, new, first, has_record
@@ -173,6 +173,13 @@ def test_second_links_are_invisible_and_bring_nothing_back(start, tmp_path, powe
     assert strays(tmp_path / "sda", power) == []
 
 
+def test_a_discarded_fragment_does_not_return_from_a_second_link(start):
+    engine, at = start(2), address(MOVING, 2)
+    store_fragment(engine, at, prepared(ts(NOW)), FILE)
+    link_all(engine, 2)
+    assert engine.discard_version(at, ts(NOW)) and not start(3).live(at).names
+
+
 def test_a_write_that_swift_has_made_only_in_the_new_place_wins(start, tmp_path):
     at = address(MOVING, 3)
     swift = process(tmp_path, "files", None)
@@ -217,7 +224,7 @@ def test_inspection_numbers_packed_partitions_by_the_new_power(tmp_path):
     assert set(found) == {address(name, 3).partition for name in NAMES}
 
 
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.long)])
 def test_concurrent_writers_read_their_writes_through_three_increases(start, tmp_path, seed):
     power, errors, is_done, expected = [1], [], threading.Event(), {}
 

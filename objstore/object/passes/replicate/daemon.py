@@ -209,8 +209,9 @@ class ObjectReplicator:
                             f"{place(device, policy_index)}: relink", device, policy_index, ring.power_state, drive.path
                         )
                         yield from job.unless_quick(self.engines[policy_index], self.fs)
-                except (DomainError, OSError):
-                    continue  # The drive's other jobs report this, or the next pass succeeds.
+                except (DomainError, OSError) as error:
+                    if ring.next_part_power is not None:  # Otherwise nothing waits for the drive's report.
+                        yield UnavailableDriveJob(f"{place(device, policy_index)}: relink", device, str(error))
 
     def _maintenance_jobs(self, scope: PassScope, devices: Sequence[str]) -> Iterator[MaintenanceJob]:
         for policy in self.policies:

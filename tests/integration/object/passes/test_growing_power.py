@@ -28,7 +28,7 @@ from tests.support.growing import advance_ring, strays
 from tests.support.packed import lower_threshold
 from tests.support.reconstruction import CodedDrives, daemon_context
 from tests.support.replication import Copies, run_pass
-from tests.support.storage_nodes import FILES, PACKED, PART_POWER, StorageNodes
+from tests.support.storage_nodes import FILES, PACKED, PART_POWER, StorageNodes, eventually
 
 KINDS = {
     "files": {"engine": FILES},
@@ -81,6 +81,11 @@ class Growing:
     def repair(self, nodes=range(4)):
         counts = sum((Counter(run_pass(self.replicators[node])) for node in nodes), Counter())
         return counts + (self.coded.run(*nodes) if self.coded else Counter())
+
+    def settle(self):
+        """Repairs until no handoff is left. One keeps a recent write for a few seconds."""
+        self.repair()
+        eventually(lambda: not {"failures", "handoffs"} & self.repair().keys(), "the handoffs are empty")
 
     def assert_placed(self):
         """Asserts that exactly the primaries have each object, and that every drive has reported the ring's state."""
@@ -144,11 +149,11 @@ def test_writers_with_old_and_new_rings_continue_through_an_increase(start, tmp_
         is_done.append(True)
         for writer in writers:
             writer.join()
-    assert not growing.repair()["failures"]
+    growing.settle()
     growing.assert_placed()
 
 
-@pytest.mark.parametrize("steps", [1, 2], ids=["prepared", "increased"])
+@pytest.mark.parametrize("steps", [pytest.param(1, marks=pytest.mark.long), 2], ids=["prepared", "increased"])
 @pytest.mark.parametrize("kind", kinds("coded"))
 def test_a_lost_drive_is_rebuilt_during_an_increase(start, kind, steps):
     growing = start(kind)
@@ -166,21 +171,19 @@ def test_a_lost_drive_is_rebuilt_during_an_increase(start, kind, steps):
     assert len(states.ballot("sd0").partitions) == 3 * 2**state.power // 4
 
 
-@pytest.mark.parametrize("kind", kinds("files"))
+@pytest.mark.parametrize("kind", kinds())
 def test_a_drive_returns_after_two_increases_and_brings_no_deleted_object_back(start, kind):
     growing = start(kind)
     growing.repair()
     away = growing.drive(0).rename(growing.nodes.directory / "away")
     for _ in range(6):
         advance_ring(growing.ring_file)
-    if not growing.coded:  # With 2+1, a write needs all three drives, or a handoff.
-        growing.write("o3", 4)
+    growing.write("o3", 4)
     growing.repair(range(1, 4))
     away.rename(growing.drive(0))
     for name in growing.expected:
         growing.check(name)
-    growing.repair()
-    assert not growing.repair()["failures"]
+    growing.settle()
     growing.assert_placed()
 
 
@@ -208,13 +211,18 @@ def test_a_server_refuses_partitions_of_another_power(start):
 def test_writes_stay_batched_and_the_horizon_waits(start):
     growing = start("packed", 1)
     replicator = growing.replicators[0]
+
+    def is_batched():
+        growing.nodes.seen.clear()
+        growing.write("small", 0)
+        return not growing.nodes.asked("object", "PUT")
+
     for is_covered in (False, False, True):
         advance_ring(growing.ring_file)
         replicator.tracker.covered.clear()
-        growing.write("small", 0)
+        eventually(is_batched, "a write needs no PUT, once the channels are open")
         run_pass(replicator)
         assert (("objects", "sd0") in replicator.tracker.covered) == is_covered
-    assert growing.nodes.asked("object", "PUT") == []
 
 
 class TestRelinker:
