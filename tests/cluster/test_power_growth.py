@@ -70,7 +70,8 @@ def test_one_machine_is_killed_in_every_state_while_a_node_stays_down(tmp_path, 
             check_all(client, cluster)
         assert "steps:" not in done(cluster, "ring", "status")
 
-        (tmp_path / "absent").rename(absent)
+        with cluster.killed("n4"):
+            (tmp_path / "absent").rename(absent)
         with client.running([cluster]):
             until(lambda: not misplaced_databases(absent), "the drive has caught up", GROWTH_S, 1)
             wait_until_settled([cluster], GROWTH_S)
