@@ -12,6 +12,7 @@ from objstore.runtime import green
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
 from objstore.storage.memory.engine import MemoryEngine
+from objstore.wire.consistency.promise import WriteOrder
 from tests.support.clock import SimClock
 from tests.support.objects import make_address, ts
 
@@ -110,7 +111,7 @@ def test_a_long_upload_ends_in_a_native_thread(tmp_path):
             engine, DeviceThreads(1), clock, make_address(), PAGE, block_bytes=PAGE, timeout_s=9, counts_md5=True
         ) as intake:
             intake.copy(io.BytesIO(bytes(PAGE)))
-            intake.commit(ts(second), {}, False)
+            intake.commit(ts(second), {}, WriteOrder.BY_DATE)
     own = threading.get_ident()
     assert [thread == own for thread in engine.threads] == [False, False]
 
