@@ -102,6 +102,7 @@ def test_a_new_coordinator_finishes_the_growth_and_the_old_one_recovers_from_its
         wait_until_settled(peers, GROWTH_S)
         first.stop()
         shutil.rmtree(first.directory.root)
+        first.directory.root.mkdir()
         first.start()
         assert states(first) == {STATES[-1]} and not misplaced_databases(drive)
         wait_until_settled(peers, GROWTH_S)
