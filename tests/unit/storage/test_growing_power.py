@@ -117,6 +117,22 @@ def test_an_upload_that_spans_an_increase_is_checked_and_stored_in_the_new_place
     assert read(start(3), at) == FILE and strays(tmp_path / "sda", 3) == []
 
 
+def test_a_file_that_moves_between_its_link_and_its_sync_is_synced_in_the_new_place(start, tmp_path):
+    at, synced = address(MOVING, 2), []
+
+    class Overtaken(Fs):
+        def sync_directories(self, paths):
+            if not synced and len(list(tmp_path.rglob("*.data"))) == 2:
+                synced.append(sweep(start(3), 3))
+            super().sync_directories(paths)
+            synced.extend(paths if synced else ())
+
+    put(start(2), at, FILE + b"old", NOW)
+    put(start(2, Overtaken()), at, FILE, NOW + 1)
+    (file,) = tmp_path.rglob("*.data")
+    assert str(file.parent) in synced and read(start(3), at) == FILE and strays(tmp_path / "sda", 3) == []
+
+
 def test_a_promise_outlasts_the_move_of_its_object(start):
     behind, ahead, at = start(2), start(3), address(MOVING, 2)
     put(behind, at, FILE, NOW)
