@@ -78,7 +78,11 @@ class RowReply(NamedTuple):
     start: The cursor that it has used, which is 0 if the reader's does not fit the database.
     through: The reader's next cursor.
     is_complete: No row that the replica had acknowledged at now_s follows `through`.
-    shards: The shards of a sharded container, as account/container.
+    shards: The shards that have the rows of a sharded container, as account/container. A query for one name
+    gets only those that cover it.
+    destinations: The shards that are being filled, and are not followed yet.
+    origins: The ids of the replicas from which a shard was copied. The reader keeps their cursors, because the rows
+    that it has passed there are left out here. A query for names returns such rows with the ROWID 0.
     """
 
     id: str = ""
@@ -90,6 +94,8 @@ class RowReply(NamedTuple):
     row_count: int = 0
     size_bytes: int = 0
     shards: Sequence[str] = ()
+    destinations: Sequence[str] = ()
+    origins: Sequence[str] = ()
 
     def encode(self) -> bytes:
         return json.dumps(self._asdict(), separators=(",", ":")).encode()
@@ -98,7 +104,7 @@ class RowReply(NamedTuple):
     def decode(cls, body: bytes) -> RowReply:
         """Raises ValueError."""
         try:
-            sent = json.loads(body)
+            sent = {"destinations": (), "origins": (), **json.loads(body)}
             return cls(*(sent[name] for name in cls._fields))._replace(rows=[FeedRow(*row) for row in sent["rows"]])
         except (TypeError, KeyError) as error:
             raise ValueError(f"not a response to {FEED}: {error}") from None

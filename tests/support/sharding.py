@@ -41,7 +41,7 @@ class Sharding:
         return [self.databases.broker(position, names=tuple(path.split("/"))) for position in replicas]
 
     def rows(self, path, replica=0):
-        return self.brokers(path)[replica].rows(Selection(10_000, allow_reserved=True), 0)
+        return self.brokers(path)[replica].rows(Selection(10_000, allow_reserved=True), None)
 
     def enable(self, replicas=ALL):
         """Reaches the state after swift-manage-shard-ranges has found the ranges."""

@@ -14,7 +14,7 @@ from objstore.core.http import metadata_headers
 from objstore.core.timestamp import Timestamp, http_date
 from objstore.db import metadata as meta
 from objstore.db.container.broker import SHARDED, SHARDING, UNSHARDED, ContainerStat, ContainerState
-from objstore.db.container.moved import move_in
+from objstore.db.container.moved import spans_policies
 from objstore.dbserver.server import digest_headers
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.listing import media_type_of, selection_of
@@ -66,8 +66,8 @@ def get(service: ContainerService, request: Request) -> Response:
             add_live_headers(headers, state)
         if shard_range.requests_ranges(request.header, state.sharding in (SHARDING, SHARDED)):
             return shard_ranges(request, broker, state, selection, headers)
-        if policy_index is None and move_in(info.metadata) is None:
-            policy_index = info.storage_policy_index
+        stated = info.storage_policy_index if policy_index is None else policy_index
+        policy_index = None if spans_policies(info.account, info.metadata) else stated
         if shard_range.wants_rows(request.header):
             return remaining_rows(broker, selection, policy_index, headers)
         body = broker.listing(selection, policy_index)
@@ -77,7 +77,7 @@ def get(service: ContainerService, request: Request) -> Response:
         assert path.container is not None
         body = _body(media_type, path.container, json.loads(body))
     headers[RECORD_TYPE] = "object"
-    headers[RECORD_POLICY] = str(info.storage_policy_index if policy_index is None else policy_index)
+    headers[RECORD_POLICY] = str(stated)
     headers["content-type"] = f"{media_type}; charset=utf-8"
     return Response(HTTPStatus.OK if body else HTTPStatus.NO_CONTENT, headers, body)
 

@@ -20,7 +20,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.db import listing_row
 from objstore.db import metadata as meta
 from objstore.db.container import acknowledged, schema, shards, sync_links
-from objstore.db.container.moved import move_in
+from objstore.db.container.moved import move_in, spans_policies
 from objstore.db.database import Database, MissingStat
 from objstore.db.kind import DatabaseKind
 from objstore.db.location import CONTAINERS, epoch_of
@@ -116,7 +116,7 @@ class ContainerState:
 
     sharding: UNSHARDED, SHARDING, SHARDED or COLLAPSED.
     layout: The result of shards.layout().
-    policies: The counts of each policy while the container is being moved to another one, and otherwise None.
+    policies: The counts of each policy in a shard, and in a container that is being moved. Otherwise it is None.
     """
 
     info: ContainerStat
@@ -291,11 +291,6 @@ class ContainerBroker:
                 if before.delete_timestamp >= timestamp.internal:
                     return PutResult(before, False, is_stale=True)
                 index = default_index if policy_index is None else policy_index
-                if shards.layout(connection):
-                    # Its shards outlive the deletion, and they keep the policy that they were created with.
-                    index = before.storage_policy_index
-                    if policy_index not in (None, index):
-                        return PutResult(before, False, is_mismatch=True)
                 set_policy(connection, before, index, timestamp.internal)
                 connection.execute("UPDATE container_info SET status_changed_at = ?", (timestamp.internal,))
             elif policy_index is not None and policy_index != before.storage_policy_index:
@@ -493,7 +488,7 @@ def read_info(connection: sqlite3.Connection) -> ContainerStat:
     if row is None:
         raise MissingStat
     info = ContainerStat._make(row)
-    if move_in(info.metadata) is None:
+    if not spans_policies(info.account, info.metadata):
         return info
     object_count, bytes_used = connection.execute(_ALL_POLICIES).fetchone()
     return info._replace(object_count=object_count, bytes_used=bytes_used)
@@ -532,7 +527,8 @@ def _read_state(connection: sqlite3.Connection, epoch: str | None) -> ContainerS
     own = None if epoch is None else shards.own_range(connection)
     if own is None or own.epoch != epoch:
         move = move_in(info.metadata)
-        return ContainerState(info, UNSHARDED, layout, read_policies(connection) if move and move.is_running else None)
+        has_policies = move.is_running if move else spans_policies(info.account, info.metadata)
+        return ContainerState(info, UNSHARDED, layout, read_policies(connection) if has_policies else None)
     if not shards.read_ranges(connection):
         return ContainerState(info, COLLAPSED)
     object_count, bytes_used = shards.usage(connection)

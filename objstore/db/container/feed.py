@@ -1,18 +1,16 @@
-"""The queries behind FEED (wire/row_feed.py), and the rows of deletions that its readers still need."""
+"""The queries behind FEED (wire/row_feed.py)."""
 
 from __future__ import annotations
 
-import json
 import sqlite3
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from objstore.core.names import RESERVED, VERSIONS_PREFIX, quoted
-from objstore.db import metadata as meta
 from objstore.db.container import shards
 from objstore.db.container.broker import read_info
+from objstore.db.container.origins import read_origins
 from objstore.db.sync_points import max_row
 from objstore.wire.row_feed import (
-    KEEP_DELETIONS,
     LARGE_BYTES,
     FeedRow,
     RowQuery,
@@ -21,11 +19,11 @@ from objstore.wire.row_feed import (
     lane_of,
     row_id_of,
 )
+from objstore.wire.shard_range import IN_USE, ShardState
 
 SCANNED_MAX = 20_000
 """The most rows that one query reads. A greater count is extrapolated."""
 PAGE_BYTES_MAX = 8 * LARGE_BYTES
-_NO_ROW = (1 << 63) - 1
 _COLUMNS = "ROWID, name, created_at, deleted, listed_size(content_type, size), content_type"
 _LINK = f"; symlink_target={quoted(VERSIONS_PREFIX)}"
 
@@ -33,26 +31,32 @@ _LINK = f"; symlink_target={quoted(VERSIONS_PREFIX)}"
 def read_feed(connection: sqlite3.Connection, query: RowQuery) -> RowReply:
     replica_id, last = read_info(connection).id, max_row(connection, "object")
     start = _checked(connection, query.cursors.get(replica_id, 0), last)
-    ranges = [each.name for each in shards.read_ranges(connection)]
-    reply = RowReply(replica_id, start=start, through=start, shards=ranges)
+    ranges, origins = shards.read_ranges(connection), read_origins(connection)
+    if len(query.names) == 1:
+        ranges = [each for each in ranges if each.covers(query.names[0])]
+    passed = [
+        range(each.base + 1, each.base + min(row_id_of(query.cursors.get(each.id, 0)), each.last) + 1)
+        for each in origins
+    ]
+    start = _beyond(connection, start, passed)
+    reply = RowReply(
+        replica_id,
+        start=start,
+        through=start,
+        shards=[each.name for each in ranges if each.state in IN_USE],
+        destinations=[each.name for each in ranges if each.state == ShardState.FOUND],
+        origins=[each.id for each in origins],
+    )
     if query.names:
         select = f"SELECT {_COLUMNS} FROM object WHERE deleted IN (0, 1) AND name = ?"
-        return reply._replace(
-            rows=[FeedRow(*row) for name in query.names for row in connection.execute(select, (name,))]
-        )
+        rows = (FeedRow(*row) for name in query.names for row in connection.execute(select, (name,)))
+        return reply._replace(rows=[row._replace(row_id=0) if _is_in(row, passed) else row for row in rows])
     if query.is_count:
-        return _count(connection, query, reply, last)
+        return _count(_rows_after(connection, start, query.lanes, passed), reply, last)
     if query.limit > 0:
-        return _page(connection, query, reply)
+        return _page(_rows_after(connection, start, query.lanes, passed), query.limit, reply)
     newest = connection.execute("SELECT ROWID, name, created_at FROM object ORDER BY ROWID DESC LIMIT 1").fetchone()
     return reply._replace(through=cursor_at(*newest) if newest else 0)
-
-
-def reclaimable_through(connection: sqlite3.Connection) -> int:
-    """Returns the highest ROWID that all readers have passed."""
-    info = read_info(connection)
-    kept = [text for name, text in meta.live(meta.parse(info.metadata)) if name.lower().startswith(KEEP_DELETIONS)]
-    return min((row_id_of(json.loads(text).get(info.id, 0)) for text in kept), default=_NO_ROW)
 
 
 def _checked(connection: sqlite3.Connection, cursor: int, last: int) -> int:
@@ -63,22 +67,37 @@ def _checked(connection: sqlite3.Connection, cursor: int, last: int) -> int:
     return cursor if all(cursor_at(*found) == cursor for found in row) else 0
 
 
-def _page(connection: sqlite3.Connection, query: RowQuery, reply: RowReply) -> RowReply:
+def _beyond(connection: sqlite3.Connection, cursor: int, passed: Sequence[range]) -> int:
+    """Advances a cursor over the following rows that the reader has passed in their origins."""
+    select = "SELECT ROWID, name, created_at FROM object WHERE ROWID > ? AND ROWID < ? ORDER BY ROWID {} LIMIT 1"
+    for span in passed:
+        bounds = row_id_of(cursor), span.stop
+        first = connection.execute(select.format("ASC"), bounds).fetchone()
+        if first is not None and first[0] in span:
+            cursor = cursor_at(*connection.execute(select.format("DESC"), bounds).fetchone())
+    return cursor
+
+
+def _is_in(row: FeedRow, spans: Sequence[range]) -> bool:
+    return any(row.row_id in span for span in spans)
+
+
+def _page(following: Iterable[tuple[FeedRow, bool]], limit: int, reply: RowReply) -> RowReply:
     rows: list[FeedRow] = []
     row, size_bytes, is_complete = None, 0, True
-    for scanned, (row, is_wanted) in enumerate(_rows_after(connection, reply.start, query.lanes), 1):
+    for scanned, (row, is_wanted) in enumerate(following, 1):
         if is_wanted:
             rows.append(row)
             size_bytes += min(row.size_bytes, LARGE_BYTES)
-        if len(rows) >= query.limit or size_bytes >= PAGE_BYTES_MAX or scanned == SCANNED_MAX:
+        if len(rows) >= limit or size_bytes >= PAGE_BYTES_MAX or scanned == SCANNED_MAX:
             is_complete = False
             break
     through = reply.start if row is None else cursor_at(row.row_id, row.name, row.created_at)
     return reply._replace(rows=rows, through=through, is_complete=is_complete)
 
 
-def _count(connection: sqlite3.Connection, query: RowQuery, reply: RowReply, last: int) -> RowReply:
-    scanned = list(_rows_after(connection, reply.start, query.lanes))
+def _count(following: Iterable[tuple[FeedRow, bool]], reply: RowReply, last: int) -> RowReply:
+    scanned = list(following)
     sizes, first = [row.size_bytes for row, is_wanted in scanned if is_wanted], row_id_of(reply.start)
     if len(scanned) < SCANNED_MAX:
         return reply._replace(row_count=len(sizes), size_bytes=sum(sizes))
@@ -86,14 +105,16 @@ def _count(connection: sqlite3.Connection, query: RowQuery, reply: RowReply, las
     return reply._replace(row_count=int(factor * len(sizes)), size_bytes=int(factor * sum(sizes)), is_complete=False)
 
 
-def _rows_after(connection: sqlite3.Connection, cursor: int, lanes: int) -> Iterator[tuple[FeedRow, bool]]:
-    """Yields each row, and whether it is in one of the lanes and is no link to a version."""
+def _rows_after(
+    connection: sqlite3.Connection, cursor: int, lanes: int, passed: Sequence[range]
+) -> Iterator[tuple[FeedRow, bool]]:
+    """Yields each row, and whether it is in one of the lanes, is no link to a version, and has not been passed."""
     select = f"SELECT {_COLUMNS}, instr(etag, ?) FROM object WHERE ROWID > ? ORDER BY ROWID LIMIT ?"
     found = connection.execute(select, (_LINK, row_id_of(cursor), SCANNED_MAX))
     try:
         for *fields, is_link in found:
             row = FeedRow(*fields)
             key = row.name[1:].rpartition(RESERVED)[0] if row.name.startswith(RESERVED) else row.name
-            yield row, not is_link and bool(lanes >> lane_of(key) & 1)
+            yield row, not is_link and bool(lanes >> lane_of(key) & 1) and not (passed and _is_in(row, passed))
     finally:
         found.close()

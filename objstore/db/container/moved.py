@@ -3,6 +3,8 @@
 Such a database has one row for each name. A row's policy index only states where the object is stored, so listings and
 counts cover all policies. The container's own policy follows the record of the move (core/bucket_move.py), and not the
 rule for replicas that were created with different policies. See doc/formats/databases.md.
+
+A shard has no policy of its own and no record, so it always treats its rows in this way.
 """
 
 from __future__ import annotations
@@ -10,6 +12,7 @@ from __future__ import annotations
 import sqlite3
 
 from objstore.core.bucket_move import MOVE_HEADER, BucketMove, parse_move
+from objstore.core.names import SHARDS_PREFIX
 from objstore.db import metadata as meta
 
 
@@ -20,6 +23,11 @@ def move_in(metadata_text: str | None) -> BucketMove | None:
     return parse_move(meta.parse(metadata_text).get(MOVE_HEADER, [""])[0])
 
 
-def read_move(connection: sqlite3.Connection) -> BucketMove | None:
-    row = connection.execute("SELECT metadata FROM container_info").fetchone()
-    return None if row is None else move_in(row[0])
+def spans_policies(account: str, metadata_text: str | None) -> bool:
+    """Returns whether a database has one row for each name, whatever the policy of its object."""
+    return account.startswith(SHARDS_PREFIX) or move_in(metadata_text) is not None
+
+
+def read_spans_policies(connection: sqlite3.Connection) -> bool:
+    row = connection.execute("SELECT account, metadata FROM container_info").fetchone()
+    return row is not None and spans_policies(*row)

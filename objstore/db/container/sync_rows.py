@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from objstore.db import metadata as meta
 from objstore.db.container.broker import ContainerStat, read_info
-from objstore.db.container.moved import read_move
+from objstore.db.container.moved import read_spans_policies
 
 SYNC_TO = "x-container-sync-to"
 SYNC_KEY = "x-container-sync-key"
@@ -69,13 +69,13 @@ def rows_after(connection: sqlite3.Connection, after: int, through: int | None, 
     """Returns up to `limit` rows of the container's policy with after < ROWID <= through. None means no upper bound.
 
     Rows of other policies are left to the reconciler. An object that it moves gets a new row. In a container that
-    has been moved to another policy, all rows count (moved.py).
+    has been moved to another policy, and in a shard, all rows count (moved.py).
     """
     found = connection.execute(
         "SELECT ROWID, name, created_at, deleted, instr(content_type, 'swift_bytes=') FROM object "
         "WHERE ROWID > ? AND ROWID <= ? "
         "AND (? OR storage_policy_index = (SELECT storage_policy_index FROM container_info)) ORDER BY ROWID LIMIT ?",
-        (after, _LAST if through is None else through, read_move(connection) is not None, limit),
+        (after, _LAST if through is None else through, read_spans_policies(connection), limit),
     )
     return [SyncRow(row, name, created_at, bool(deleted), bool(size)) for row, name, created_at, deleted, size in found]
 

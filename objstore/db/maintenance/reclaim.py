@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
 from objstore.db import metadata as meta
 from objstore.db.container import shards
-from objstore.db.container.feed import reclaimable_through
+from objstore.db.container.origins import reclaimable_through
 from objstore.db.database import Database
 from objstore.db.location import ACCOUNTS, CONTAINERS
 from objstore.db.sync_points import has_idle_sync_points, oldest_update_s, remove_idle_sync_points

@@ -2,7 +2,8 @@
 
 An acknowledged row is on a majority, so a reader that has reached the end of a majority has seen it. A row that the
 reader has passed on one replica is not new when it arrives on another. That also holds for a replica with a new id,
-whose rows are therefore compared once and not sent again.
+whose rows are therefore compared once and not sent again. A new shard leaves out the rows that the reader has passed in
+the database from which it was copied (db/container/origins.py).
 """
 
 from __future__ import annotations
@@ -45,6 +46,10 @@ class DatabaseReplies(NamedTuple):
     has_all: bool
     is_complete: bool
 
+    def share_of(self, cursors: Cursors) -> dict[str, int]:
+        """Returns the cursors of these replicas. Those of all shards together would not fit into a header."""
+        return {each.id: cursors[each.id] for each in self.replies if each.id in cursors}
+
 
 @dataclass(slots=True)
 class FeedPage:
@@ -80,26 +85,44 @@ class BucketFeed:
 
     def page(self, databases: Sequence[str], cursors: Cursors, lanes: int, limit: int) -> FeedPage:
         page, has_all = FeedPage(), True
+        origins: set[str] = set()
         for database in self.ask(databases, RowQuery(cursors, lanes, limit)):
             page.rows += self._new_rows(database, cursors)
             page.cursors |= {each.id: each.through for each in database.replies if each.id}
+            origins.update(name for each in database.replies for name in each.origins)
             page.now_s = min(page.now_s, *(each.now_s for each in database.replies))
             page.is_complete &= database.is_complete
             page.has_more |= any(not each.is_complete and each.through != each.start for each in database.replies)
             has_all &= database.has_all
-        if not has_all:
-            page.cursors = {**cursors, **page.cursors}
+        page.cursors = {name: each for name, each in cursors.items() if name in origins or not has_all} | page.cursors
         return page
 
-    def ask(self, databases: Sequence[str], query: RowQuery) -> Iterator[DatabaseReplies]:
-        """Yields the replies for the databases and for their shards."""
-        paths = list(databases)
-        for path in paths:
-            yield (found := self._ask(path, query))
-            paths += sorted({shard for each in found.replies for shard in each.shards}.difference(paths))
+    def ask(
+        self, databases: Sequence[str], query: RowQuery, *, with_destinations: bool = False
+    ) -> Iterator[DatabaseReplies]:
+        """Yields the replies for the databases and for their shards.
+
+        A shard may be retired before it replies, so its root is asked for any successors afterwards.
+        """
+        asked = set(databases)
+
+        def new_shards(found: DatabaseReplies) -> list[str]:
+            named = {path for each in found.replies for path in each.shards}
+            named.update(path for each in found.replies for path in each.destinations if with_destinations)
+            named -= asked
+            asked.update(named)
+            return sorted(named)
+
+        for root in databases:
+            yield (found := self._ask(root, query))
+            while paths := new_shards(found):
+                for path in paths:
+                    yield (found := self._ask(path, query))
+                    paths += new_shards(found)
+                found = self._ask(root, RowQuery())
 
     def find(self, path: str, name: str, cursors: Cursors) -> Iterator[RowReply]:
-        """Asks one replica after the other for the row of a name, and then those of any shards."""
+        """Asks one replica after the other for the row of a name, and then those of the name's shard."""
         paths = [path]
         for each in paths:
             target, members = self._place(each)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import math
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
 from objstore.authz.removal import is_unavailable
@@ -75,7 +75,7 @@ class BucketReplication:
         with_past: They get the existing rows too, which include those of deletions.
         """
         former, databases = self.read_bucket(account, bucket)
-        found = list(self.feed.ask(databases, RowQuery()))
+        found = list(self.feed.ask(databases, RowQuery(), with_destinations=True))
         floor = {reply.id: reply.through for each in found for reply in each.replies if reply.id and not with_past}
         flows = self.state.flows(account, bucket)
         kept = {flow.destination for flow in flows}.intersection(former.destinations if former else ())
@@ -87,7 +87,8 @@ class BucketReplication:
                 self.state.new_flow_id(flows), account, bucket, *destination, endpoint, floor, since_s, settled
             )
             self.state.register(flow)
-            self.keep_deletions(flow, [each.path for each in found], floor)
+            for each in found:
+                self.keep_deletions(flow, each.path, each.share_of(floor))
 
     def resync(self, account: str, bucket: str, destination: Destination) -> str:
         """Requests a comparison that copies what is missing, and returns its id. Raises NotFound."""
@@ -203,15 +204,14 @@ class BucketReplication:
             raise ReplicationUnavailable(str(error)) from None
         return found.endpoint if found else ""
 
-    def keep_deletions(self, flow: ReplicationFlow, databases: Sequence[str], cursors: Cursors | None) -> None:
-        """Makes databases keep the rows of deletions that follow the cursors. None ends that."""
+    def keep_deletions(self, flow: ReplicationFlow, path: str, cursors: Cursors | None) -> None:
+        """Makes a database keep the rows of deletions that follow the cursors. None ends that."""
         value = "" if cursors is None else json.dumps(cursors, separators=(",", ":"))
         headers = dict([*self.state.headers.items(), OF_METADATA, (KEEP_DELETIONS + flow.id, value)])
-        for path in databases:
-            response = self.state.client.request("POST", f"/v1/{path}", headers=headers)
-            response.discard()
-            if not response.is_success and response.status != HTTPStatus.NOT_FOUND:
-                raise ReplicationUnavailable(f"The database {quoted(path)} cannot be changed ({response.status}).")
+        response = self.state.client.request("POST", f"/v1/{path}", headers=headers)
+        response.discard()
+        if not response.is_success and response.status != HTTPStatus.NOT_FOUND:
+            raise ReplicationUnavailable(f"The database {quoted(path)} cannot be changed ({response.status}).")
 
     def _is_current(self, flow: ReplicationFlow, age_s_max: float) -> bool:
         return bool(flow.endpoint) and flow.endpoint == self.endpoint_of(flow.target, age_s_max)

@@ -298,8 +298,7 @@ def test_a_container_is_deleted_only_when_its_shards_are_empty_whatever_the_root
     site.nodes.refuses = lambda kind, node, environ: False
     assert site.proxy.delete(PATH).status == 204
     assert site.proxy.get(PATH).status == 404
-    assert site.proxy.put(PATH, {"x-storage-policy": "silver"}).status == 409
-    assert site.proxy.put(PATH).status == 201
+    assert site.proxy.put(PATH, {"x-storage-policy": "silver"}).status == 201
     site.put("a")
     assert site.names() == live_names(sharding, sharding.shards[0].name) == ["a"]
 

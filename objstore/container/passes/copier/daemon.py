@@ -58,7 +58,7 @@ class ReplicaPlaces:
 
     def signature(self, flow: ReplicationFlow) -> object:
         found, location = [], self._replicas(flow).get(self.name)
-        for path in (location.new_path, location.pending_path) if location else ():
+        for path in (location.new_path, location.pending_path, location.directory) if location else ():
             with suppress(OSError):
                 found.append(os.stat(path).st_mtime_ns)
         return found

@@ -32,6 +32,7 @@ class FlowUpkeep:
         self._repair, self._verification = snapshot.repair, snapshot.verification
         self._runs: dict[bool, tuple[ReplicationRules, ComparisonRun]] = {}
         self._kept: tuple[Sequence[str], Cursors | None] = (), {}
+        self._shares: dict[str, dict[str, int] | None] = {}
         self._tidy_s = -math.inf
         self._unused_s, self._has_successor = math.inf, False
 
@@ -148,8 +149,11 @@ class FlowUpkeep:
             self._has_successor = True
 
     def _keep(self, cursors: Cursors | None) -> None:
-        copier = self._copier
-        if self._kept != (copier.databases, cursors):
-            paths = [each.path for each in copier.replication.feed.ask(copier.databases, RowQuery())]
-            copier.replication.keep_deletions(copier.flow, paths, cursors)
-            self._kept = copier.databases, cursors
+        copier, shares = self._copier, {}
+        if self._kept == (copier.databases, cursors):
+            return
+        for each in copier.replication.feed.ask(copier.databases, RowQuery(), with_destinations=True):
+            shares[each.path] = None if cursors is None else each.share_of(cursors)
+            if (each.path, shares[each.path]) not in self._shares.items():
+                copier.replication.keep_deletions(copier.flow, each.path, shares[each.path])
+        self._kept, self._shares = (copier.databases, cursors), shares
