@@ -46,6 +46,7 @@ class ContainerInfo:
     policy_index: The container's storage policy.
     was_deleted: The container's deletion is newer than its last PUT, and it exists only because objects arrived since.
     move: The record of its latest move to another policy, which may have ended.
+    shard_generation: The generation of its shard ranges, which sorts as text, or "" unless objstore has sharded it.
     """
 
     status: int
@@ -62,6 +63,7 @@ class ContainerInfo:
     meta: Mapping[str, str] = field(default_factory=lambda: _EMPTY)
     sysmeta: Mapping[str, str] = field(default_factory=lambda: _EMPTY)
     move: BucketMove | None = None
+    shard_generation: str = ""
 
     @property
     def exists(self) -> bool:

@@ -33,6 +33,7 @@ from objstore.proxy.read.first_response import FirstResponseRead, ReadTimeouts
 from objstore.proxy.read.plan import ReadPlan
 from objstore.proxy.read.primary_calls import PlainPeers, PrimaryCallContext, PrimaryCalls
 from objstore.proxy.settings import ProxySettings
+from objstore.proxy.shards.route_cache import RouteCache
 from objstore.proxy.write.replicated_write import ReplicatedWrite, WriteTimeouts
 from objstore.proxy.write.update_targets import RequestPlan
 from objstore.ring.model import ReplicaLocation, Ring
@@ -131,6 +132,7 @@ class Services:
             cluster.secrets, settings.expiring_objects_account_name, settings.expiring_objects_container_divisor
         )
         self.batched_policies = frozenset(policy.index for policy in cluster.policies if policy.has_write_batches)
+        self.shard_routes = RouteCache()
         self._finder = finder
         self._policies = {policy.index: policy for policy in cluster.policies}
         self.caller = BackendCaller(pool, settings.conn_timeout, settings.lend_timeout, finder)

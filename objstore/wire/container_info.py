@@ -38,6 +38,7 @@ from objstore.wire.request import POLICY_INDEX, of_policy
 
 SHARDING_STATE = "x-backend-sharding-state"
 HAS_SHARDS = "x-backend-objstore-has-shards"
+SHARD_GENERATION = "x-backend-objstore-shard-generation"
 _PUT = "x-backend-put-timestamp"
 DELETED = "x-backend-delete-timestamp"
 _POLICY_USAGE = "x-backend-objstore-policy-usage"
@@ -103,6 +104,7 @@ def decode(status: int, headers: Mapping[str, str]) -> ContainerInfo:
         meta=headers_with_prefix(headers, "x-container-meta-"),
         sysmeta=headers_with_prefix(headers, "x-container-sysmeta-"),
         move=parse_move(headers.get(_MOVE)),
+        shard_generation=headers.get(SHARD_GENERATION, ""),
     )
 
 

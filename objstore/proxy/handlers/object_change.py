@@ -46,7 +46,7 @@ from objstore.proxy.policy_types.interface import ObjectWriter
 from objstore.proxy.policy_types.table import reader_of, writer_of
 from objstore.proxy.responses import failure
 from objstore.proxy.services import RingLocation, Services
-from objstore.proxy.shards.routing import ShardRouter, shard_of
+from objstore.proxy.shards.swift_routing import ShardRouter, shard_of
 from objstore.proxy.write.batched_write import BatchablePlan
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import (

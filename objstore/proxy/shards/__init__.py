@@ -3,6 +3,6 @@
 listing     a page of the container, assembled from its shards and from the rows that have not reached them
 page        the items of that page and the position of the next one (pure)
 reads       the requests to roots and shards that a listing needs
-routing     the shard that gets the row of an object
+routing     the databases of each name, by generation; route_cache keeps them, and swift_routing serves Swift's shards
 deletion    the check that the container is empty
 """

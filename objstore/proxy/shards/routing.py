@@ -1,92 +1,76 @@
-"""Finds the shard that gets the row of an object.
+"""Fetches the routes of a container that objstore has sharded (wire/shard_routes.py), once for each generation.
 
-Routing does not have to be exact. A row that is sent to the root is still listed (listing.py), and the
-container-replicator forwards it to its shard. So the ranges are cached, and a write never fails because they cannot
-be read.
+A quorum read can return a generation that only one replica of the root has, and a later read the previous one. A write
+by the new routes would then be missing from a listing by the old ones. Routes are therefore used only after a quorum
+has their generation, if necessary after a read repair.
 """
 
 from __future__ import annotations
 
-import json
-from bisect import bisect_left
-from collections.abc import Sequence
+from collections.abc import Mapping
+from contextlib import closing
 from functools import partial
-from typing import NamedTuple
 
-from objstore.core.http.headers import title
+from objstore.consistency.quorum import quorum_size
+from objstore.core.errors import BadRequest
 from objstore.http.status import is_success
 from objstore.http.wsgi.request import Request
 from objstore.peers.exchange import BackendRequest
-from objstore.proxy.listings import fetch, listing_headers
-from objstore.proxy.services import Services
-from objstore.runtime.concurrency.single_flight import FlightAborted, SingleFlight
-from objstore.wire import shard_range
-from objstore.wire.consistency.lease import LEASE_S
-from objstore.wire.update_targets import shard_path
+from objstore.proxy.listings import LISTING_BYTES_AT_MOST, listing_headers
+from objstore.proxy.services import RingLocation, Services, uses_replication
+from objstore.proxy.shards.reads import ShardUnavailable
+from objstore.ring.model import ReplicaLocation
+from objstore.runtime.concurrency.single_flight import FlightAborted
+from objstore.wire import shard_range, shard_routes
+from objstore.wire.container_info import SHARD_GENERATION
+from objstore.wire.shard_routes import ShardRoutes
 
-_CONTAINERS_MAX = 256
-"""The most containers whose ranges one worker caches."""
-
-
-class _Range(NamedTuple):
-    name: str
-    lower: str
-    upper: str
+_EVEN_IF_DELETED = ("X-Backend-Override-Deleted", "true")
 
 
-class _Entry(NamedTuple):
-    """The cached ranges, sorted by ShardRange.order. The first range that covers a name gets its row."""
-
-    ranges: Sequence[_Range]
-    expires_s: float
-
-
-class ShardRouter:
-    """The cache of shard ranges for routing rows. There is one instance per worker."""
-
-    def __init__(self, services: Services) -> None:
-        self._services = services
-        self._entries: dict[str, _Entry] = {}
-        self._fetches: SingleFlight[_Entry] = SingleFlight()
-
-    def shard_for(self, request: Request, account: str, container: str, obj: str) -> str | None:
-        """Returns the shard as account/container, or None if the row goes to the root."""
-        root = f"{account}/{container}"
-        entry = self._entries.get(root)
-        if entry is None or entry.expires_s < self._services.clock.monotonic():
-            try:
-                entry = self._fetches.run(root, partial(self._refresh, request, root))
-            except FlightAborted:
-                return None
-        first = bisect_left(entry.ranges, True, key=lambda item: not item.upper or obj <= item.upper)
-        name = next((item.name for item in entry.ranges[first:] if item.lower < obj), root)
-        return name if name != root and shard_range.may_hold_rows(name, root) else None
-
-    def _refresh(self, request: Request, root: str) -> _Entry:
-        entry = _Entry(self._fetch(request, root), self._services.clock.monotonic() + LEASE_S)
-        self._entries.pop(root, None)
-        if len(self._entries) >= _CONTAINERS_MAX:
-            del self._entries[next(iter(self._entries))]
-        self._entries[root] = entry
-        return entry
-
-    def _fetch(self, request: Request, root: str) -> list[_Range]:
-        services = self._services
-        place = services.container_place(*root.split("/"))
-        headers = listing_headers(services, request, [shard_range.OF_RANGES, shard_range.BOUNDS_ONLY])
-        backend = BackendRequest("GET", f"{place.path}?format=json&states=updating", headers)
-        response = fetch(services, request, place, backend)
-        problem = f"status {response.status}"
-        if is_success(response.status) and isinstance(response.body, bytes):
-            try:
-                return [_Range(*(str(item[key]) for key in _Range._fields)) for item in json.loads(response.body)]
-            except (ValueError, TypeError, KeyError) as error:
-                problem = repr(error)
-        services.logger.warning("container=%r problem=%r: no shard ranges, so rows go to the root", root, problem)
-        return []
+def routes_of(services: Services, request: Request, root: str, generation: str) -> ShardRoutes:
+    """Returns the routes of account/container `root`, at this generation or a later one. Raises ShardUnavailable."""
+    try:
+        routes = services.shard_routes.get(root, generation, partial(_fetch, services, request, root))
+    except (FlightAborted, BadRequest) as error:
+        raise ShardUnavailable(root, error) from None
+    if routes.generation < generation:
+        raise ShardUnavailable(root, f"expected generation {generation}, found {routes.generation!r}")
+    return routes
 
 
-def shard_of(requests: Sequence[BackendRequest]) -> str | None:
-    """Returns the shard that the requests of one write named, as account/container, or None for the root."""
-    headers = dict(requests[0].headers) if requests else {}
-    return shard_path(lambda name: headers.get(title(name)))
+def _fetch(services: Services, request: Request, root: str) -> ShardRoutes:
+    place, replicated = services.container_place(*root.split("/")), uses_replication(request.environ)
+    headers = listing_headers(services, request, [shard_range.OF_RANGES, _EVEN_IF_DELETED])
+    backend = BackendRequest("GET", place.path + shard_routes.QUERY, headers)
+    read = services.read_database(
+        place, backend, answers_required=services.read_quorum(place), use_replication=replicated
+    )
+    if read.winner is None:
+        raise ShardUnavailable(root, f"status {read.status}")
+    head, body = read.winner.head, read.winner.read_body(place.settings.node_timeout, LISTING_BYTES_AT_MOST)
+    if head is None or body is None or not is_success(head.status):
+        raise ShardUnavailable(root, "the response has no shard ranges")
+    routes = ShardRoutes.of(root, _generation(head.headers), shard_range.decode(body))
+    if place.settings.is_strong and not _is_established(services, place, routes, read.winner.node, replicated):
+        raise ShardUnavailable(root, f"too few replicas have generation {routes.generation}")
+    return routes
+
+
+def _is_established(
+    services: Services, place: RingLocation, routes: ShardRoutes, holder: ReplicaLocation, replicated: bool
+) -> bool:
+    """Returns whether every later quorum read finds the generation of the routes, which `holder` has."""
+    request, holders = BackendRequest("HEAD", place.path, [("Host", "localhost")]), {holder}
+    with closing(services.primary_calls(place, request, replicated)) as calls:
+        calls.send_all(request)
+        while calls.active and not services.is_row_quorum(place, holders):
+            for node, head in calls.wait_for_heads():
+                if _generation(head.headers) >= routes.generation or calls.try_repair_push(holder, [node.index or 0]):
+                    holders.add(node)
+    is_half = services.cluster.policies.has_erasure_coding and len(holders) >= quorum_size(len(place.members))
+    return is_half or len(holders) == len(place.members) or services.is_row_quorum(place, holders)
+
+
+def _generation(headers: Mapping[str, str]) -> str:
+    return headers.get(SHARD_GENERATION, "")
