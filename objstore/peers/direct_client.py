@@ -12,13 +12,15 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote
 
+from objstore.core.hashing import HashSecrets
 from objstore.core.names import quoted
 from objstore.http.status import HTTPStatus
 from objstore.peers.clocks import agreed_time
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Reply, Timeouts
 from objstore.peers.recent_timeouts import RecentTimeouts
-from objstore.ring.model import ReplicaLocation
+from objstore.peers.shard_lookup import ShardLookup
+from objstore.ring.model import ReplicaLocation, Ring
 from objstore.wire.container_info import RECORD_POLICY, decode, is_sharded
 from objstore.wire.request import OF_A_DAEMON, POLICY_INDEX, of_policy
 
@@ -59,6 +61,10 @@ class DirectClient:
             headers=[("Accept-Encoding", "identity"), *OF_A_DAEMON],
             unresponsive=RecentTimeouts(monotonic),
         )
+
+    def shards(self, ring: Ring, secrets: HashSecrets, root: str) -> list[str]:
+        """Returns the shards that may have rows of account/container. Raises ShardsUnknown."""
+        return ShardLookup(self._client, lambda: ring, secrets).of(root).in_use
 
     def close(self) -> None:
         """Closes idle connections."""

@@ -3,7 +3,7 @@
 A job deletes a share of one container's objects, and the container itself once it is empty. Each step is an ordinary
 DELETE with the current time, so repeating it is harmless, and an unavailable node receives it by replication. Work that
 fails, because a node is down or a container has new objects, waits for the next pass. The replicators remove the
-databases. See doc/formats/servers.md.
+databases. A sharded container is emptied shard by shard. See doc/formats/servers.md.
 
 The reaper does not use the proxy, so it runs the removal check itself (authz/removal.py). It needs no conditional
 write, because clients cannot change the objects of a deleted account. A protected object keeps its container, and the
@@ -17,6 +17,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
+from typing import NamedTuple
 
 from objstore.account.passes.local_accounts import UnreadableAccountJob, jobs_of_accounts
 from objstore.account.passes.reap_plan import is_reaped_locally, targets_for_replica
@@ -37,6 +38,7 @@ from objstore.db.location import Location
 from objstore.db.scanner import DatabaseScanner
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.direct_client import DirectClient, NamePage
+from objstore.peers.shard_lookup import ShardsUnknown
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
@@ -48,7 +50,7 @@ from objstore.wire.container_info import decode
 from objstore.wire.object_lock import CHECKED
 from objstore.wire.object_read import OPEN_EXPIRED
 from objstore.wire.request import of_policy
-from objstore.wire.update_targets import ACCOUNT, CONTAINER, encode, targets_of
+from objstore.wire.update_targets import ACCOUNT, CONTAINER, encode, of_shard, targets_of
 
 OBJECTS_PER_JOB = 10_000
 JOBS_PER_CONTAINER = 10_000
@@ -71,16 +73,29 @@ class ReapContainerJob(PassJob):
     overdue_s: float
 
 
+class _Names(NamedTuple):
+    """Names to delete from the policies with these indexes. `database` has their rows, as account/container."""
+
+    database: str
+    names: Sequence[str]
+    policies: Sequence[int]
+
+
 @dataclass(slots=True)
 class _Progress:
     """The progress of one container in this pass, shared by its jobs.
 
-    marker: The last name that has been listed.
+    databases: The container and those of its shards that are known, as account/container.
+    position, marker: The index of the database that is being listed, and the last name that it has listed.
+    root: The latest page of the container itself, which states the policies of all its shards.
     is_clean: No request has failed so far.
     at_work: The number of jobs that are deleting a page of objects.
     """
 
+    databases: list[str]
+    position: int = 0
     marker: str = ""
+    root: NamePage = NamePage((), 0, False)
     is_listed: bool = False
     is_clean: bool = True
     at_work: int = 0
@@ -141,11 +156,12 @@ class AccountReaper:
             _log.error("job=%s problem=%s: the account could not be read", job.key, job.reason)
             return {FAILURES: 1}
         counts: Counter[str] = Counter()
-        progress = self._progress.setdefault((job.account, job.container), _Progress())
+        progress = self._progress.setdefault(
+            (job.account, job.container), _Progress([f"{job.account}/{job.container}"])
+        )
         done = 0
         for _ in range(PAGES_PER_JOB):
-            page = self._next_page(job, progress, counts)
-            if page is None or done >= OBJECTS_PER_JOB:
+            if done >= OBJECTS_PER_JOB or (page := self._next_page(job, progress, counts)) is None:
                 break
             done += len(page.names)
             self._delete_all(job, page, progress, counts)
@@ -155,30 +171,43 @@ class AccountReaper:
         """Returns no recon values, like Swift's reaper. `objstore status` shows the counts."""
         return {}
 
-    def _next_page(self, job: ReapContainerJob, progress: _Progress, counts: Counter[str]) -> NamePage | None:
+    def _next_page(self, job: ReapContainerJob, progress: _Progress, counts: Counter[str]) -> _Names | None:
         """Returns the next page to delete, or None at the end of the listing. The last job deletes the container."""
         with progress.turn:
             if progress.is_listed:
                 return None
-            page = self._page(job, progress.marker, None)
-            if page is not None and page.names:
-                progress.marker = page.names[-1]
-                progress.at_work += 1
-                return page
+            while progress.position < len(progress.databases) or self._find_shards(progress):
+                database = progress.databases[progress.position]
+                page = self._page(database, progress.marker, None)
+                if page is None:
+                    progress.is_clean = False
+                elif not progress.position:
+                    progress.root = page
+                if page is not None and page.names:
+                    progress.marker = page.names[-1]
+                    progress.at_work += 1
+                    return _Names(database, page.names, progress.root.policies)
+                progress.position, progress.marker = progress.position + 1, ""
             progress.is_listed = True
-            if page is not None and page.is_sharded:
-                _log.error(
-                    "account=%r container=%r: sharded containers cannot be reaped yet", job.account, job.container
-                )
-                progress.is_clean = False
-            if page is None:
-                progress.is_clean = False
         if not progress.at_work:
             self._finish(job, progress, counts)
         return None
 
-    def _delete_all(self, job: ReapContainerJob, page: NamePage, progress: _Progress, counts: Counter[str]) -> None:
-        failed = self._delete_objects(job, page.names, page.policies, counts)
+    def _find_shards(self, progress: _Progress) -> bool:
+        """Adds the shards that are not known yet, also those of a recent split. Returns whether there are any."""
+        known = progress.databases
+        try:
+            shards = (
+                self.peers.shards(self.rings("container"), self.secrets, known[0]) if progress.root.is_sharded else ()
+            )
+        except ShardsUnknown:
+            progress.is_clean = False
+            return False
+        known += [each for each in shards if each not in known]
+        return progress.position < len(known)
+
+    def _delete_all(self, job: ReapContainerJob, page: _Names, progress: _Progress, counts: Counter[str]) -> None:
+        failed = self._delete_objects(job, page, counts)
         progress.is_clean = progress.is_clean and not failed
         progress.at_work -= 1
         if progress.is_listed and not progress.at_work:
@@ -215,40 +244,37 @@ class AccountReaper:
 
     def _reap_other_policies(self, job: ReapContainerJob, counts: Counter[str]) -> bool:
         """Deletes objects that are stored with another policy than the container's. Returns whether there were any."""
-        found = 0
+        found, root = 0, f"{job.account}/{job.container}"
         for policy in self.policies:
             marker = ""
             for _ in range(PAGES_PER_JOB):
-                page = self._page(job, marker, policy.index)
+                page = self._page(root, marker, policy.index)
                 if page is None or not page.names:
                     break
                 found += len(page.names)
-                self._delete_objects(job, page.names, (policy.index,), counts)
+                self._delete_objects(job, _Names(root, page.names, (policy.index,)), counts)
                 marker = page.names[-1]
         return found > 0
 
-    def _page(self, job: ReapContainerJob, marker: str, policy_index: int | None) -> NamePage | None:
+    def _page(self, database: str, marker: str, policy_index: int | None) -> NamePage | None:
         """Returns a page from the first replica that has the container.
 
         The page is empty if no replica has it and at least one responded with 404. Otherwise the result is None.
         """
-        nodes, partition = self._primaries_of("container", job.account, job.container)
+        account, container = database.split("/")
+        nodes, partition = self._primaries_of("container", account, container)
         empty_page = None
         for node in nodes:
-            response = self.peers.page(node, partition, job.account, job.container, marker, policy_index)
+            response = self.peers.page(node, partition, account, container, marker, policy_index)
             if isinstance(response, NamePage):
                 return response
             if response == HTTPStatus.NOT_FOUND:
                 empty_page = NamePage((), 0, False)
         return empty_page
 
-    def _delete_objects(
-        self, job: ReapContainerJob, names: Sequence[str], indexes: Sequence[int], counts: Counter[str]
-    ) -> int:
-        """Deletes objects concurrently. Returns how many of them were not deleted on a majority of their replicas.
-
-        indexes: The policies that can have the objects. A container that is being moved has two.
-        """
+    def _delete_objects(self, job: ReapContainerJob, page: _Names, counts: Counter[str]) -> int:
+        """Deletes objects concurrently. Returns how many of them were not deleted on a majority of their replicas."""
+        database, names, indexes = page
         policies = [policy for index in indexes if (policy := self.policies.by_index(index)) is not None]
         if len(policies) < len(indexes):
             _log.error(
@@ -267,7 +293,7 @@ class AccountReaper:
             for name in waiting:
                 may_go = not guarded or all(self._may_remove(job, name, each, guarded) for each in policies)
                 is_gone = may_go and all(
-                    [self._delete_object(job, name, each, is_checked=bool(guarded)) for each in policies]
+                    [self._delete_object(job, database, name, each, is_checked=bool(guarded)) for each in policies]
                 )
                 counts["objects_deleted" if is_gone else "objects_remaining"] += 1
                 failed += not is_gone
@@ -310,9 +336,12 @@ class AccountReaper:
         removals = (ObjectRemoval(names, info, policy.index, copy, now=now) for info in infos for copy in copies)
         return len(replies) == len(nodes) and all(check_removal(each) is None for each in removals)
 
-    def _delete_object(self, job: ReapContainerJob, name: str, policy: Policy, *, is_checked: bool) -> bool:
+    def _delete_object(
+        self, job: ReapContainerJob, database: str, name: str, policy: Policy, *, is_checked: bool
+    ) -> bool:
         nodes, partition = self._primaries_of(policy.ring_name, job.account, job.container, name)
-        containers = targets_of(*self._primaries_of("container", job.account, job.container))
+        containers = targets_of(*self._primaries_of("container", *database.split("/")))
+        shard = [] if database == f"{job.account}/{job.container}" else [of_shard(database)]
         timestamp = self.clock.now().internal
         statuses = [
             self.peers.delete(
@@ -321,6 +350,7 @@ class AccountReaper:
                 f"/{job.account}/{job.container}/{name}",
                 [
                     *encode(CONTAINER, targets_for_replica(containers, place, len(nodes))),
+                    *shard,
                     of_policy(policy.index),
                     *([CHECKED] if is_checked else []),
                     ("X-Timestamp", timestamp),

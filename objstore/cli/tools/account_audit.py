@@ -20,7 +20,7 @@ from urllib.parse import unquote
 
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal, decode_input
 from objstore.cli.tool import tool_main, tool_parser
-from objstore.cli.tools.replica_probe import ReplicaProbe, tool_client, where
+from objstore.cli.tools.replica_probe import ReplicaProbe, ReplicaProbeResponse, tool_client, where
 from objstore.cluster.local.identity import identity_of
 from objstore.config.cluster import load_cluster
 from objstore.core.http.headers import title
@@ -30,9 +30,11 @@ from objstore.http.client.api import ConnectionPool, PeerError
 from objstore.http.client.peer_identity import calling_as
 from objstore.http.status import HTTPStatus
 from objstore.object.passes.audit.archive import ArchiveChecker
+from objstore.peers.shard_lookup import ShardLookup, ShardsUnknown
 from objstore.ring.formats.ring_file import RingFileError
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
+from objstore.wire.container_info import is_sharded
 from objstore.wire.container_update import ROW_ETAG
 from objstore.wire.fragments import FRAGMENT_INDEX, OBJECT_ETAG
 from objstore.wire.header_values import count
@@ -86,7 +88,22 @@ class AccountAudit:
         if len(indexes) > 1:
             self.survey.note(names, None, f"the replicas have different storage policies: {', '.join(sorted(indexes))}")
         index = min((int(each) for each in indexes if each.isdecimal()), default=0)
-        rows = self.survey.rows(names)
+        for database in (names, *self._shards(names, replies)):
+            self._listed_objects(names, database, index)
+
+    def _shards(self, names: _Names, replies: Sequence[ReplicaProbeResponse]) -> list[_Names]:
+        if not any(is_sharded(reply.headers) for reply in replies):
+            return []
+        lookup = ShardLookup(self.survey.client, lambda: self.survey.ring("container"), self.survey.cluster.secrets)
+        try:
+            return [tuple(each.split("/")) for each in lookup.of("/".join(names)).in_use]
+        except ShardsUnknown as error:
+            self.survey.note(names, None, str(error))
+            return []
+
+    def _listed_objects(self, names: _Names, database: _Names, index: int) -> None:
+        """Audits those objects of a container that one of its databases lists."""
+        rows = self.survey.rows(database)
         while batch := list(islice(rows, _BATCH)):
             work = deque(((*names, name), {row.etag for row in listed_by.values()}) for name, listed_by, _ in batch)
             for name, listed_by, responsive in batch:

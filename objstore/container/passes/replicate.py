@@ -13,8 +13,10 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 
 from objstore.config.settings import reads
+from objstore.container.passes.reconcile.daemon import ContainerPolicies
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.errors import InvalidTimestamp
 from objstore.core.hashing import HashSecrets
@@ -26,6 +28,7 @@ from objstore.db.database import Database
 from objstore.db.location import Location
 from objstore.db.merge import ObjectRow
 from objstore.db.replication.outbound import LocalState
+from objstore.db.sync_points import max_row
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.replication.databases.factory import make_replicator
@@ -40,12 +43,13 @@ BATCHES_MAX = 100
 
 @dataclass(frozen=True, slots=True)
 class ContainerReplicationHooks:
-    """The replicator's hooks for container databases."""
+    """The replicator's hooks for container databases. `roots` finds the policy that applies to a shard."""
 
     secrets: HashSecrets
     ring: Callable[[], Ring]
     clock: Clock
     upkeep: ShardUpkeep | None = None
+    roots: ContainerPolicies | None = None
 
     def prepare(self, database: Database, state: LocalState) -> Sequence[Location]:
         queues = self._queue_misplaced(database)
@@ -56,14 +60,18 @@ class ContainerReplicationHooks:
     def _queue_misplaced(self, database: Database) -> Sequence[Location]:
         if not database.read(misplaced.has_other_policies, fresh=False):
             return ()
-        info = database.read(read_info, fresh=False)
-        if not shards.is_root(info):
-            return ()  # The objects of a shard are stored under the root's name, where the reconciler would not look.
+        info, policy_index = database.read(read_info, fresh=False), None
         if (move := move_in(info.metadata)) is not None and move.is_running:
             return ()  # The container-mover converts these objects.
+        if not shards.is_root(info):
+            if self.roots is None or database.read(partial(max_row, table="object")) <= info.reconciler_sync_point:
+                return ()
+            account, _, container = shards.root_of(info).partition("/")
+            if (policy_index := self.roots.of(account, container, unless_moving=True)) is None:
+                return ()
         queues: dict[Location, None] = {}
         for _ in range(BATCHES_MAX):
-            found = database.read(misplaced.misplaced)
+            found = database.read(partial(misplaced.misplaced, policy_index=policy_index))
             if found is None:
                 break
             for queue, rows in self._entries(found).items():
@@ -123,5 +131,11 @@ def factory(surroundings: DaemonContext[ContainerReplicatorSettings]) -> Databas
     return make_replicator(
         surroundings,
         KIND,
-        lambda ring: ContainerReplicationHooks(secrets, ring, clock, ShardUpkeep(calls, ring, secrets, clock)),
+        lambda ring: ContainerReplicationHooks(
+            secrets,
+            ring,
+            clock,
+            ShardUpkeep(calls, ring, secrets, clock),
+            ContainerPolicies(calls, ring, secrets, clock),
+        ),
     )

@@ -615,5 +615,5 @@ def follow_move(connection: sqlite3.Connection, before: meta.Metadata, after: me
 
 def restart_sync(connection: sqlite3.Connection, before: meta.Metadata, after: meta.Metadata) -> None:
     """Restarts container sync at the first row if the target has changed, whether by a request or by replication."""
-    if after.get(SYNC_TO, [""])[0] != before.get(SYNC_TO, [""])[0]:
+    if any(after.get(name, [""])[0] != before.get(name, [""])[0] for name in (SYNC_TO, sync_links.SYNCED_SHARD)):
         connection.execute("UPDATE container_info SET x_container_sync_point1 = -1, x_container_sync_point2 = -1")

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 
 from objstore.core.timestamp import decode
 from objstore.db.container.broker import read_info
+from objstore.db.container.shards import root_of
 from objstore.db.merge import ObjectRow
 from objstore.db.sync_points import max_row
 
@@ -38,8 +39,11 @@ class MisplacedRows:
     through: int
 
 
-def misplaced(connection: sqlite3.Connection) -> MisplacedRows | None:
-    """Returns the next batch of rows that are not queued yet, or None if all rows have been checked."""
+def misplaced(connection: sqlite3.Connection, policy_index: int | None = None) -> MisplacedRows | None:
+    """Returns the next batch of rows that are not queued yet, or None if all rows have been checked.
+
+    policy_index: For a shard, the policy of its root, under whose name the objects are stored.
+    """
     info = read_info(connection)
     start, last = info.reconciler_sync_point, max_row(connection, "object")
     if start >= last:
@@ -51,10 +55,11 @@ def misplaced(connection: sqlite3.Connection) -> MisplacedRows | None:
     found = connection.execute(
         f"SELECT ROWID, {_COLUMNS} FROM object WHERE ROWID > ? AND ROWID <= ? AND storage_policy_index != ? "
         "ORDER BY ROWID LIMIT ?",
-        (start, last, info.storage_policy_index, BATCH_ROWS),
+        (start, last, info.storage_policy_index if policy_index is None else policy_index, BATCH_ROWS),
     ).fetchall()
     through = found[-1][0] if len(found) == BATCH_ROWS else last
-    return MisplacedRows(info.account, info.container, tuple(ObjectRow._make(row[1:]) for row in found), through)
+    account, _, container = root_of(info).partition("/")
+    return MisplacedRows(account, container, tuple(ObjectRow._make(row[1:]) for row in found), through)
 
 
 def has_other_policies(connection: sqlite3.Connection) -> bool:

@@ -2,10 +2,11 @@
 
     <device>/sync_containers/<partition>/<suffix>/<hash>/<hash>.db -> the container's database
 
-A link exists while both X-Container-Sync-To and X-Container-Sync-Key are set. Links are derived from the metadata and
-can always be recreated. The container server updates a link after every change of the container and after every
-exchange with a replica, so a link that is wrong after a crash or on a full drive is repaired within one replication
-pass. Links are relative, so they stay valid if the drive is mounted elsewhere. See doc/formats/names.md.
+A link exists while both X-Container-Sync-To and X-Container-Sync-Key are set, and for the shards of such a container,
+which have SYNCED_SHARD. Links are derived from the metadata and can always be recreated. The container server updates a
+link after every change of the container and after every exchange with a replica, so a link that is wrong after a crash
+or on a full drive is repaired within one replication pass.
+Links are relative, so they stay valid if the drive is mounted elsewhere. See doc/formats/names.md.
 
 The directory moving_containers has the same kind of links to the containers that are being moved to another policy.
 """
@@ -26,6 +27,8 @@ from objstore.runtime.disk.fs import Fs
 
 SYNC_CONTAINERS = "sync_containers"
 MOVING_CONTAINERS = "moving_containers"
+SYNCED_SHARD = "X-Container-Sysmeta-Objstore-Synced"
+"""Marks a shard of a synced container. Its value is the timestamp of the root's X-Container-Sync-To."""
 
 _NAMES = frozenset({"x-container-sync-to", "x-container-sync-key"})
 _HINT = "x-container-sync-"
@@ -33,6 +36,8 @@ _HINT = "x-container-sync-"
 
 def is_synced(metadata_text: str | None) -> bool:
     """Returns whether a container needs a link, given the text of its metadata column."""
+    if metadata_text and SYNCED_SHARD in metadata_text:
+        return SYNCED_SHARD in dict(meta.live(meta.parse(metadata_text)))
     if not metadata_text or _HINT not in metadata_text.lower():
         return False
     return _NAMES <= {name.lower() for name, _ in meta.live(meta.parse(metadata_text))}

@@ -18,6 +18,8 @@ from typing import NamedTuple
 from objstore.db import metadata as meta
 from objstore.db.container.broker import ContainerStat, read_info
 from objstore.db.container.moved import read_spans_policies
+from objstore.db.container.shards import is_root
+from objstore.db.container.sync_links import SYNCED_SHARD
 
 SYNC_TO = "x-container-sync-to"
 SYNC_KEY = "x-container-sync-key"
@@ -41,7 +43,7 @@ class SyncRow(NamedTuple):
 class ContainerSyncState:
     """The state of a synced container.
 
-    target, key: The values of X-Container-Sync-To and X-Container-Sync-Key.
+    target, key: The values of X-Container-Sync-To and X-Container-Sync-Key. A shard uses those of its root instead.
     since: The timestamp at which the target was set.
     tried, done: Sync points 1 and 2.
     """
@@ -59,10 +61,11 @@ def sync_state(info: ContainerStat) -> ContainerSyncState | None:
     entries = {name.lower(): entry for name, entry in meta.parse(info.metadata).items()}
     target, since = entries.get(SYNC_TO, ("", ""))
     key, _ = entries.get(SYNC_KEY, ("", ""))
-    if not (target and key) or info.is_deleted:
+    mark = "" if is_root(info) else entries.get(SYNCED_SHARD.lower(), ("", ""))[0]
+    if not (mark or (target and key)) or info.is_deleted:
         return None
     tried = info.x_container_sync_point1
-    return ContainerSyncState(info, target, since, key, tried, min(info.x_container_sync_point2, tried))
+    return ContainerSyncState(info, target, mark or since, key, tried, min(info.x_container_sync_point2, tried))
 
 
 def rows_after(connection: sqlite3.Connection, after: int, through: int | None, limit: int) -> list[SyncRow]:

@@ -9,8 +9,8 @@ these hold:
 - The object is older than grace_age.
 - No update for it is pending on this drive.
 
-A 404 without timestamps means that there is no database, which is not evidence. Neither is the listing of a sharded
-container. In any doubt, the object is kept.
+A 404 without timestamps means that there is no database, which is not evidence. In a sharded container, the same
+must hold for the object's shard, which must not be changing. In any doubt, the object is kept.
 """
 
 from __future__ import annotations
@@ -20,25 +20,29 @@ import logging
 import os
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from urllib.parse import quote
 
 from objstore.config.settings import Settings, choice, decimal, setting
 from objstore.core.errors import BadRequest
 from objstore.core.names import quoted
+from objstore.db.container.broker import SHARDED, UNSHARDED
 from objstore.http.status import HTTPStatus
 from objstore.object.passes.watchers import DELETE, KEEP, QUARANTINE, SeenObject, WatcherContext
 from objstore.peers.failure import NodeFailure, name_of
 from objstore.peers.node_client import NodeClient, Reply
 from objstore.peers.queue_rows import direct_client
+from objstore.peers.shard_lookup import ShardLookup, ShardsUnknown
 from objstore.ring.model import Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.storage.address import ObjectAddress
 from objstore.storage.drive import DriveDirectories
-from objstore.wire.container_info import known_policy, lists_objects_of, may_be_sharded
+from objstore.wire.container_info import SHARDING_STATE, known_policy, lists_objects_of, may_be_sharded, sharding_state
 from objstore.wire.request import of_policy
+from objstore.wire.shard_range import ShardState
 
+_CHANGING = "its shard is unknown, or is being split or merged"
 _log = logging.getLogger("objstore.object.auditor")
 
 
@@ -84,8 +88,7 @@ class DarkData:
             self._counts["young"] += 1
             return KEEP
         account, container, obj = seen.address.name.split("/", 3)[1:]
-        replies = self._query_listings(account, container, obj, seen.address.policy_index)
-        is_dark, why = classify_object(replies, obj, seen.address.policy_index)
+        is_dark, why = self._classify(f"{account}/{container}", obj, seen.address.policy_index)
         if is_dark and self._threads.read(
             seen.address.device, _is_row_waiting, self._context.devices_root, seen.address
         ):
@@ -106,11 +109,38 @@ class DarkData:
     def end(self) -> None:
         _log.info("dark data: %s", " ".join(f"{name}={count}" for name, count in sorted(self._counts.items())))
 
-    def _query_listings(self, account: str, container: str, obj: str, policy_index: int) -> list[Reply | NodeFailure]:
+    def _classify(self, root: str, obj: str, policy_index: int) -> tuple[bool, str]:
+        """Returns the same as classify_object(), for a container and its shards."""
+        replies = self._query_listings(root, obj, policy_index)
+        if not all(isinstance(each, Reply) and sharding_state(each.headers) == SHARDED for each in replies):
+            return classify_object(replies, obj, policy_index)
+        if (shard := self._only_shard(root, obj)) is None:
+            return False, _CHANGING
+        # The root comes first, because it forwards its rows to the shard.
+        evidence = [
+            replace(each, headers={**each.headers, SHARDING_STATE: UNSHARDED})
+            for each in replies
+            if isinstance(each, Reply)
+        ]
+        in_shard = self._query_listings(shard, obj, policy_index)
+        verdict = classify_object([*evidence, *in_shard], obj, policy_index)
+        has_rows = all(isinstance(each, Reply) and each.is_success for each in in_shard)
+        return (False, _CHANGING) if verdict[0] and not (has_rows and self._only_shard(root, obj) == shard) else verdict
+
+    def _only_shard(self, root: str, obj: str) -> str | None:
+        """Returns the shard of a name if all primaries of the root know no other, and otherwise None."""
+        try:
+            known = ShardLookup(self._calls, self._ring, self._context.secrets).of(root)
+        except ShardsUnknown:
+            return None
+        covering = [each for each in known.ranges if each.covers(obj)]
+        return covering[0].name if known.has_all and [each.state for each in covering] == [ShardState.ACTIVE] else None
+
+    def _query_listings(self, database: str, obj: str, policy_index: int) -> list[Reply | NodeFailure]:
         ring = self._ring()
-        partition = ring.partition(self._context.secrets.digest(account, container))
+        partition = ring.partition(self._context.secrets.digest(*database.split("/")))
         name = quote(obj.encode("utf-8", "surrogateescape"), safe="")
-        path = f"/{partition}{quoted(f'/{account}/{container}')}?format=json&limit=1&prefix={name}"
+        path = f"/{partition}/{quoted(database)}?format=json&limit=1&prefix={name}"
         headers = [of_policy(policy_index), ("X-Timestamp", self._now)]
         return self._calls.request_all(ring.primaries(partition), "GET", path, headers)
 
@@ -152,7 +182,7 @@ def _listed(reply: Reply | NodeFailure, policy_index: int) -> tuple[list[object]
     if not reply.is_success:
         return [], f"{where}: {reply.status}"
     if may_be_sharded(headers):
-        return [], f"{where}: its container is sharded"
+        return [], f"{where}: its container is being sharded"
     if not lists_objects_of(headers, policy_index):
         return [], f"{where}: no listing of its policy's objects"
     try:

@@ -85,7 +85,7 @@ class MoveRequests:
         if request.method == "GET" or plan.refusals:
             status = HTTPStatus.OK if request.method == "GET" else HTTPStatus.CONFLICT
             return _json(status, {**self._progress(state), "plan": planned})
-        own = self._records.direct(environ, account, bucket, target.index)
+        own = self._records.direct(environ, account, bucket, target.index)._replace(usage=state.own.usage)
         user = str(environ.get(REMOTE_USER, "")).partition(",")[0]
         services.logger.info(
             "account=%r bucket=%r policy=%s user=%r: move requested", account, bucket, target.name, user

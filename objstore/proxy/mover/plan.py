@@ -17,7 +17,6 @@ from objstore.proxy.mover.space import PolicyDrives, SpaceEstimate, estimate_spa
 from objstore.proxy.moves.records import MoveRecords
 from objstore.proxy.readiness.survey import DriveSurvey, RingSurvey
 from objstore.proxy.services import RingLocation
-from objstore.wire.container_update import UNSHARDED
 from objstore.wire.probe import DriveSpace
 
 _ANY_NAME = "move-plan"
@@ -34,8 +33,10 @@ class BucketState:
     @classmethod
     def read(cls, records: MoveRecords, environ: Environ, account: str, bucket: str) -> BucketState:
         """Raises RecordUnavailable."""
-        hidden = [records.read(environ, account, name) for name in hidden_containers(bucket)]
-        return cls(records.read(environ, account, bucket), [each for each in hidden if each.info.exists])
+        own, *hidden = (
+            records.read_with_shards(environ, account, name) for name in (bucket, *hidden_containers(bucket))
+        )
+        return cls(own, [each for each in hidden if each.info.exists])
 
     @property
     def containers(self) -> list[StoredRecord]:
@@ -126,8 +127,8 @@ def _bucket_refusals(state: BucketState, target: Policy, places: list[RingLocati
         yield f"the storage policy {target.name} is deprecated"
     if not all(place.settings.is_strong for place in places):
         yield "a move needs strong consistency; set consistency = strong for the cluster and for both storage policies"
-    if any(each.info.sharding_state not in UNSHARDED for each in state.containers):
-        yield "the bucket is sharded, and a sharded bucket cannot be moved; copy its objects to a new bucket instead"
+    if any(each.info.sharding_state == "sharding" and not each.info.shard_generation for each in state.containers):
+        yield "Swift's sharder has begun to shard the bucket; let it finish first"
 
 
 def _quota_refusals(

@@ -25,7 +25,7 @@ class ProxyMoves:
         self._transitions = Transitions(converter)
 
     def read(self, environ: Environ, account: str, container: str) -> StoredRecord:
-        return self._records.read(environ, account, container)
+        return self._records.read_with_shards(environ, account, container)
 
     def store(self, environ: Environ, account: str, container: str, seen: StoredRecord, move: BucketMove) -> None:
         self._records.store(environ, account, container, seen, move)

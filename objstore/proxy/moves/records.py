@@ -9,16 +9,22 @@ from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.moves import StoredRecord
 from objstore.http.wsgi.request import Request
+from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.container_write import ContainerWrites
 from objstore.proxy.consistency.database_timestamps import DatabaseTimestamp
 from objstore.proxy.info_cache import InfoCache
+from objstore.proxy.listings import fetch, listing_headers
 from objstore.runtime import green
+from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire import container_info
 from objstore.wire.consistency.lease import LEASE_S
 from objstore.wire.container_change import OF_METADATA
+from objstore.wire.shard_range import OF_RANGES, decode, may_hold_rows
 
 _ATTEMPTS = 4
 """How often a writer starts again because another record of the same step has won."""
+_LISTED_SHARDS = "?format=json&states=listing"
+_SHARDS_AT_ONCE = 8
 
 
 class RecordUnavailable(DomainError):
@@ -40,6 +46,24 @@ class MoveRecords:
             raise RecordUnavailable(container, status)
         info = container_info.decode(status, headers)
         return StoredRecord(info, container_info.deleted_at(headers), container_info.usage_by_policy(headers))
+
+    def read_with_shards(self, environ: Environ, account: str, container: str) -> StoredRecord:
+        """Works like read(), but gets the usage of a moving container from its shards."""
+        seen = self.read(environ, account, container)
+        if not (seen.info.is_moving and seen.info.is_sharded):
+            return seen
+        services, request = self._infos.services, Request(environ)
+        place, headers = services.container_place(account, container), listing_headers(services, request, [OF_RANGES])
+        response = fetch(services, request, place, BackendRequest("GET", place.path + _LISTED_SHARDS, headers))
+        if not is_success(response.status) or not isinstance(response.body, bytes):
+            raise RecordUnavailable(container, response.status)
+        root, usage = f"{account}/{container}", dict[int, tuple[int, int]]()
+        shards = [each.name.split("/") for each in decode(response.body) if may_hold_rows(each.name, root)]
+        for shard in bounded_map(_SHARDS_AT_ONCE, lambda names: self.read(environ, *names), shards):
+            for index, (objects, size_bytes) in shard.usage.items():
+                before = usage.get(index, (0, 0))
+                usage[index] = before[0] + objects, before[1] + size_bytes
+        return seen._replace(usage=usage) if shards else seen
 
     def store(self, environ: Environ, account: str, container: str, seen: StoredRecord, move: BucketMove) -> None:
         """Stores the record that follows `seen`. It has no effect if the container has gone further in the meantime.

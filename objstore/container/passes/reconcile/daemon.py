@@ -59,6 +59,7 @@ from objstore.ring.model import Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
+from objstore.wire.container_info import decode
 from objstore.wire.object_read import OPEN_EXPIRED
 from objstore.wire.request import POLICY_INDEX
 
@@ -89,13 +90,17 @@ class ContainerPolicies:
         self._secrets = secrets
         self._clock = clock
 
-    def of(self, account: str, container: str) -> int | None:
+    def of(self, account: str, container: str, *, unless_moving: bool = False) -> int | None:
         """Returns the container's policy index, or None if it cannot be determined now."""
         ring = self._ring()
         partition = ring.partition(self._secrets.digest(account, container))
         headers = [("X-Timestamp", self._clock.now().internal)]
         path = quoted(f"/{partition}/{account}/{container}")
         replies = self._calls.request_all(ring.primaries(partition), "HEAD", path, headers)
+        if unless_moving and any(
+            isinstance(each, Reply) and decode(each.status, each.headers).is_moving for each in replies
+        ):
+            return None
         return policy_of(
             claim_of(reply.status, reply.headers) if isinstance(reply, Reply) else None for reply in replies
         )

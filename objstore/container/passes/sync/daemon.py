@@ -3,7 +3,7 @@ clusters.
 
 Each drive has a directory of links to these containers (db/container/sync_links.py), and each link is one job. Only
 primaries sync, each from its own database. container.py describes the work for one container, and row.py the work for
-one row. A sharded container is skipped with a warning, because its rows and its sync points are in different databases.
+one row. The shards of a container are synced like containers (shards.py).
 
 The only local changes are to the two sync points, and the removal of the link of a container that is no longer synced.
 See doc/formats/names.md, doc/formats/databases.md and doc/formats/servers.md.
@@ -22,6 +22,7 @@ from objstore.container.passes.sync.peer import RemoteCluster, RowSyncStatus
 from objstore.container.passes.sync.progress import SyncProgressCache
 from objstore.container.passes.sync.row import RowSync
 from objstore.container.passes.sync.settings import ContainerSyncDaemonSettings
+from objstore.container.passes.sync.shards import mark_shards, root_settings
 from objstore.container.passes.sync.target import SyncTarget
 from objstore.core.errors import BadRequest, DeviceUnavailable, DomainError, NotFound
 from objstore.core.hashing import HashSecrets
@@ -29,7 +30,8 @@ from objstore.core.sync_realms import Realms
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.db.connection import IDLE_CONNECTIONS_PER_PASS
-from objstore.db.container.broker import KIND, UNSHARDED, ContainerBroker
+from objstore.db.container.broker import KIND, ContainerBroker
+from objstore.db.container.shards import is_root
 from objstore.db.container.sync_links import linked
 from objstore.db.container.sync_rows import ContainerSyncState, sync_state
 from objstore.db.database import Database, Databases
@@ -42,6 +44,7 @@ from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.net.interfaces import local_addresses
+from objstore.wire.shard_range import IN_USE
 
 _SUPPRESSION_S = 60.0
 """The longest time for which an unreachable cluster is skipped. The interval between passes applies if it is
@@ -135,11 +138,13 @@ class ContainerSyncDaemon:
         share = self.share_of(job.device, job.location.partition)
         if share is None:
             return {"handoffs": 1}
-        if found.sharding != UNSHARDED:
-            _log.warning("container=%r state=%s: sharded containers are not synced", found.info.path, found.sharding)
-            return {"sharded": 1}
+        settings = (state.target, state.key) if is_root(found.info) else root_settings(self.client, found.info)
+        if settings is None:
+            return {"not_synced": 1}
+        if found.layout:
+            mark_shards(self.client, [each.name for each in broker.shard_ranges()[0] if each.state in IN_USE], state)
         try:
-            target = SyncTarget.of(state.target, state.key, self.realms(), self.settings.allowed_sync_hosts)
+            target = SyncTarget.of(*settings, self.realms(), self.settings.allowed_sync_hosts)
         except BadRequest as error:
             _log.warning("container=%r reason=%r: cannot be synced", found.info.path, error.reason)
             return {FAILURES: 1}

@@ -27,6 +27,7 @@ from objstore.core.reference_limits import DYNAMIC_READS, EVERYTHING, LIMITED_WR
 from objstore.core.timestamp import Timestamp, decode
 from objstore.core.uploads import UPLOAD_ID, is_id
 from objstore.db.container.broker import ContainerStat
+from objstore.db.container.shards import root_of
 from objstore.db.container.sync_rows import SyncRow
 from objstore.http.client.api import PeerError
 from objstore.http.status import HTTPStatus
@@ -52,8 +53,8 @@ class RowSync:
         self._client = client
         self._peer = peer
         self._target = target
-        self._account = info.account
-        self._root = f"/v1/{info.account}/{info.container}/"
+        self._account = root_of(info).partition("/")[0]
+        self._root = f"/v1/{root_of(info)}/"
 
     def bring(self, row: SyncRow) -> RowSyncResult:
         """Syncs one row. Failures are returned, so an exception indicates a bug."""

@@ -24,6 +24,7 @@ from objstore.core.version_names import versions_container
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
+from objstore.http.wsgi.internal_client import ListingFailed, rows_of
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, bad_request, page, plain, response_for_error
 from objstore.http.wsgi.subrequest import call
@@ -42,6 +43,7 @@ from objstore.object_layer.request import ObjectRequest, info_of, is_enabled
 from objstore.object_layer.service import ObjectService
 from objstore.object_layer.subrequests import internal_environ
 from objstore.runtime.clock import Clock, SystemClock
+from objstore.wire.container_info import is_sharded
 from objstore.wire.request import POLICY_INDEX
 
 _ENABLED_KEY = "HTTP_X_VERSIONS_ENABLED"
@@ -248,7 +250,14 @@ class ContainerVersions:
         own.discard()
         if own.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             return _unavailable("The container's objects could not be counted.")(environ, start_response)
-        if own.is_success and own.headers.get("x-container-object-count") == "0":
+        is_empty = own.headers.get("x-container-object-count") == "0"
+        if own.is_success and is_sharded(own.headers):  # Its counts follow those of its shards with a delay.
+            first = call(self._app, internal_environ(environ, "GET", environ["PATH_INFO"], "format=json&limit=1"))
+            try:
+                is_empty = not rows_of(first, environ["PATH_INFO"])
+            except ListingFailed:
+                return _unavailable("The container's objects could not be counted.")(environ, start_response)
+        if own.is_success and is_empty:
             hidden = call(self._app, internal_environ(environ, "DELETE", _hidden_path(path)))
             hidden.discard()
             if hidden.status == HTTPStatus.CONFLICT:

@@ -2,11 +2,11 @@
 
 Deleting one object through the proxy (object/passes/expire/daemon.py) costs the daemon more than it costs the servers,
 and a separate row for each object costs even more. The daemon therefore bypasses the proxy if the container is not
-sharded or guarded (authz/removal.py) and all primaries of an object respond consistently:
+guarded (authz/removal.py) or sharded by Swift, and all primaries of an object respond consistently:
 
 1. It checks the object on every primary, as the proxy would for X-Newest (object/passes/expire/plan.py).
 2. Every primary deletes the object, if its X-Delete-At still matches the entry or the entry is unconditional.
-3. The rows go to the container's primaries in one UPDATE, which a quorum must accept.
+3. The rows go to the primaries of the container, or of each shard, in one UPDATE, which a quorum must accept.
 4. Only then may the caller remove the entries.
 
 Requests about many objects are combined into one if the server supports that (peers/batch_client.py), because the HTTP
@@ -19,7 +19,8 @@ See doc/formats/objects.md and doc/formats/servers.md.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -34,6 +35,7 @@ from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
 from objstore.peers.queue_rows import Removal
 from objstore.peers.record_deletes import RecordDeletes, ReplicaDelete
+from objstore.peers.shard_lookup import KnownShards, ShardLookup, ShardsUnknown
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
@@ -76,6 +78,7 @@ class BatchExpirer:
     ring: Returns a policy's ring, or None for an unknown policy.
     reclaim_age_s: The expirer's reclaim_age.
     records: Sends the DELETEs of packed policies in write batches.
+    shards: Finds the shards of a container. Without it, their root gets the rows and forwards them.
     """
 
     def __init__(
@@ -86,7 +89,9 @@ class BatchExpirer:
         rows: RowRemover,
         reclaim_age_s: float,
         records: RecordDeletes | None = None,
+        shards: ShardLookup | None = None,
     ) -> None:
+        self._shards = shards
         self._records = records
         self._client = client
         self._ring = ring
@@ -95,10 +100,13 @@ class BatchExpirer:
         self._reclaim_age_s = reclaim_age_s
         self._slots = green.Semaphore(GROUPS_AT_ONCE)
 
-    def expire(self, tasks: Mapping[ExpiryTask, int], now_s: float) -> dict[ExpiryTask, ExpiryResult]:
+    def expire(
+        self, tasks: Mapping[ExpiryTask, int], now_s: float, sharded: Container[tuple[str, str]] = ()
+    ) -> dict[ExpiryTask, ExpiryResult]:
         """Runs the tasks and returns their results. Tasks without a result must go through the proxy.
 
-        tasks: The tasks, each with its object's policy index. Their containers must not be sharded or guarded.
+        tasks: The tasks, each with its object's policy index. Their containers must not be guarded.
+        sharded: The containers that have shards.
         """
         located = [
             _Located.of(task, policy_index, ring, self._secrets)
@@ -109,26 +117,34 @@ class BatchExpirer:
         for start in range(0, len(located), TASKS_AT_ONCE):
             with self._slots:
                 results |= self._group(located[start : start + TASKS_AT_ONCE], now_s)
-        unreported = self._unreported([each for each, outcome in results.items() if outcome.has_row])
+        unreported = self._unreported([each for each, outcome in results.items() if outcome.has_row], sharded)
         return {
             each.task: ExpiryResult.FAILED if each in unreported else outcome.verdict
             for each, outcome in results.items()
         }
 
-    def _unreported(self, gone: Sequence[_Located]) -> set[_Located]:
+    def _unreported(self, gone: Sequence[_Located], sharded: Container[tuple[str, str]]) -> set[_Located]:
         """Removes the objects' rows, and returns the objects whose containers did not accept that."""
-        by_container: dict[tuple[str, str, int], list[_Located]] = {}
+        shards: dict[tuple[str, str], KnownShards] = {}
+        for names in {(each.task.account, each.task.container) for each in gone}:
+            if names in sharded and self._shards is not None:
+                with suppress(ShardsUnknown):
+                    shards[names] = self._shards.of("/".join(names))
+        groups: dict[tuple[str, int], list[_Located]] = {}
         for each in gone:
-            by_container.setdefault((each.task.account, each.task.container, each.policy_index), []).append(each)
-        groups = list(by_container.values())
-        are_removed = bounded_map(CONTAINERS_AT_ONCE, self._remove_rows, groups)
-        return {each for some, is_removed in zip(groups, are_removed, strict=True) if not is_removed for each in some}
+            names = each.task.account, each.task.container
+            for database in shards.get(names, KnownShards([], False)).databases_for(each.task.obj, "/".join(names)):
+                groups.setdefault((database, each.policy_index), []).append(each)
 
-    def _remove_rows(self, gone: Sequence[_Located]) -> bool:
-        """Removes the rows of one container."""
-        first, rows = gone[0], [Removal(each.task.obj, each.task.at) for each in gone]
-        names = first.task.account, first.task.container
-        return self._rows.remove(*names, rows, policy_index=first.policy_index, by_quorum=True)
+        def remove(group: tuple[str, int]) -> list[_Located]:
+            (account, container), rows = (
+                group[0].split("/"),
+                [Removal(each.task.obj, each.task.at) for each in groups[group]],
+            )
+            is_removed = self._rows.remove(account, container, rows, policy_index=group[1], by_quorum=True)
+            return [] if is_removed else groups[group]
+
+        return {each for failed in bounded_map(CONTAINERS_AT_ONCE, remove, list(groups)) for each in failed}
 
     def _group(self, group: Sequence[_Located], now_s: float) -> dict[_Located, BatchExpiryResult]:
         """Checks a group of objects, deletes those that are due on all primaries, and returns the results."""

@@ -49,6 +49,7 @@ from objstore.peers.clocks import seconds_ahead
 from objstore.peers.queue_rows import QueueRows, Removal, direct_client
 from objstore.peers.recent_timeouts import RecentTimeouts
 from objstore.peers.record_deletes import RecordDeletes
+from objstore.peers.shard_lookup import ShardLookup
 from objstore.ring.model import ReplicaLocation
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
@@ -126,6 +127,7 @@ class ObjectExpirer:
         self._together = together
         self._containers: list[str] | None = None
         self._policies: dict[tuple[str, str], int | None] = {}
+        self._sharded: set[tuple[str, str]] = set()
         self._listing = green.Semaphore(1)
         self._held = HeldUploads(
             client, lambda rows: queue.remove(part_holds.ACCOUNT, part_holds.CONTAINER, rows), clock
@@ -133,7 +135,7 @@ class ObjectExpirer:
 
     def jobs(self, scope: PassScope) -> Iterator[ExpireJob]:
         self._containers = None
-        self._policies = {}
+        self._policies, self._sharded = {}, set()
         self._held.forget_listing()
         if self._settings.dequeue_from_legacy:
             for number in range(SLICES):
@@ -273,10 +275,10 @@ class ObjectExpirer:
         policies = {names: self._policy_of(names) for names in {(task.account, task.container) for task in tasks}}
         located = {task: policy for task in tasks if (policy := policies[task.account, task.container]) is not None}
         self._pause(len(located))
-        return self._together.expire(located, self._now_s())
+        return self._together.expire(located, self._now_s(), self._sharded)
 
     def _policy_of(self, names: tuple[str, str]) -> int | None:
-        """Returns the container's policy, or None if it is unknown or the container may be sharded or guarded.
+        """Returns the container's policy, or None if it is unknown or the container may be guarded or sharded by Swift.
 
         The objects of a guarded container must go through the proxy, which runs the removal check (authz/removal.py),
         and so must those of a bucket with snapshots.
@@ -289,8 +291,11 @@ class ObjectExpirer:
         if names not in self._policies:
             response = self._client.request("HEAD", f"/v1/{names[0]}/{names[1]}")
             response.discard()
-            policy = unsharded_policy(response.status, response.headers)
             info = decode(response.status, response.headers)
+            policy = unsharded_policy(response.status, response.headers)
+            if info.exists and info.shard_generation:
+                policy = info.policy_index
+                self._sharded.add(names)
             is_special = (
                 is_guarded(*names, info) or NOTIFICATIONS in info.sysmeta or info.is_moving or info.has_snapshots
             )
@@ -360,7 +365,10 @@ def factory(surroundings: DaemonContext[ObjectExpirerSettings]) -> ObjectExpirer
     queue = QueueRows(calls, lambda: containers.current, cluster.secrets)
     rings = ObjectRings(cluster.swift_dir, cluster.policies)
     records = RecordDeletes(calls, {policy.index for policy in cluster.policies if policy.has_write_batches})
-    together = BatchExpirer(BatchClient(calls), rings.current, cluster.secrets, queue, settings.reclaim_age, records)
+    shards = ShardLookup(calls, lambda: containers.current, cluster.secrets)
+    together = BatchExpirer(
+        BatchClient(calls), rings.current, cluster.secrets, queue, settings.reclaim_age, records, shards
+    )
     clock = surroundings.clock
 
     def lead_s() -> float:
