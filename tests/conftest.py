@@ -7,7 +7,7 @@ import sys
 import pytest
 from hypothesis import HealthCheck, settings
 
-from tests.support import idle_clock, tiers
+from tests.support import idle_clock, small_shards, tiers
 from tests.support.packages import programs
 
 idle_clock.install()
@@ -43,7 +43,7 @@ def _patch_sockets_of_other_processes() -> None:
 green.patch_sockets = _patch_sockets_of_other_processes
 
 
-def pytest_addoption(parser):
+def pytest_addoption(parser, pluginmanager):
     parser.addoption(
         "--engine",
         choices=("files", "memory", "packed"),
@@ -52,6 +52,7 @@ def pytest_addoption(parser):
     )
     parser.addoption("--erasure", default="", metavar="K+M", help="make that cluster's policies erasure-coded")
     parser.addoption("--one-in", type=int, default=1, metavar="N", help="run one of N parts (tests/support/tiers.py)")
+    pluginmanager.register(small_shards)
 
 
 def pytest_configure(config):

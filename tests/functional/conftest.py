@@ -37,8 +37,8 @@ def pytest_addoption(parser):
 
 
 def pytest_collection_modifyitems(config, items):
-    """Tests that start their own servers do not use --engine or --erasure, so such a run leaves them out."""
-    if config.getoption("--engine") or config.getoption("--erasure"):
+    """Tests that start their own servers do not use these options, so such a run leaves them out."""
+    if any(map(config.getoption, ("--engine", "--erasure", "--shard-size"))):
         here = Path(__file__).parent
         items[:] = [item for item in items if "our_cluster" in item.fixturenames or here not in item.path.parents]
 

@@ -35,7 +35,7 @@ from objstore.config.inifile import read_ini
 from objstore.runtime.process import control, current
 from tests.replay.client import Answer, Outgoing, exchange, head_bytes
 from tests.replay.placeholders import to_bytes
-from tests.support import warm
+from tests.support import small_shards, warm
 from tests.support.ports import PortBlock
 from tests.support.proof import proven
 
@@ -179,6 +179,8 @@ class Cluster:
                 self.configure("app:proxy-server", "read_local_drives", "no")
             if not self._combines_daemons and self.program == TODAY:
                 self.configure("DEFAULT", "combine_daemons", "no")
+            if small_shards.size is not None and self.program == TODAY:
+                small_shards.configure(self, small_shards.size)
         return self
 
     def start(self, *options: str) -> Cluster:
@@ -246,6 +248,8 @@ class Cluster:
                 except subprocess.TimeoutExpired:
                     self._process.kill()
             self._process.wait()
+        if small_shards.size is not None:
+            small_shards.note_splits(self)
         if self._ports is not None:
             self._ports.release()
 

@@ -11,7 +11,6 @@ from objstore.core.reference_limits import READS
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import UPLOAD_ID, hidden_container, new_id
 from objstore.daemon.pass_ import EVERYTHING, PassScope
-from objstore.db.container.broker import ContainerBroker
 from objstore.http.client.external import BadServiceResponse, ServiceBroken, ServiceTimedOut, ServiceUnreachable
 from objstore.http.wsgi.environ import SEGMENTS, KnownSegment
 from objstore.http.wsgi.response import Response, page
@@ -448,31 +447,6 @@ def test_a_handoff_leaves_it_to_the_primaries(world):
     for daemon in world.daemons:
         daemon.share_of = lambda device, partition: None
     assert world.passes() == {"handoffs": 3} and not world.way.seen
-
-
-def test_a_sharded_container_is_left_alone_and_said_to_be(world, caplog):
-    put(world, "o")
-    for daemon in world.daemons:
-        for job in daemon.jobs(EVERYTHING):
-            shard(daemon, job.location)
-    assert world.passes() == {"sharded": 3} and not world.way.seen
-    assert "sharded containers are not synced" in caplog.text
-
-
-def shard(daemon, location):
-    """Have a database be one whose rows lie in shards now: its epoch in its name and in its own range."""
-    epoch = "1700000000.00000"
-    broker = ContainerBroker(daemon.databases.at(location.device_path, location.partition, location.hash))
-    info = broker.info()
-    own = (info.path, epoch, "", "", epoch, 80, epoch, epoch)
-    part = (".shards_AUTH_a/part", epoch, "", "", epoch, 40, epoch, None)
-    insert = (
-        "INSERT INTO shard_range (name, timestamp, lower, upper, meta_timestamp, state, state_timestamp, epoch) "
-        "VALUES (?, ?, ?, ?, ?, ?, ?, ?)"
-    )
-    broker.database.write(lambda connection: connection.executemany(insert, [own, part]))
-    path = Path(broker.database.location.current())
-    path.rename(path.with_name(f"{location.hash}_{epoch}.db"))
 
 
 def test_a_link_without_a_database_goes(world):

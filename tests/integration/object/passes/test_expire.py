@@ -21,6 +21,7 @@ from objstore.object.passes.expire.settings import ObjectExpirerSettings
 from objstore.peers.batch_client import BatchClient
 from objstore.peers.queue_rows import QueueRows, direct_client
 from objstore.peers.record_deletes import RecordDeletes
+from objstore.peers.shard_lookup import ShardLookup
 from objstore.ring.formats.ring_file import load
 from objstore.runtime import green
 from objstore.wire.container_update import update_request
@@ -57,7 +58,8 @@ class Expiry:
         client = InternalClient(app or self.proxy.app, "expirer under test")
         rows = queue or QueueRows(direct_client(), lambda: self.container_ring, self.secrets)
         rings = {0: load(self.nodes.directory / "object.ring.gz"), 2: load(self.nodes.directory / "object-2.ring.gz")}
-        together = BatchExpirer(BatchClient(direct_client()), rings.get, self.secrets, rows, 604_800.0, records)
+        shards = ShardLookup(direct_client(), lambda: self.container_ring, self.secrets)
+        together = BatchExpirer(BatchClient(direct_client()), rings.get, self.secrets, rows, 604_800.0, records, shards)
         return ObjectExpirer(found, client, rows, rank, clock or self.clock, together, lambda: lead_s)
 
     def run(self, expirer=None, **settings):

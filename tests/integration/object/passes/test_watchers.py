@@ -202,8 +202,8 @@ class TestDarkData:
             secrets = load_cluster(tmp_path).secrets
             context = WatcherContext(tmp_path, str(tmp_path), secrets, clock)
             watcher = DarkData({"grace_age": "60"}, context)
-            assert classify_object(watcher._query_listings("AUTH_a", "c", "listed é", 0), "listed é", 0) == (False, "")
-            assert classify_object(watcher._query_listings("AUTH_a", "c", "dark", 0), "dark", 0) == (True, "")
+            assert classify_object(watcher._query_listings("AUTH_a/c", "listed é", 0), "listed é", 0) == (False, "")
+            assert classify_object(watcher._query_listings("AUTH_a/c", "dark", 0), "dark", 0) == (True, "")
             primary = ring.primaries(ring.partition(secrets.digest("AUTH_a", "c")))[0]
             nodes.unplug(primary.id)
-            assert classify_object(watcher._query_listings("AUTH_a", "c", "dark", 0), "dark", 0)[0] is False
+            assert classify_object(watcher._query_listings("AUTH_a/c", "dark", 0), "dark", 0)[0] is False
