@@ -100,7 +100,7 @@ class Replicas:
         kindred = (
             AccountReplicationHooks()
             if self.kind == "account"
-            else ContainerReplicationHooks(self.cluster.secrets, rings, self.clock)
+            else ContainerReplicationHooks(self.cluster.secrets, rings, self.clock, roots=options.pop("roots", None))
         )
         return DatabaseReplicator(
             f"{self.kind}-replicator", self.databases, Devices(self.nodes.device_root(node), False), rings,
