@@ -468,13 +468,11 @@ class DatabaseReplicator:
         aged = Cutoffs.of(self.clock.now(), self.options.reclaim_age_s).deleted
         may_create = not is_reclaimable and not (_is_deleted_before(state, aged) and state.shard_max_row < 0)
         handoffs = _others(ring.handoffs(partition), here) if is_primary and may_create else iter(())
-        statuses = []
+        send, statuses = partial(self.sender.send, database, state, reclaimed_before=before), []
         for node in (node for node in others if node.id not in silent):
             place = DatabaseLocation(node, partition, location.hash)
             is_far = here is not None and here.region != node.region
-            report = self.sender.send(
-                database, state, place, is_handoff=not is_primary, may_create=may_create, is_far=is_far
-            )
+            report = send(place, is_handoff=not is_primary, may_create=may_create, is_far=is_far)
             statuses.append(report.fate)
             if report.stamp != UNSTABLE:
                 stamps.append((node, report.stamp))

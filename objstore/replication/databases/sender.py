@@ -20,7 +20,8 @@ from typing import Any
 from objstore.core.change_tokens import UNSTABLE
 from objstore.core.errors import DomainError
 from objstore.core.policy import Policies
-from objstore.core.timestamp import Timestamp
+from objstore.core.timestamp import ZERO, Timestamp
+from objstore.db import metadata as meta
 from objstore.db.container import shards
 from objstore.db.database import Database
 from objstore.db.location import CONTAINERS
@@ -115,14 +116,16 @@ class DatabaseSender:
         may_create: bool = True,
         is_far: bool = False,
         is_urgent: bool = False,
+        reclaimed_before: Timestamp = ZERO,
     ) -> SendResult:
         """Brings the peer up to `state`, which the caller has just read from the database.
 
         is_handoff: Whether to ignore the outgoing sync point, and rely only on what the peer reports.
         may_create: Whether to create the database on a peer that lacks it.
         is_urgent: Whether to report POSTPONED instead of sending a large file or many rows.
+        reclaimed_before: The time before which the caller has reclaimed the removals of metadata.
         """
-        exchange = _Exchange(self, database, state, place, is_handoff, is_far, is_urgent)
+        exchange = _Exchange(self, database, state, place, is_handoff, is_far, is_urgent, reclaimed_before)
         try:
             return exchange.run(may_create)
         except TransferInProgress:
@@ -142,6 +145,7 @@ class _Exchange:
     is_handoff: bool
     is_far: bool
     is_urgent: bool
+    reclaimed_before: Timestamp
     rows: int = 0
     files: int = 0
 
@@ -229,6 +233,10 @@ class _Exchange:
 
     def _merge_remote_state(self, response: SyncResponse) -> None:
         database, datadir, remote = self.database, self.database.location.datadir, response.state
+        # Replicas would otherwise return a reclaimed removal to each other for ever, and never be removed as unchanged.
+        known, kept = meta.parse(self.state.metadata), meta.reclaimed(remote.metadata, self.reclaimed_before)
+        news = {name: entry for name, entry in remote.metadata.items() if name in known or name in kept}
+        remote = remote._replace(metadata=news)
         if database.read(lambda connection: inbound.is_behind(connection, datadir, remote), fresh=False):
             now = self.sender.clock.now().internal
             database.write(lambda connection: inbound.merge_remote_state(connection, datadir, remote, now))

@@ -264,6 +264,16 @@ def test_a_long_deleted_container_goes_when_all_replicas_say_so(containers):
     assert containers.replicate(2, reclaim_age_s=100)["remove"] == 1
 
 
+def test_a_long_deleted_container_with_metadata_is_removed(containers):
+    for broker in containers.make_all():
+        broker.post(at(2), {"X-Container-Meta-Colour": ["red", at(2).internal]}, lambda metadata: None)
+        broker.delete(at(5))
+        info = broker.info()
+        broker.reported(info.put_timestamp, info.delete_timestamp, 0, 0)
+    containers.clock = SimClock(at(1000).seconds)
+    assert [containers.replicate(position, reclaim_age_s=100)["remove"] for position in range(3)] == [1, 1, 1]
+
+
 def test_a_long_deleted_container_that_must_stay_is_not_sent_to_a_replica_that_has_removed_it(containers):
     brokers = containers.make_all()
     for broker in brokers:
