@@ -68,7 +68,8 @@ def copy(source: Path, target: Path) -> None:
     with (
         _announced(source.with_name(_MARKER)),
         open(source, "rb") as original,
-        open(target, "wb") as copied,
+        # After O_TRUNC, ext4 would write the whole copy to the drive when it is closed, and delay every sync.
+        open(os.open(target, os.O_WRONLY | os.O_CREAT, 0o600), "wb") as copied,
         closing(sqlite3.connect(uri, timeout=_LOCK_TIMEOUT_S, isolation_level=None, uri=True)) as connection,
     ):
 

@@ -119,7 +119,8 @@ def _snapshot_for(peer_id: int, path: str, fs: Fs, held: ExitStack) -> str:
     if not fs.hold(fd) or not os.fstat(fd).st_nlink:
         raise TransferInProgress
     held.callback(_remove, copy)
-    os.ftruncate(fd, 0)
+    if os.fstat(fd).st_size:
+        os.ftruncate(fd, 0)
     snapshot(path, copy)
     return copy
 

@@ -54,6 +54,8 @@ def _write(fs: Fs, directory: str, name: str, offset: int, data: bytes) -> None:
             raise BadRequest(f"{name!r} does not end at {offset}")
         os.lseek(fd, offset, os.SEEK_SET)
         fs.write(fd, data)
+        if offset:
+            fs.sync_data(fd)  # One sync of a whole large file would delay the syncs of clients.
     except OSError as error:
         if error.errno in (errno.ENOSPC, errno.EDQUOT):
             raise InsufficientStorage(os.path.basename(os.path.dirname(directory)), str(error.strerror)) from None
