@@ -64,7 +64,7 @@ def run_daemon(
     """Runs the command objstore-<name> and returns the exit code."""
     terminal = Terminal(stdout or sys.stdout, stderr or sys.stderr, os.environ if environ is None else environ)
     arguments = _parser(name).parse_args(list(sys.argv[1:] if argv is None else argv))
-    scope = PassScope(arguments.devices, arguments.partitions, arguments.policies)
+    scope = PassScope(arguments.devices, arguments.partitions, arguments.policies, is_once=arguments.once)
     read = partial(_read, name, arguments.conf.resolve(), arguments.verbose)
 
     def run() -> int:

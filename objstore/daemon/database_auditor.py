@@ -1,14 +1,15 @@
 """The auditor of account and container databases, which reads each database in full and quarantines corrupt ones.
 
 Each job audits one database. Counts and indexes that disagree with the rows are repaired in place. Any other damage
-that SQLite finds causes immediate quarantine, after which replication restores a good replica. account/passes/audit.py
-and container/passes/audit.py use this module.
+that SQLite finds causes immediate quarantine, after which replication restores a good replica. A healthy database that
+is mostly free pages is vacuumed. account/passes/audit.py and container/passes/audit.py use this module.
 """
 
 from __future__ import annotations
 
 import logging
 import sqlite3
+import time
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
@@ -19,11 +20,13 @@ from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.daemon.recon import QUARANTINED_ITEMS
 from objstore.daemon.settings import LOW_CPU_SETTINGS, DaemonSettings, Rate
-from objstore.db import on_disk
-from objstore.db.connection import Busy
+from objstore.db import attributes, on_disk
+from objstore.db.connection import Busy, identity_of
 from objstore.db.database import Database, Databases, MissingStat
+from objstore.db.live_copy import is_large
 from objstore.db.location import Location
 from objstore.db.maintenance.audit import DatabaseAuditResult, audit, miscount, recount, reindex
+from objstore.db.maintenance.vacuum import vacuum
 from objstore.runtime import green
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.drive_health import DRIVES
@@ -32,6 +35,9 @@ from objstore.storage.quarantine import quarantined
 READING_SHARE = 0.25
 """The largest fraction of time spent reading databases. A reader blocks the database's writers, so the auditor pauses
 after a large database."""
+LARGE_INTERVAL_S = 86_400.0
+"""The time for which a large file that has passed is not read again, so that many names cost little at rest."""
+_AUDITED = "audited"
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,10 +45,12 @@ class DatabaseAuditJob(PassJob):
     """The audit of one database.
 
     location: None if the drive cannot be read. `reason` then holds the error.
+    is_forced: Whether to read a large file even if it has passed recently.
     """
 
     location: Location | None
     reason: str = ""
+    is_forced: bool = False
 
 
 @dataclass(slots=True)
@@ -75,7 +83,8 @@ class DatabaseAuditor:
             for partition in on_disk.partitions(path, datadir):
                 if scope.has_partition(partition):
                     for location in on_disk.locations(path, datadir, partition):
-                        yield DatabaseAuditJob(f"{device}/{datadir}/{partition}/{location.hash}", device, location)
+                        key = f"{device}/{datadir}/{partition}/{location.hash}"
+                        yield DatabaseAuditJob(key, device, location, is_forced=scope.is_once)
         except (OSError, DeviceUnavailable) as error:
             yield DatabaseAuditJob(f"{device}/{datadir}", device, None, str(error))
 
@@ -85,7 +94,7 @@ class DatabaseAuditor:
             return {FAILURES: 1}
         database = Database(self.databases, job.location)
         try:
-            return self._audit(database)
+            return self._audit(database, job.is_forced)
         except NotFound:
             return {}
         except Corrupt:  # The database has already been quarantined, and the error logged.
@@ -104,15 +113,22 @@ class DatabaseAuditor:
             QUARANTINED_ITEMS: self._set_aside,
         }
 
-    def _audit(self, database: Database) -> Counts:
+    def _audit(self, database: Database, is_forced: bool) -> Counts:
         location = database.location
         database.read(self._check_stat)  # This also merges pending rows and migrates old tables.
         for path in database.files():
+            key = database.read_in_thread(_key_if_large, path)
+            if key and not is_forced and database.read_in_thread(_has_passed_recently, path, key):
+                continue
             found = self._inspect(path, location)
             if found.damage:
                 return self._repair(database, path, found.damage)
             if found.miscount:
                 return self._recount(database, path, found.miscount)
+            if key:
+                self.databases.threads.run_short(location.device_path, _note_pass, path, key)
+                if vacuum(database):
+                    return {"passed": 1, "vacuumed": 1}
         return {"passed": 1}
 
     def _inspect(self, path: str, location: Location) -> DatabaseAuditResult:
@@ -158,6 +174,20 @@ class DatabaseAuditor:
         if database.write(change):
             self.logger.error("path=%r reason=%r: corrected wrong counts", path, reason)
         return {"recounted": 1, FAILURES: 1}
+
+
+def _key_if_large(path: str) -> str:
+    """Returns the inode of a large file, or "". A file that replaces it is therefore audited in the next pass."""
+    return str(identity_of(path)[1]) if is_large(path) else ""
+
+
+def _has_passed_recently(path: str, key: str) -> bool:
+    passed_s = attributes.read(path, _AUDITED, key)
+    return isinstance(passed_s, int) and 0 <= time.time() - passed_s < LARGE_INTERVAL_S
+
+
+def _note_pass(path: str, key: str) -> None:
+    attributes.write(path, _AUDITED, key, int(time.time()))
 
 
 @dataclass(frozen=True)

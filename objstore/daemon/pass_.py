@@ -41,12 +41,14 @@ class PassScope:
     policies: Policy indexes, for passes over objects.
     is_share: Whether `devices` is the share of one of several processes that together cover all drives
     (worker_share.py).
+    is_once: Whether an operator has requested this one pass, which then includes the work that is not due yet.
     """
 
     devices: frozenset[str] | None = None
     partitions: frozenset[int] | None = None
     policies: frozenset[int] | None = None
     is_share: bool = False
+    is_once: bool = False
 
     @property
     def is_everything(self) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -10,6 +11,14 @@ import time
 
 from objstore.db import live_copy
 from objstore.db.connection import connect, retry_while_busy
+
+_FREE_FACTOR = 3
+"""The multiple of a database's size that must be free for an optional copy, so that it does not fill the drive."""
+
+
+def has_room_for_copy(path: str) -> bool:
+    """Raises OSError."""
+    return shutil.disk_usage(path).free >= _FREE_FACTOR * os.stat(path).st_size
 
 
 def snapshot(source: str, target: str) -> None:

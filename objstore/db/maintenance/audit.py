@@ -10,7 +10,6 @@ hash, which covers every row, proves that the table is complete, reindex() rebui
 from __future__ import annotations
 
 import os
-import shutil
 import sqlite3
 import time
 import uuid
@@ -19,7 +18,7 @@ from dataclasses import dataclass
 
 from objstore.db.account.schema import NO_HASH
 from objstore.db.connection import chexor, connect, is_corrupt, read_transaction, retry_while_busy
-from objstore.db.file_copy import snapshot
+from objstore.db.file_copy import has_room_for_copy, snapshot
 from objstore.db.kind import DatabaseKind
 from objstore.db.live_copy import is_large
 from objstore.db.location import ACCOUNTS
@@ -28,8 +27,6 @@ from objstore.db.merge import ContainerRow, ObjectRow
 
 Usage = dict[int, tuple[int, ...]]
 
-_FREE_FACTOR = 3
-"""The multiple of a database's size that must be free for a copy, so that the copy does not fill the drive."""
 _COUNTED = {
     True: (
         "SELECT storage_policy_index, sum(1 - deleted), sum(object_count), sum(bytes_used) FROM container GROUP BY 1",
@@ -81,7 +78,7 @@ def _has_healthy_copy(path: str, datadir: str) -> bool:
     """Audits a copy of a large database, so that its writers do not wait. Only the original can show damage."""
     copy = f"{os.path.dirname(path)}/{uuid.uuid4().hex}.tmp"
     try:
-        if not is_large(path) or shutil.disk_usage(path).free < _FREE_FACTOR * os.stat(path).st_size:
+        if not is_large(path) or not has_room_for_copy(path):
             return False
         snapshot(path, copy)
         return _audit_in_place(copy, datadir) == DatabaseAuditResult()

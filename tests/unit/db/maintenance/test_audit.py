@@ -10,6 +10,7 @@ from objstore.daemon import database_auditor
 from objstore.daemon.database_auditor import DatabaseAuditor
 from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import EVERYTHING, FAILURES, PassReport, PassScope
+from objstore.db import live_copy
 from objstore.db.container.broker import ContainerBroker
 from objstore.db.maintenance.audit import audit
 from objstore.db.merge import ContainerRow
@@ -207,3 +208,26 @@ def test_recon_hears_how_many_databases_lie_in_quarantine(tmp_path):
     the_pass = DatabaseAuditor("container-auditor", broker.database.shared, Devices(tmp_path, False), LOGGER)
     assert len(list(the_pass.jobs(EVERYTHING))) == 1
     assert the_pass.finished(PassReport(5.0, 2.0, 1, {}))["quarantined_items"] == 2
+
+
+def test_a_large_file_is_read_once_a_day_or_on_request(tmp_path, monkeypatch):
+    monkeypatch.setattr(live_copy, "LARGE_BYTES", 0)
+    broker, read = full_container(tmp_path), []
+    monkeypatch.setattr(database_auditor, "audit", lambda *arguments: read.append(arguments) or audit(*arguments))
+
+    def reads(scope=EVERYTHING):
+        read.clear()
+        assert audited(broker, tmp_path, scope) == [{"passed": 1}]
+        return len(read)
+
+    assert [reads(), reads(), reads(PassScope(is_once=True))] == [1, 0, 1]
+    monkeypatch.setattr(database_auditor, "LARGE_INTERVAL_S", 0)
+    assert reads() == 1
+
+
+def test_the_auditor_vacuums(tmp_path, monkeypatch):
+    monkeypatch.setattr(live_copy, "LARGE_BYTES", 0)
+    broker = make_container(tmp_path)
+    broker.add_many([row(f"o{number:04}" * 20) for number in range(1000)])
+    broker.database.write(lambda connection: connection.execute("DELETE FROM object"))
+    assert audited(broker, tmp_path) == [{"passed": 1, "vacuumed": 1}]
