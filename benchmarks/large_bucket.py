@@ -1,12 +1,13 @@
-"""Measures listings and small PUTs of a large bucket at rest, during an audit, and while a replica is rebuilt.
+"""Measures listings and small PUTs of a large bucket during its split, afterwards, in an audit and in a rebuild.
 
-    python -m benchmarks.large_bucket [--names 10000000] [--baseline 100000] [--seconds 15]
+    python -m benchmarks.large_bucket [--names 10000000] [--baseline 100000] [--seconds 30]
 
 The cluster has four nodes, as `objstore up` creates it, and its daemons run. The rows are written directly into the
 databases, without objects. One client writes 4 KiB objects at random names, and one lists pages of 1,000 names, each at
 a steady rate. The latency of a delayed request counts from its scheduled time.
 
 Budget: p99 is at most 1.5 times that of the small bucket at rest, and 3 times during maintenance, and no request fails.
+A rebuild is at least half as fast as a copy of the files. CPU and memory at rest grow by at most a fifth.
 """
 
 from __future__ import annotations
@@ -16,7 +17,6 @@ import http.client
 import os
 import random
 import shutil
-import sqlite3
 import subprocess
 import sys
 import tempfile
@@ -24,18 +24,25 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, suppress
+from functools import partial
 from pathlib import Path
 from typing import TextIO
 
+from benchmarks.cpu import cpu_with_children_s
+from benchmarks.footprint import memory_bytes
 from objstore.db.connection import chexor_all, connect
+from objstore.db.live_copy import LARGE_BYTES
 from objstore.db.maintenance.check import names_in
 from objstore.db.replication.inbound import assign_new_id
 from objstore.db.sync_points import raise_sync_points
-from tests.support.cluster import Cluster, like_a_newcomers
+from tests.support.cluster import Cluster, like_a_newcomers, until
 
 _RATES = {"PUT": 40.0, "GET": 8.0}
-_TIMEOUT_S = 300.0
+_TIMEOUT_S = 1800.0
+_POLL_S = 0.2
+_SETTLING_S = 35.0
+"""The time in which the daemons finish the work that writes have left."""
 _BODY = bytes(4096)
 
 
@@ -78,16 +85,6 @@ def fill(paths: Sequence[Path], count: int) -> None:
             raise_sync_points(connection, [(each, count) for each in ids])
 
 
-def row_count(path: Path) -> int:
-    """Returns the objects of a replica, or 0 while it is missing."""
-    try:
-        with closing(connect(str(path))) as connection:
-            connection.execute("PRAGMA busy_timeout = 10000")
-            return int(connection.execute("SELECT object_count FROM container_stat").fetchone()[0])
-    except sqlite3.Error:
-        return 0
-
-
 def _send(cluster: Cluster, method: str, bucket: str, count: int, done: threading.Event) -> tuple[list[float], int]:
     """Returns the sorted latencies and the number of failures."""
     login, took, failures = cluster.login(), [], 0
@@ -124,61 +121,100 @@ def _phase(cluster: Cluster, title: str, bucket: str, count: int, work: Callable
     return sum(client.result()[1] for client in clients.values())
 
 
-def _audit(cluster: Cluster, replica: Path) -> None:
-    conf = cluster.directory.etc / replica.parents[5].name / "container-server.conf"
+def _databases(drive: Path) -> dict[str, int]:
+    """Returns the size of each container database on a drive."""
+    sizes = {}
+    for path in drive.glob("containers/*/*/*/*.db"):
+        with suppress(FileNotFoundError):
+            sizes[path.name] = path.stat().st_size
+    return sizes
+
+
+def _wait_for_split(roots: Sequence[Path]) -> None:
+    """Waits until every replica of the root has dropped its rows."""
+    until(lambda: not any(path.exists() for path in roots), "the split", _TIMEOUT_S, _POLL_S)
+
+
+def _audit(cluster: Cluster, drive: Path) -> None:
+    conf = cluster.directory.etc / drive.parent.name / "container-server.conf"
     command = [str(Path(sys.executable).with_name("objstore-container-auditor")), str(conf), "--once"]
     subprocess.run(command, check=True, capture_output=True)
 
 
-def _rebuild(replica: Path, count: int) -> None:
-    replica.parent.rename(replica.parents[4] / "lost")
-    deadline = time.monotonic() + _TIMEOUT_S
-    while row_count(replica) < count and time.monotonic() < deadline:
-        time.sleep(0.2)
-    time.sleep(2)
-
-
-def _copy_s(replica: Path) -> float:
-    started, copy = time.perf_counter(), replica.parents[4] / "copy"
-    shutil.copyfile(replica, copy)
-    with open(copy, "rb") as file:
-        os.fsync(file.fileno())
+def _copy_s(drive: Path) -> float:
+    """Returns the time that a durable copy of the drive's listings takes."""
+    started, copy = time.perf_counter(), drive / "copy"
+    copy.mkdir()
+    for path in drive.glob("containers/*/*/*/*.db"):
+        with open(shutil.copyfile(path, copy / path.name), "rb") as file:
+            os.fsync(file.fileno())
     elapsed_s = time.perf_counter() - started
-    copy.unlink()
+    shutil.rmtree(copy)
+    os.sync()
     return elapsed_s
+
+
+def _rebuild(drive: Path, stdout: TextIO) -> None:
+    """Takes the listings from a drive, and waits until the large ones are back."""
+    large = {name: size for name, size in _databases(drive).items() if size > LARGE_BYTES}
+    (drive / "containers").rename(drive / "lost")
+    started = time.perf_counter()
+    until(lambda: large.keys() <= _databases(drive).keys(), "the rebuild", _TIMEOUT_S, _POLL_S)
+    size_mib, elapsed_s = sum(large.values()) >> 20, time.perf_counter() - started
+    print(f"{len(large)} databases of {size_mib} MiB were rebuilt in {elapsed_s:.1f} s", file=stdout)
+
+
+def _rest(cluster: Cluster, seconds: float, stdout: TextIO) -> None:
+    """Prints the cost of a cluster without clients."""
+    time.sleep(_SETTLING_S)
+    pids = cluster.pids()
+    before = sum(map(cpu_with_children_s, pids))
+    time.sleep(seconds)
+    share = (sum(map(cpu_with_children_s, pids)) - before) / seconds
+    print(f"  at rest: {share:.1%} of a core, {memory_bytes(pids) >> 20} MiB", file=stdout, flush=True)
+
+
+def _start_with(cluster: Cluster, bucket: str, count: int) -> list[Path]:
+    """Adds a bucket of this many names to the running cluster, and returns its replicas."""
+    cluster.request("PUT", f"/{bucket}")
+    cluster.stop()
+    fill(replicas := replicas_of(cluster, bucket), count)
+    os.sync()
+    cluster.start()
+    return replicas
 
 
 def main(argv: Sequence[str], *, stdout: TextIO) -> int:
     parser = argparse.ArgumentParser(
         prog="python -m benchmarks.large_bucket", description=(__doc__ or "").split("\n")[0]
     )
-    parser.add_argument("--names", type=int, default=10_000_000)
+    parser.add_argument("--names", type=int, default=10_000_000, help="more than the shard size")
     parser.add_argument("--baseline", type=int, default=100_000)
-    parser.add_argument("--seconds", type=float, default=15.0)
+    parser.add_argument("--seconds", type=float, default=30.0)
     options = parser.parse_args(argv)
-    sizes = {"small": options.baseline, "large": options.names}
+    pause = partial(time.sleep, options.seconds)
     with tempfile.TemporaryDirectory(prefix="large-bucket-") as folder:
         cluster = like_a_newcomers(Path(folder) / "cluster")
         try:
-            cluster.start("--no-daemons")
-            for bucket in sizes:
-                cluster.request("PUT", f"/{bucket}")
-            cluster.stop()
-            for bucket, count in sizes.items():
-                fill(replicas_of(cluster, bucket), count)
-            replica = replicas_of(cluster, "large")[0]
-            os.sync()
-            print(f"one replica: {replica.stat().st_size >> 20} MiB, copied in {_copy_s(replica):.1f} s", file=stdout)
             cluster.start()
-            phases: list[tuple[str, str, Callable[[], object]]] = [
-                ("small bucket", "small", lambda: time.sleep(options.seconds)),
-                ("large bucket", "large", lambda: time.sleep(options.seconds)),
-                ("audit", "large", lambda: _audit(cluster, replica)),
-                ("rebuild, and 2 s more", "large", lambda: _rebuild(replica, options.names)),
-            ]
-            failures = sum(_phase(cluster, title, each, sizes[each], work, stdout) for title, each, work in phases)
-            print(f"the rebuilt replica has {row_count(replica)} objects", file=stdout)
-            return 1 if failures or row_count(replica) < options.names else 0
+            _start_with(cluster, "small", options.baseline)
+            failures = _phase(cluster, "small bucket", "small", options.baseline, pause, stdout)
+            _rest(cluster, options.seconds, stdout)
+            roots = _start_with(cluster, "large", options.names)
+
+            def phase(title: str, work: Callable[[], object]) -> int:
+                return _phase(cluster, title, "large", options.names, work, stdout)
+
+            failures += phase("first split", partial(_wait_for_split, roots))
+            os.sync()
+            failures += phase("large bucket", pause)
+            _rest(cluster, options.seconds, stdout)
+            drive = max(map(cluster.device_path, cluster.nodes), key=lambda each: sum(_databases(each).values()))
+            failures += phase("audit", partial(_audit, cluster, drive))
+            print(f"the listings of one drive are copied in {_copy_s(drive):.1f} s", file=stdout)
+            failures += phase("rebuild", partial(_rebuild, drive, stdout))
+            cluster.assert_no_traceback()
+            return 1 if failures else 0
         finally:
             cluster.close()
 
