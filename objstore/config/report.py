@@ -33,7 +33,7 @@ from objstore.config.settings import SettingProblem, Settings, did_you_mean, is_
 
 _KINDS = ("pipeline", "app", "filter", "composite", "application", "filter-app")
 # Sections of Swift's files that objstore does not read.
-_SWIFTS_OWN = ("object-relinker", "container-sharder", "swift-hash", "internal-client")
+_SWIFTS_OWN = ("object-relinker", "swift-hash", "internal-client")
 # The proxy's factory reads and checks these sections.
 _POLICY_SECTIONS = "proxy-server:policy:"
 # The plug-in that owns such a section reads and checks it.

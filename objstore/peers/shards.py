@@ -173,7 +173,9 @@ class ShardPeers:
 
     def _require(self, path: str, step: str, results: Results, *, may_be_missing: bool = False) -> list[Reply]:
         replies = [each for each in results if isinstance(each, Reply)]
-        replies = [each for each in replies if each.is_success or may_be_missing and each.status == HTTPStatus.NOT_FOUND]
+        replies = [
+            each for each in replies if each.is_success or may_be_missing and each.status == HTTPStatus.NOT_FOUND
+        ]
         if not self.is_quorum(path, replies):
             raise ShardingFailed(path, f"no quorum for {step}", results)
         return replies

@@ -51,6 +51,7 @@ from objstore.http.wsgi.readiness import READINESS
 from objstore.http.wsgi.replication_targets import REPLICATION_TARGETS
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page, response_for_error
+from objstore.http.wsgi.shard_maps import SHARD_MAPS
 from objstore.object_layer.snapshots.guard import SnapshotGuard
 from objstore.object_layer.store import ObjectStore
 from objstore.peers.local.objects import LocalObjects
@@ -85,6 +86,7 @@ from objstore.proxy.responses import without_error_body
 from objstore.proxy.routing import METHODS, SERVER_PATHS, RoutingFailure, route
 from objstore.proxy.services import ProxyRings, Services
 from objstore.proxy.settings import ProxySettings
+from objstore.proxy.shards.registers import ShardMapRegisters
 from objstore.replication.buckets.service import BUCKET_REPLICATION
 from objstore.ring.policy_rings import policy_ring
 from objstore.ring.reload import ReloadingRing
@@ -124,6 +126,7 @@ class ProxyApp:
         reads = ObjectReads(services, self.infos)
         records = MoveRecords(self.infos, container_writes)
         self._moves = ProxyMoves(records, ObjectConverter(services, self.infos, container_deletions))
+        self._shard_maps = ShardMapRegisters(services, self)
         self._move_requests = MoveRequests(self.infos, records)
         self._post_metadata = containers.post
         writes = ObjectWrites(
@@ -274,6 +277,7 @@ class ProxyApp:
             return page(HTTPStatus.FORBIDDEN, "Invalid host header")
         if environ["PATH_INFO"] == discovery.PATH:
             environ[MOVES] = self._moves  # For InternalClient.services(). No other request pays for it.
+            environ[SHARD_MAPS] = self._shard_maps
             response = self._discovery.respond(request)
             if "HTTP_ORIGIN" in environ:
                 cors.allow_all_origins(environ["HTTP_ORIGIN"], response.headers)

@@ -90,22 +90,13 @@ class SealedRegisters:
 
     def replace(self, name: str, data: bytes, etag: str) -> str | None:
         """Like write(), but returns the new ETag or None."""
-        path = self._path(name)
-
-        def refusal() -> Response | None:
-            current = self.send("HEAD", path)
-            current.discard()
-            if not current.is_success and current.status != HTTPStatus.NOT_FOUND:
-                return Response(HTTPStatus.SERVICE_UNAVAILABLE)
-            found = current.headers["etag"].strip('"') if current.is_success else ""
-            return None if found == etag else Response(HTTPStatus.PRECONDITION_FAILED)
-
         body = self._fernet.encrypt(zlib.compress(data, 1))
-        response = self.send("PUT", path, {"content-type": "application/octet-stream"}, body, {CONDITION: refusal})
-        response.discard()
-        if response.status != HTTPStatus.CREATED and response.status not in _LOST_RACE:
-            raise RegisterUnavailable(f"status {response.status}")
+        response = self._send_if(etag, "PUT", name, {"content-type": "application/octet-stream"}, body)
         return response.headers["etag"].strip('"') if response.status == HTTPStatus.CREATED else None
+
+    def remove(self, name: str, etag: str) -> bool:
+        """Deletes the register if it still has this ETag, and returns whether it certainly did."""
+        return self._send_if(etag, "DELETE", name).status == HTTPStatus.NO_CONTENT
 
     def create_container(self) -> None:
         response = self.send("PUT", self._container, body=b"")
@@ -125,6 +116,25 @@ class SealedRegisters:
         sent = {**_HEADERS, **(headers or {})}
         environ = child_environ(dict(_ENVIRON), method, wsgi_of(path), source=self._source, headers=sent, body=body)
         return call(self._app, environ | (facts or {}))
+
+    def _send_if(
+        self, etag: str, method: str, name: str, headers: Mapping[str, str] | None = None, body: bytes | None = None
+    ) -> SubResponse:
+        path = self._path(name)
+
+        def refusal() -> Response | None:
+            current = self.send("HEAD", path)
+            current.discard()
+            if not current.is_success and current.status != HTTPStatus.NOT_FOUND:
+                return Response(HTTPStatus.SERVICE_UNAVAILABLE)
+            found = current.headers["etag"].strip('"') if current.is_success else ""
+            return None if found == etag else Response(HTTPStatus.PRECONDITION_FAILED)
+
+        response = self.send(method, path, headers, body, {CONDITION: refusal})
+        response.discard()
+        if not response.is_success and response.status not in _LOST_RACE:
+            raise RegisterUnavailable(f"status {response.status}")
+        return response
 
     def _path(self, name: str) -> str:
         return f"{self._container}/{RESERVED}{name}"

@@ -25,7 +25,7 @@ from objstore.core.errors import DomainError
 _EXPIRY = ("proxy-server", "object-server", "object-expirer", "object-updater")
 _RECLAIM = (
     "object-auditor", "object-server", "object-expirer", "object-reconstructor", "object-replicator",
-    "container-lifecycle", "container-reconciler", "container-replicator", "account-replicator",
+    "container-lifecycle", "container-reconciler", "container-replicator", "container-sharder", "account-replicator",
 )  # fmt: skip
 AGREED: Mapping[str, tuple[str, tuple[str, ...]]] = {
     "reclaim_age": ("604800", _RECLAIM),

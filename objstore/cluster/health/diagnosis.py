@@ -28,6 +28,7 @@ STEPS = {
     "quarantined": "Replication replaces the items. To clear this, move the drive's quarantined directory elsewhere.",
     "async-pending": "Check that all container servers are running and that their drives are not overloaded.",
     "events": "Check that the target is running and reachable: objstore events list {directory}",
+    "sharding": "Start the nodes that are down, and finish any upgrade. The container-sharder then continues.",
     "replicated-bucket": "Check that the target is reachable. `objstore replicate status BUCKET` lists the failures.",
     "pass-failed": "Check {directory}/log/daemons-{node}.log for each failure.",
     "overdue": "Check {directory}/log/daemons-{node}.log to see what delays the pass.",

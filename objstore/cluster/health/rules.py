@@ -23,6 +23,7 @@ from objstore.core.policy import ErasureScheme
 from objstore.daemon.event_backlogs import EventBacklog
 from objstore.daemon.reconstruction_report import ReconstructionReport
 from objstore.daemon.replication_lags import ReplicationLag
+from objstore.daemon.sharding_reports import ShardingReport
 from objstore.ring.model import Ring
 from objstore.runtime.net.listen import Address
 
@@ -38,6 +39,7 @@ EMPTY_BESIDE = 32
 EVENT_AGE_MAX_S = 300.0
 """A restart of a target, or the recovery of an interrupted write, takes less time than this."""
 BUCKET_LAG_MAX_S = 900.0
+SHARDING_STALL_MAX_S = 900.0
 REPLICATION_AGE_MAX_S = 86_400.0
 RECLAIM_AGE_S = 7 * 86_400.0
 """The default age at which tombstones are reclaimed. A node that has not replicated for longer puts data at risk."""
@@ -295,6 +297,14 @@ def lag_problem(node: str, lag: ReplicationLag) -> HealthProblem | None:
     found += [f"has failed for {lag.failed_count} of its changes"] if lag.failed_count else []
     text = f"the replication of {quoted(lag.bucket)} to {quoted(lag.destination)} {' and '.join(found)}"
     return _degraded("replicated-bucket", node, text + (f" ({lag.error})" if lag.error else "")) if found else None
+
+
+def sharding_problem(node: str, report: ShardingReport) -> HealthProblem | None:
+    """Returns the problem with the split or merge of a bucket, on which this node works."""
+    if report.stalled_s <= SHARDING_STALL_MAX_S:
+        return None
+    text = f"the sharding of {quoted(report.bucket)} has not advanced for {duration(report.stalled_s)}"
+    return _degraded("sharding", node, text + (f" ({report.problem})" if report.problem else ""))
 
 
 def copies_missing(ring: Ring, gone: Collection[int]) -> Counter[int]:

@@ -25,6 +25,7 @@ from objstore.cluster.health.rules import (
     health_problems,
     lag_problem,
     overall_health,
+    sharding_problem,
 )
 from objstore.cluster.local.servers import recon_directories
 from objstore.cluster.status.collect import gather
@@ -37,6 +38,7 @@ from objstore.daemon import recon
 from objstore.daemon.event_backlogs import EventBacklog, event_backlogs
 from objstore.daemon.move_reports import MoveReport, move_reports
 from objstore.daemon.replication_lags import ReplicationLag, replication_lags
+from objstore.daemon.sharding_reports import sharding_reports
 from objstore.runtime.process import control
 
 _R = TypeVar("_R", EventBacklog, ReplicationLag)
@@ -148,6 +150,7 @@ def cluster_status(directory: ClusterDirectory, supervisor: control.Message) -> 
     lags = _latest_reports(
         directory, partial(replication_lags, now_s=now_s), lambda lag: lag.bucket + " " + lag.destination
     )
+    sharding = _latest_reports(directory, partial(sharding_reports, now_s=now_s), lambda report: report.bucket)
     late = [problem for node, queue in events if (problem := event_problem(node, queue, now_s)) is not None]
     own_name = "".join(directory.node_names()[:1]) if directory.members_file.exists() else ""
     configs = dict(sorted({**facts.others.configs, own_name: local_summary(directory)}.items()))
@@ -157,6 +160,7 @@ def cluster_status(directory: ClusterDirectory, supervisor: control.Message) -> 
         *late,
         *site_problems(site_summary(directory)),
         *filter(None, (lag_problem(node, lag) for node, lag in lags)),
+        *filter(None, (sharding_problem(node, report) for node, report in sharding)),
         *(config_problem(node, text) for node, text in config_problems(configs)),
     ]
     reasons.sort(key=lambda reason: reason.severity is not ClusterHealth.DATA_AT_RISK)

@@ -26,6 +26,7 @@ from objstore.daemon import recon
 from objstore.daemon.event_backlogs import event_backlogs
 from objstore.daemon.reconstruction_report import ReconstructionReport
 from objstore.daemon.replication_lags import replication_lags
+from objstore.daemon.sharding_reports import sharding_reports
 from objstore.daemon.settings import kind_of
 from objstore.middleware.monitoring.recon_drives import ReconDrives
 from objstore.ring.formats.ring_file import RingFileError, load_header
@@ -113,6 +114,10 @@ BUCKET_REPLICATION_METRICS = tuple(
         ("behind_seconds", "Time for which changes have been pending, or 0."),
     )
 )
+SHARD_CHANGES = MetricDefinition("objstore_sharding_changes", "gauge", "Splits and merges on which this node works.")
+SHARDING_STALLED = MetricDefinition(
+    "objstore_sharding_stalled_seconds", "gauge", "Longest time for which the sharding of a bucket has not advanced."
+)
 FRAGMENT_METRICS = tuple(
     MetricDefinition(f"objstore_erasure_{name}", "gauge", text, ("policy",))
     for name, text in (
@@ -132,6 +137,8 @@ STORAGE_METRICS = (
     DRIVE_SIZE, DRIVE_AVAILABLE, DRIVE_MOUNTED, DRIVE_ERRORS, QUARANTINED, PENDINGS, OLDEST_PENDING, REPLICATED,
     PASS_STARTED, PASS_TOOK, PASS_FAILURES, DONE, *EVENT_METRICS, *FRAGMENT_METRICS, RECONSTRUCTION,
     *BUCKET_REPLICATION_METRICS,
+    SHARD_CHANGES,
+    SHARDING_STALLED,
 )  # fmt: skip
 DEFINITIONS = (*COMMON_METRICS, *STORAGE_METRICS)
 
@@ -241,6 +248,9 @@ def _storage_families(storage: StorageMetricSources) -> Iterator[MetricFamily]:
         yield _one(OLDEST_PENDING, stats.get("failures_oldest_timestamp") if isinstance(stats, dict) else None)
     yield from _event_families(known)
     yield from _bucket_replication_families(known)
+    if sharding := sharding_reports(known, time.time()):
+        yield _one(SHARD_CHANGES, sum(each.change_count for each in sharding))
+        yield _one(SHARDING_STALLED, max(each.stalled_s for each in sharding))
     yield from _daemon_families(storage.kind, _recon(storage, recon.DAEMONS))
 
 

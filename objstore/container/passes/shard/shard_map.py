@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
 from itertools import pairwise
@@ -39,7 +39,7 @@ class ShardChange(NamedTuple):
 
 class StepKind(Enum):
     PUBLISH = "publish"
-    """Creates new destinations, publishes the generation, and waits until every writer knows the destinations."""
+    """Creates new destinations, publishes the generation, and waits until every writer knows it."""
     COPY = "copy"
     ACTIVATE = "activate"
     RETIRE = "retire"
@@ -48,7 +48,7 @@ class StepKind(Enum):
 
 
 class ShardStep(NamedTuple):
-    """A step that is due. `change` is set for COPY and ACTIVATE, and a COPY has one destination."""
+    """A step that is due. `change` is set for COPY and ACTIVATE."""
 
     kind: StepKind
     change: ShardChange = ShardChange((), ())
@@ -138,20 +138,23 @@ class ShardMap:
         return not self.own.deleted and all(each.state == ShardState.ACTIVE for each in self.shards)
 
     def steps(self) -> Iterator[ShardStep]:
-        """Yields the steps that are due, the most urgent first. None of them depends on another."""
+        """Yields the steps that are due. None of them depends on another, and PUBLISH comes last to serve them all."""
+        for change in self.changes:
+            if change.destinations[0].timestamp <= self.published.normal:
+                yield ShardStep(
+                    StepKind.ACTIVATE if change.destinations[0].name in self.copied else StepKind.COPY, change
+                )
         if self.published < self.generation:
             yield ShardStep(StepKind.PUBLISH)
-            return
-        if self.retired:
+        elif self.retired:
             yield ShardStep(StepKind.RETIRE)
         elif self.own.deleted:
             yield ShardStep(StepKind.DISSOLVE)
-        for change in self.changes:
-            missing = [each for each in change.destinations if each.name not in self.copied]
-            if missing:
-                yield from (ShardStep(StepKind.COPY, ShardChange(change.sources, (each,))) for each in missing)
-            else:
-                yield ShardStep(StepKind.ACTIVATE, change)
+
+    def counted(self, counts: Mapping[str, int]) -> ShardMap:
+        """Returns the map with these numbers of objects, by the name of the range."""
+        own, *shards = (each._replace(object_count=counts.get(each.name, each.object_count)) for each in self.ranges)
+        return replace(self, own=own, shards=tuple(shards))
 
     def begun(self, sources: Sequence[ShardRange], bounds: Sequence[str], now: Timestamp) -> ShardMap:
         """Begins to replace listed ranges that are in no change. A split has one source, and a merge has no bounds."""
@@ -165,10 +168,13 @@ class ShardMap:
             own = _new_range(self.root, "", "", stamp, ShardState.SHARDING)._replace(epoch=stamp.normal)
         return self._with(own, [*self.shards, *added], stamp)
 
-    def with_copy(self, destination: ShardRange) -> ShardMap:
-        """Records a copy. `destination` has the counts that were copied."""
-        shards = tuple(destination if each.name == destination.name else each for each in self.shards)
-        return replace(self, shards=shards, copied=self.copied | {destination.name})
+    def with_copy(self, counts: Mapping[str, Sequence[int]]) -> ShardMap:
+        """Records the copy of one change. `counts` has the objects and the bytes of each destination."""
+        shards = tuple(
+            each._replace(object_count=found[0], bytes_used=found[1]) if (found := counts.get(each.name)) else each
+            for each in self.shards
+        )
+        return replace(self, shards=shards, copied=self.copied.union(counts))
 
     def activated(self, change: ShardChange, now: Timestamp) -> ShardMap:
         stamp = self._next(now)

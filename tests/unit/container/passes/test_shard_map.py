@@ -22,7 +22,7 @@ def after(shard_map, step):
         case StepKind.PUBLISH:
             return replace(shard_map, published=shard_map.generation)
         case StepKind.COPY:
-            return shard_map.with_copy(*step.change.destinations)
+            return shard_map.with_copy({each.name: (0, 0) for each in step.change.destinations})
         case StepKind.ACTIVATE:
             return shard_map.activated(step.change, NOW)
         case StepKind.RETIRE:
@@ -46,17 +46,17 @@ class Bucket:
     def __init__(self, shard_size):
         self.shard_size, self.map, self.names, self.copied_count = shard_size, UNSHARDED, [], 0
 
-    def weights(self):
+    def counts(self):
         names = sorted(self.names)
         ends = [bisect_right(names, each.upper) if each.upper else len(names) for each in self.map.listed]
         return {each.name: end - start for each, start, end in zip(self.map.listed, [0, *ends], ends, strict=False)}
 
     def plan(self):
         """Begins one change, and returns its sources or None."""
-        for sources in planning.candidates(self.map, self.weights(), self.shard_size):
+        for sources in planning.candidates(self.map.counted(self.counts()), self.shard_size, {}):
             rows = [name for name in self.names if any(each.covers(name) for each in sources)]
             step = planning.survey_step(self.shard_size)
-            points = [name for name in sorted(rows)[step - 1 :: step] if name != sources[0].upper]
+            points = sorted(rows)[step - 1 : -1 : step]
             bounds = planning.split_bounds(points, rows[::-1], self.shard_size, planning.pieces_max(self.map))
             assert bounds or len(sources) > 1
             self.map = self.map.begun(sources, bounds if len(sources) == 1 else [], NOW)
@@ -106,7 +106,7 @@ def test_each_name_has_one_listed_range_and_at_most_one_destination_at_every_ste
     bucket.settle()
     assert ShardMap.parse(bucket.map.dump()) == bucket.map
     assert bucket.map.is_settled and not bucket.map.copied
-    assert max(bucket.weights().values()) <= bucket.shard_size
+    assert max(bucket.counts().values()) <= bucket.shard_size
 
 
 @pytest.mark.parametrize("shard_size", [2, 10, 37, 100])
@@ -135,19 +135,15 @@ def test_names_in_order_leave_full_shards_that_never_change_again(direction):
         bucket.names += [f"{5000 + direction * each:05}" for each in range(number, number + 5)]
         bucket.settle()
         seen.update(each.name for each in bucket.map.listed[::direction][:-1])
-    weights = bucket.weights()
-    assert seen <= set(weights) and min(weights[name] for name in seen) >= 80
+    counts = bucket.counts()
+    assert seen <= set(counts) and min(counts[name] for name in seen) >= 80
     assert bucket.copied_count < 1.25 * len(bucket.names)
 
 
-def test_thirty_million_names_split_in_one_change_that_resumes_at_any_destination():
+def test_thirty_million_names_split_in_one_change():
     points = [f"{number:04}" for number in range(30_000_000 // planning.survey_step(500_000))]
     bounds = planning.split_bounds(points, ["0300", "0007", "0599"], 500_000, planning.pieces_max(UNSHARDED))
-    found = UNSHARDED.begun(UNSHARDED.listed, bounds, NOW)
-    for _ in range(1 + 100):
-        found = after(found, next(found.steps()))
-    assert len(found.changes[0].destinations) == 120
-    assert [step.kind for step in ShardMap.parse(found.dump()).steps()] == [StepKind.COPY] * 20
+    assert bounds == points[4:-1:5]
 
 
 def test_an_emptied_bucket_ends_with_one_shard():
@@ -160,33 +156,34 @@ def test_an_emptied_bucket_ends_with_one_shard():
 
 
 @pytest.mark.parametrize(
-    ("counts", "expected"),
+    ("sizes", "expected"),
     [
-        pytest.param([(0, 50), (0, 50)], [2], id="emptied shards merge before their tombstones are reclaimed"),
-        pytest.param([(0, 100), (0, 100)], [], id="many tombstones are not copied"),
-        pytest.param([(1, 400), (60, -1)], [1], id="a queue splits"),
+        pytest.param(
+            [(0, 500_000), (0, 500_000)], [2], id="emptied shards merge before their tombstones are reclaimed"
+        ),
+        pytest.param([(0, 500_001), (0, 500_000)], [], id="many tombstones postpone a merge"),
+        pytest.param([(100, 10**8), (60, 0)], [], id="tombstones cause no split"),
         pytest.param([(25, 0), (25, 0)], [], id="half of the size is not small"),
     ],
 )
-def test_tombstones_count_less_than_names(counts, expected):
+def test_names_and_tombstones(sizes, expected):
     found = split_at("m")
-    weights = {each.name: planning.weight(*pair) for each, pair in zip(found.listed, counts, strict=True)}
-    assert list(map(len, planning.candidates(found, weights, 100))) == expected
+    counts, tombstones = ({each.name: size[i] for each, size in zip(found.listed, sizes, strict=True)} for i in (0, 1))
+    assert list(map(len, planning.candidates(found.counted(counts), 100, tombstones))) == expected
 
 
-def test_a_map_stays_within_its_limit_and_can_still_merge():
+def test_a_map_stays_within_its_limit():
     points = [f"{number:05}" for number in range(50_000)]
     for newest in (points[::-1], []):
         assert len(planning.split_bounds(points, newest, 10, planning.pieces_max(UNSHARDED))) == RANGES_MAX - 2
     table = UNSHARDED.begun(UNSHARDED.listed, points[: RANGES_MAX - 2], NOW)
     full = table.activated(*table.changes, NOW)
-    weights = {each.name: 99 for each in full.listed}
-    assert planning.candidates(full, weights, 10) == []
-    assert planning.candidates(full, weights | {each.name: 0 for each in full.listed[:2]}, 10) == [full.listed[:2]]
+    assert planning.pieces_max(full) == 0
+    assert planning.split_bounds(points, [], 10, planning.pieces_max(full)) == []
 
 
 def test_a_size_of_zero_begins_nothing():
-    assert planning.candidates(UNSHARDED, {ROOT: 10**9}, 0) == []
+    assert planning.candidates(UNSHARDED.counted({ROOT: 10**9}), 0, {}) == []
 
 
 def test_a_dissolved_root_holds_its_own_rows_and_is_sharded_again_under_a_new_epoch():

@@ -1,0 +1,180 @@
+"""Performs the steps of a root's changes. Any number of nodes may do that at once.
+
+A step first has its effect on the container servers, which is idempotent and cannot undo a later step. It then records
+the result by compare-and-set. A node that has fallen behind, even by hours, therefore achieves nothing and gets
+MapChanged.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import NamedTuple
+
+from objstore.container.passes.shard.shard_map import ShardChange, ShardMap, ShardStep, StepKind
+from objstore.core.errors import DomainError
+from objstore.core.timestamp import ZERO, Timestamp
+from objstore.http.wsgi.shard_maps import ShardMapService
+from objstore.peers.shards import RangeTable, ShardPeers
+from objstore.runtime import green
+from objstore.runtime.clock import Clock
+from objstore.wire import container_info, sharding
+from objstore.wire.consistency.lease import LEASE_S
+from objstore.wire.container_change import is_confirmed
+from objstore.wire.shard_range import ShardRange, ShardState, may_hold_rows
+
+_log = logging.getLogger("objstore.container-sharder")
+
+
+class MapChanged(DomainError):
+    def __init__(self) -> None:
+        super().__init__("another node has changed the map")
+
+
+class ChangeRefused(DomainError):
+    """A change that is due cannot begin. The message is the reason."""
+
+
+class RootState(NamedTuple):
+    """A map with the ETag of its register, and the root as it was when the register had just been read.
+
+    deleted_at: The time of the root's deletion, or None if it exists.
+    """
+
+    map: ShardMap
+    etag: str
+    policy_index: int
+    deleted_at: Timestamp | None
+
+
+@dataclass(frozen=True, slots=True)
+class ShardSteps:
+    """Every method raises DomainError, and can then be repeated after load()."""
+
+    peers: ShardPeers
+    registers: ShardMapService
+    clock: Clock
+    lease_s: float = LEASE_S
+
+    def load(self, root: str) -> RootState | None:
+        """Returns the current map with current counts, or None if the root is missing or belongs to Swift's sharder.
+
+        A missing or outdated register is rebuilt from the root's table. The table is then read again, because a first
+        write of a register cannot tell whether another one has existed in the meantime.
+        """
+        data, etag = self.registers.read(root)
+        for may_rebuild in (True, False):
+            table = self.peers.table(root)
+            if table is None or (shown := self._map_in(root, table)) is None:
+                return None
+            stored = ShardMap.parse(data) if etag else None
+            if stored is not None and stored.generation >= shown.generation:
+                info = container_info.decode(0, table.headers)
+                current = replace(stored, published=min(stored.published, shown.generation))
+                current = current if current.generation.is_set() else shown
+                counts = {each.name: each.object_count for each in shown.listed} | {root: info.object_count}
+                return RootState(current.counted(counts), etag, info.policy_index, _deleted_at(table))
+            if may_rebuild:
+                self._require_support([root])
+                data, etag = shown.dump(), self._stored(shown, etag)
+        raise MapChanged
+
+    def begin(self, state: RootState, sources: Sequence[ShardRange], bounds: Sequence[str]) -> RootState:
+        """Records a new change. Raises ChangeRefused."""
+        begun = state.map.begun(sources, bounds, self.clock.now())
+        self._require_support([begun.root, *(each.name for each in (*sources, *begun.unannounced))])
+        state = self._store(state, begun)
+        _log.info("container=%r sources=%d destinations=%d: change begun", begun.root, len(sources), len(bounds) + 1)
+        return state
+
+    def close(self, state: RootState) -> RootState:
+        """Begins to remove the shards of a deleted root."""
+        return self._store(state, state.map.closed(self.clock.now()))
+
+    def perform(self, state: RootState, step: ShardStep) -> RootState:
+        """Returns the new state, or `state` itself while a copy is running."""
+        shard_map = state.map
+        match step.kind:
+            case StepKind.PUBLISH:
+                return self._publish(state)
+            case StepKind.COPY:
+                counts = self._copy(step.change)
+                return state if counts is None else self._store(state, shard_map.with_copy(counts))
+            case StepKind.ACTIVATE:
+                return self._store(state, shard_map.activated(step.change, self.clock.now()))
+            case StepKind.RETIRE:
+                for shard in shard_map.retired:
+                    self.peers.retire(shard, shard_map.generation.normal)
+                return self._store(state, shard_map.without_retired(self.clock.now()))
+            case StepKind.DISSOLVE:
+                # A quorum has closed the root, so a creation that this read misses can no longer succeed.
+                table, now = self.peers.table(shard_map.root), self.clock.now()
+                is_gone = table is None or ZERO < (_deleted_at(table) or ZERO) < Timestamp.parse(
+                    shard_map.own.timestamp
+                )
+                return self._store(
+                    state, shard_map.dissolved(now) if is_gone else shard_map.closed(now, is_closed=False)
+                )
+
+    def _publish(self, state: RootState) -> RootState:
+        shard_map = state.map
+        for shard in shard_map.unannounced:
+            self.peers.create(shard, shard_map.root, state.policy_index)
+        # The register goes first, because only the table leads a daemon back to this root after a crash.
+        if not shard_map.shards and not self.registers.remove(shard_map.root, state.etag):
+            raise MapChanged
+        self.peers.publish(shard_map.root, shard_map.generation.normal, shard_map.ranges)
+        if shard_map.unannounced or shard_map.retired:
+            green.sleep(self.lease_s)
+        published = replace(shard_map, published=shard_map.generation)
+        return self._store(state, published) if shard_map.shards else state._replace(map=published, etag="")
+
+    def _copy(self, change: ShardChange) -> dict[str, Sequence[int]] | None:
+        """Returns the counts of the destinations once all sources are copied, one after the other."""
+        counts: dict[str, Sequence[int]] = {each.name: (0, 0) for each in change.destinations}
+        for source in change.sources:
+            status = self.peers.copy(source.name, change.destinations)
+            if status.state == sharding.RETIRED:
+                raise MapChanged
+            if status.state != sharding.DONE:
+                return None
+            counts = {name: status.counts.get(name, known) for name, known in counts.items()}
+        return counts
+
+    def _map_in(self, root: str, table: RangeTable) -> ShardMap | None:
+        if table.generation:
+            return ShardMap.of_table(root, table.ranges, Timestamp.parse(table.generation))
+        found = ShardMap.of_table(root, table.ranges)
+        if found is None or not found.shards:
+            return found
+        is_finished = container_info.sharding_state(table.headers) == "sharded"
+        return found if is_finished and all(self._is_idle(root, each.name) for each in found.shards) else None
+
+    def _is_idle(self, root: str, shard: str) -> bool:
+        """Returns whether Swift's sharder has begun nothing in a shard, which its root would learn only later."""
+        table = self.peers.table(shard) if may_hold_rows(shard, root) else None
+        return table is not None and all(
+            each.name == shard and each.state == ShardState.ACTIVE for each in table.ranges
+        )
+
+    def _require_support(self, paths: Sequence[str]) -> None:
+        for path in {self.peers.place(path)[0]: path for path in paths}.values():
+            if not self.peers.are_supported(path):
+                raise ChangeRefused("a container server runs Swift or an earlier release")
+
+    def _store(self, state: RootState, changed: ShardMap) -> RootState:
+        return state._replace(map=changed, etag=self._stored(changed, state.etag))
+
+    def _stored(self, shard_map: ShardMap, etag: str) -> str:
+        new_etag = self.registers.replace(shard_map.root, shard_map.dump(), etag)
+        if new_etag is None:
+            raise MapChanged
+        return new_etag
+
+
+def _deleted_at(table: RangeTable) -> Timestamp | None:
+    """A deletion that is not confirmed counts only while the root has no objects."""
+    deleted_at = container_info.deleted_at(table.headers)
+    is_empty = is_confirmed(deleted_at.internal) or not container_info.decode(0, table.headers).object_count
+    return deleted_at if is_empty and container_info.was_deleted(table.headers) else None

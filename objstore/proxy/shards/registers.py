@@ -1,0 +1,39 @@
+"""The proxy's implementation of ShardMapService. Each root has a register (proxy/register.py), which only daemons use.
+
+/.sharding/<NUL>maps/<NUL><SHA-256 of account/container>
+"""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+
+from objstore.http.wsgi.environ import WSGIApp
+from objstore.proxy.register import SealedRegisters
+from objstore.proxy.services import Services
+
+
+class ShardMapRegisters:
+    """`proxy` is the bare proxy application."""
+
+    def __init__(self, services: Services, proxy: WSGIApp) -> None:
+        secrets, prefix = services.cluster.secrets, services.cluster.limits.auto_create_account_prefix
+        key = hmac.digest(secrets.prefix + b"\0" + secrets.suffix, b"objstore shard maps", "sha256")
+        self._registers = SealedRegisters(proxy, [key], f"{prefix}sharding", "maps", "SHARD")
+
+    def read(self, root: str) -> tuple[bytes, str]:
+        stored = self._registers.read(_name(root))
+        assert stored is not None
+        return stored
+
+    def replace(self, root: str, data: bytes, etag: str) -> str | None:
+        if not etag:
+            self._registers.create_container()
+        return self._registers.replace(_name(root), data, etag)
+
+    def remove(self, root: str, etag: str) -> bool:
+        return self._registers.remove(_name(root), etag)
+
+
+def _name(root: str) -> str:
+    return hashlib.sha256(root.encode()).hexdigest()
