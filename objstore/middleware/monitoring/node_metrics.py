@@ -26,8 +26,8 @@ from objstore.daemon import recon
 from objstore.daemon.event_backlogs import event_backlogs
 from objstore.daemon.reconstruction_report import ReconstructionReport
 from objstore.daemon.replication_lags import replication_lags
-from objstore.daemon.sharding_reports import sharding_reports
 from objstore.daemon.settings import kind_of
+from objstore.daemon.sharding_reports import sharding_reports
 from objstore.middleware.monitoring.recon_drives import ReconDrives
 from objstore.ring.formats.ring_file import RingFileError, load_header
 from objstore.runtime.telemetry.exposition import MetricDefinition, MetricFamily

@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 
 from objstore.config.settings import reads
@@ -151,47 +152,48 @@ class ContainerSharder:
 
         A change that fails or is refused does not hold up the others, so its error is raised last.
         """
-        until_s, errors = green.monotonic() + JOB_S, []
-        state = self.steps.load(work.map.root)
-        if state is None:
-            return True
-        work.note(state)
-        if state.deleted_at is None:
-            state = self._plan(state, errors)
-        elif state.map.is_settled and state.map.shards and self._is_reclaimable(state.deleted_at):
-            state = state if any(state.map.steps()) else self.steps.close(state)
+        until_s, errors = green.monotonic() + JOB_S, list[DomainError]()
+        while (state := self.steps.load(work.map.root)) is not None:
+            work.note(state)
+            work.note(state := self._plan(state, errors))
+            is_idle = not any(state.map.steps())
+            state = self._perform(work, state, until_s, counts, errors)
+            if errors:
+                raise errors[0]
+            if is_idle or not state.map.shards or green.monotonic() >= until_s:
+                return not any(state.map.steps())
+        return True
+
+    def _perform(
+        self, work: _Work, state: RootState, until_s: float, counts: Counter[str], errors: list[DomainError]
+    ) -> RootState:
         failed = set()
         while due := [step for step in state.map.steps() if step not in failed]:
-            before = state
             for step in due:
-                try:
+                known = len(errors)
+                with _collected(errors):
                     state = self.steps.perform(state, step)
-                except MapChanged:
-                    raise
-                except DomainError as error:
+                if len(errors) > known:
                     failed.add(step)
-                    errors.append(error)
-                if state is not before:
+                elif state.etag != work.etag:
                     work.note(state)
                     if step.kind is StepKind.ACTIVATE:
                         counts["merges" if len(step.change.sources) > 1 else "splits"] += 1
                     break
+            else:
+                green.sleep(0.0 if failed.issuperset(due) else POLL_S)
             if green.monotonic() >= until_s:
                 break
-            if state is before and not failed.issuperset(due):
-                green.sleep(POLL_S)
-        if errors:
-            raise errors[0]
-        return not any(state.map.steps())
+        return state
 
     def _plan(self, state: RootState, errors: list[DomainError]) -> RootState:
-        for sources in self._candidates(state.map)[: planning.CHANGES_MAX - len(state.map.changes)]:
-            try:
-                state = self._begin(state, sources)
-            except MapChanged:
-                raise
-            except DomainError as error:
-                errors.append(error)
+        if state.deleted_at is not None:
+            is_ready = state.map.shards and state.map.is_settled and self._is_reclaimable(state.deleted_at)
+            return self.steps.close(state) if is_ready else state
+        for sources in self._candidates(state.map):
+            if max(len(state.map.changes), len(errors)) < planning.CHANGES_MAX:
+                with _collected(errors):
+                    state = self._begin(state, sources)
         return state
 
     def _begin(self, state: RootState, sources: Sequence[ShardRange]) -> RootState:
@@ -209,6 +211,17 @@ class ContainerSharder:
                 bounds = planning.split_bounds(points, survey.newest, size, count_max)
         is_due = planning.is_due(surveyed, size, self._tombstones) and (bounds or len(sources) > 1)
         return self.steps.begin(state, sources, bounds) if is_due else state
+
+
+@contextmanager
+def _collected(errors: list[DomainError]) -> Iterator[None]:
+    """Collects an error that concerns only one change."""
+    try:
+        yield
+    except MapChanged:
+        raise
+    except DomainError as error:
+        errors.append(error)
 
 
 @reads(ContainerSharderSettings)

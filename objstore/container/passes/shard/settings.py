@@ -15,7 +15,7 @@ class ContainerSharderSettings(DaemonSettings):
     # Swift's sharder may read the same section. Its keys are accepted, and have no effect here.
     WILDCARDS = tuple(
         """
-        auto_shard broker_timeout cleave_ container_sharding_timeout databases_per_second existing_shard_ expansion_limit
+        auto_shard broker_timeout cleave_ container_sharding_timeout databases_per_second existing_shard_ expansion_
         handoff_delete handoffs_only internal_client_conf_path max_diffs max_expanding max_shrinking minimum_shard_size
         per_diff recon_candidates_limit recon_sharded_timeout request_tries rows_per_shard rsync_compress rsync_module
         run_pause shard_container_ shard_replication_ shard_scanner_ shard_shrink_ shrink_threshold stats_interval
