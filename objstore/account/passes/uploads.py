@@ -24,6 +24,7 @@ from dataclasses import dataclass, field
 from objstore.account.passes.local_accounts import UnreadableAccountJob, jobs_of_accounts
 from objstore.account.passes.uploads_settings import AccountUploadReaperSettings
 from objstore.config.settings import reads
+from objstore.core.names import SHARDS_PREFIX
 from objstore.core.uploads import (
     UploadState,
     bucket_of,
@@ -101,8 +102,9 @@ class AccountUploadReaper:
             if bucket is None or not is_responsible(container, index, primary_count, self.clock.now().seconds):
                 continue
             account = account or live_account(location)
-            if account is None:
-                return  # The account-reaper empties a deleted account.
+            # The account-reaper empties a deleted account. The name of a shard begins with that of its root.
+            if account is None or account.startswith(SHARDS_PREFIX):
+                return
             yield ReapUploads(f"{device}/{account}/{bucket}", device, account, bucket)
 
     # Running jobs

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from objstore.core.errors import DeviceUnavailable
 from objstore.core.lifecycle.rules import STORED
 from objstore.core.lifecycle.trash import TRASH_SYSMETA
+from objstore.core.names import SHARDS_PREFIX
 from objstore.core.snapshots import SNAPSHOTS_PREFIX
 from objstore.core.stubs import BODIES_ACCOUNT
 from objstore.daemon.pass_ import PassJob, PassScope
@@ -99,6 +100,8 @@ def names_if_has_rules(location: Location) -> tuple[str, str] | None:
     if path is None:
         return None
     info = container_stat_of(location) or read_file(path, read_info)
+    if info.account.startswith(SHARDS_PREFIX):
+        return None  # Its name begins with that of its root, which may be a container of snapshots.
     if info.account == BODIES_ACCOUNT and not info.is_deleted:
         return info.account, info.container
     names = {name.lower() for name, _ in metadata.live(metadata.parse(info.metadata))}

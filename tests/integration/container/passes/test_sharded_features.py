@@ -5,13 +5,22 @@ from contextlib import closing
 
 import pytest
 
+from objstore.account.passes.uploads import AccountUploadReaper
+from objstore.container.passes.lifecycle.discovery import BucketDiscovery
 from objstore.container.passes.reconcile.daemon import ContainerPolicies
+from objstore.core.names import RESERVED
+from objstore.core.snapshots import snapshots_container
 from objstore.core.timestamp import ZERO
+from objstore.core.uploads import hidden_container
 from objstore.core.version_names import versions_container
+from objstore.daemon.pass_ import EVERYTHING
+from objstore.http.wsgi.internal_client import InternalClient
 from objstore.object.passes.dark_data import DarkData
 from objstore.object.passes.watchers import DELETE, KEEP, SeenObject, WatcherContext
 from objstore.peers.queue_rows import direct_client
+from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.disk.devices import Devices
 from objstore.storage.address import ObjectAddress
 from tests.integration.account.passes import test_reap
 from tests.integration.cli.tools.test_account_audit import audit
@@ -225,3 +234,23 @@ def test_a_bucket_with_versions_is_kept_although_its_root_still_counts_a_deleted
     assert [swift.delete(f"{PATH}/{name}").status for name in "az"] == [204, 204]
     assert swift.delete(PATH).status == 409
     assert len(mover.stored("c")) == 4 and {name for name, _ in mover.stored("c")} == {versions_container("c")}
+
+
+def test_the_shards_of_hidden_containers_are_not_taken_for_hidden_containers(nodes, databases, sharder):
+    client = InternalClient(nodes.proxy().app, "test")
+    fill(nodes.proxy(), "")
+    for name in (hidden_container("c"), snapshots_container("c")):
+        assert client.request("PUT", f"/v1/AUTH_a/{name}").status == 201
+        sharder.split(f"AUTH_a/{name}", [f"{RESERVED}m"])
+    accounts, clock = load(nodes.directory / "account.ring.gz"), SystemClock()
+    shard = sharder.map(f"AUTH_a/{hidden_container('c')}").listed[0].name
+    assert client.request("PUT", f"/v1/{shard}").status == 202  # This lists it in its account at once.
+    client.request("GET", f"/v1/{shard.partition('/')[0]}").discard()
+    client.request("GET", "/v1/AUTH_a").discard()
+    found = set()
+    for node in range(nodes.node_count):
+        devices, here = Devices(nodes.device_root(node), False), frozenset({"127.0.0.1"})
+        reaper = AccountUploadReaper(devices, lambda: accounts, here, nodes.port(node, "account"), client, clock)
+        discovery = BucketDiscovery(devices, lambda: databases.ring, here, nodes.port(node, "container"), clock)
+        found |= {job.account for each in (reaper, discovery) for job in each.jobs(EVERYTHING)}
+    assert found == {"AUTH_a"}
