@@ -28,6 +28,8 @@ TEXT_XML = "text/xml"
 
 WRITE_TIMES = "write_times"
 """The query parameter that makes last_modified the time of each object's PUT, instead of its last PUT or POST."""
+OF_VERSIONS = "of_versions"
+"""The query parameter that hides the version id at the end of each name from the delimiter (core/version_names.py)."""
 
 _OFFERED = (TEXT, JSON, XML, TEXT_XML)
 _BY_FORMAT = {"plain": TEXT, "json": JSON, "xml": XML}
@@ -47,6 +49,7 @@ class Selection:
     reverse: The page still begins at marker, and has the names below it, down to end_marker.
     allow_reserved: Includes the names that begin with NUL.
     has_write_times: See WRITE_TIMES.
+    is_of_versions: See OF_VERSIONS.
     """
 
     limit: int
@@ -58,6 +61,7 @@ class Selection:
     reverse: bool = False
     allow_reserved: bool = False
     has_write_times: bool = False
+    is_of_versions: bool = False
 
     @property
     def scope(self) -> tuple[str, str]:
@@ -65,6 +69,14 @@ class Selection:
         if self.path is None:
             return self.prefix, self.delimiter
         return self.path.rstrip("/") + "/" if self.path else "", "/"
+
+    def subdir_of(self, name: str) -> str:
+        """Returns the subdirectory that contains a name or equals it, or "" if there is none."""
+        prefix, delimiter = self.scope
+        if self.is_of_versions and (end := name.rfind("\0")) > 0:
+            name = name[:end]
+        at = name.find(delimiter, len(prefix)) if delimiter and name.startswith(prefix) else -1
+        return name[: at + len(delimiter)] if at >= 0 else ""
 
 
 class OverLimit(BadRequest):

@@ -136,6 +136,8 @@ def _walk_tree(query: _Query, bounds: _Bounds, prefix: str, delimiter: str, sele
             name = row[0]
             at = name.find(delimiter, len(prefix))
             subdir = name[: at + len(delimiter)] if at >= 0 else ""
+            if subdir and selection.is_of_versions:
+                subdir = selection.subdir_of(name)
             if not subdir or (is_path and subdir == name):
                 if not (is_path and name == prefix):
                     items.append(row)

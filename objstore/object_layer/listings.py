@@ -14,6 +14,7 @@ from urllib.parse import urlencode
 from objstore.authz.request_parser import keep_operation
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import is_true
+from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import RESERVED, ClientPath
 from objstore.core.version_names import AFTER_IDS, NULL, NULL_PARAMETER, is_plain_time, parse_id, versions_container
 from objstore.http.wsgi.environ import ACCEPTS_ROWS, Environ
@@ -80,11 +81,14 @@ def of_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:
 def _hidden_rows(store: ObjectStore, environ: Environ, hidden: ClientPath, query: dict[str, str]) -> Iterator[Row]:
     """Yields rows of the hidden container: at least as many as the query requests, if there are that many.
 
-    If the delimiter could occur in the version ids that follow the names, it is applied here, to the names only.
+    The delimiter must not apply to the version ids that follow the names. If the servers do not know OF_VERSIONS, it
+    is applied here instead.
     """
     delimiter = query.get("delimiter", "")
-    if not delimiter or set(delimiter) - _ID_CHARACTERS:
-        yield from list_page(store.app, environ, hidden, query)
+    is_in_ids = bool(delimiter) and _ID_CHARACTERS.issuperset(delimiter)
+    rows = list_page(store.app, environ, hidden, query | {OF_VERSIONS: "true"} if is_in_ids else query)
+    if not (is_in_ids and any(RESERVED in row.get("subdir", "")[1:] for row in rows)):
+        yield from rows
         return
     query = {name: value for name, value in query.items() if name != "delimiter"}
     subdir = query.get("marker", "")  # Do not repeat a subdirectory that ended the previous page.

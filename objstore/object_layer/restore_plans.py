@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from objstore.core.listing import Selection
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import ALL, CHANGES, NO_VERSION, SNAPSHOT, TRASH
 from objstore.http.wsgi.listing_rows import Row
@@ -26,21 +27,21 @@ def list_changes(store: ObjectStore, request: ObjectRequest) -> SubResponse:
         wanted = past.rows_at(at)
         if SNAPSHOT in query:
             reader = SnapshotReader(store, request, query[SNAPSHOT])
-            wanted = _matching(reader.rows(query.get("prefix", ""), query.get("marker", ""), ""))
+            wanted = _matching(reader.keys(Selection(0, query.get("marker", ""), prefix=query.get("prefix", ""))))
         return wanted if query[CHANGES] == ALL else lambda history: _change(history, wanted(history))
 
     return past.listing(store, request, at, rows_of_keys)
 
 
-def _matching(rows: Iterator[Row]) -> RowOfKey:
+def _matching(keys: Iterator[tuple[str, Row | None]]) -> RowOfKey:
     """Returns a function that finds a key's row. It must be called in the order of the keys."""
-    row: Row | None = {"name": ""}
+    found: tuple[str, Row | None] | None = ("", None)
 
     def find(history: KeyHistory) -> Row | None:
-        nonlocal row
-        while row is not None and row["name"] < history.name:
-            row = next(rows, None)
-        return row if row is not None and row["name"] == history.name else None
+        nonlocal found
+        while found is not None and found[0] < history.name:
+            found = next(keys, None)
+        return found[1] if found is not None and found[0] == history.name else None
 
     return find
 

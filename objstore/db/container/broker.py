@@ -513,7 +513,7 @@ def read_listing(connection: sqlite3.Connection, selection: Selection, policy_in
     select, where = _LIST, "" if policy_index is None else _OF_POLICY
     values: list[int | str] = [] if policy_index is None else [policy_index]
     # To find subdirectories, walk() needs the name as a column of its own.
-    if selection.path is not None:
+    if selection.path is not None or selection.is_of_versions:
         select = _LIST_OF_PATH
     elif selection.delimiter:
         select, values = _LIST_TREE, [len(selection.prefix) + 1, selection.delimiter]

@@ -6,12 +6,10 @@ to a write that began before the snapshot and can still take effect, so the read
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
-from itertools import islice
 
-from objstore.core.listing import WRITE_TIMES
+from objstore.core.listing import Selection
 from objstore.core.names import RESERVED, ClientPath, quoted
 from objstore.core.row_etag import split
 from objstore.core.snapshots import (
@@ -33,6 +31,7 @@ from objstore.core.version_names import (
     is_deleted,
     is_plain_time,
     parse_version_name,
+    version_name,
     versions_container,
 )
 from objstore.http.wsgi.environ import ACCEPTS_ROWS
@@ -40,10 +39,11 @@ from objstore.http.wsgi.listing_rows import Row, is_json_listing
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.subrequest import SubResponse, call
 from objstore.object_layer.listing_rows import pop_parameters, send_listing
+from objstore.object_layer.page_reads import PageReads
 from objstore.object_layer.request import ObjectRequest
 from objstore.object_layer.snapshots.pins import current_row, pin, read_pins, state_of_row
 from objstore.object_layer.store import ObjectStore
-from objstore.object_layer.subrequests import list_page
+from objstore.object_layer.versions.history import HistoryPage
 from objstore.object_layer.versions.key import KeyVersions
 from objstore.object_layer.versions.listing import VERSION_PARAMETERS
 from objstore.wire.consistency.times import timestamp_in
@@ -51,9 +51,8 @@ from objstore.wire.object_read import WRITTEN
 
 _PAGE_ROWS = 1024
 _FOLDER_PAGE_ROWS = 64
-"""The size of the pages after a common prefix has filled one, because most of their rows are skipped too."""
-_EMPTY_PAGES_MAX = 20
-"""A response ends early after this many pages of keys that the snapshot lacks."""
+"""The size of the pages after a common prefix or a key has filled one, because most of their rows are skipped too."""
+_PIN_REQUESTS = 4
 _LAST_CHARACTER = "\U0010ffff"
 
 
@@ -64,10 +63,10 @@ def list_snapshot(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     if not is_json_listing(response):  # The proxy has refused the client.
         return response
     response.discard()
-    reader = SnapshotReader(store, request, environ[READS_SNAPSHOT])
-    found = reader.rows(query.get("prefix", ""), query.get("marker", ""), query.get("delimiter", ""), _EMPTY_PAGES_MAX)
-    rows = list(islice(found, int(query["limit"])))
-    response.header_list += [(NEXT_MARKER, quoted(reader.next_marker))] if reader.next_marker else []
+    prefix, marker, delimiter = (query.get(name, "") for name in ("prefix", "marker", "delimiter"))
+    selection = Selection(int(query["limit"]), marker, prefix=prefix, delimiter=delimiter)
+    rows, next_marker = SnapshotReader(store, request, environ[READS_SNAPSHOT]).page(selection)
+    response.header_list += [(NEXT_MARKER, quoted(next_marker))] if next_marker else []
     return call(partial(send_listing, response, rows), environ)
 
 
@@ -81,14 +80,14 @@ class SnapshotReader:
         self._versions = self._bucket._replace(container=versions_container(request.path.container or ""))
         self._catalog = catalog_of(request.info.sysmeta)
         self._epoch = self._catalog.readable(name).epoch
-        self.next_marker = ""
+        self._reads = PageReads(store, request.environ)
 
     def version_id(self, key: str) -> str | None:
         """Returns the id with which S3 reads the snapshot's version of a key, or None if it has none."""
         store, environ, path = self._store, self._environ, self._bucket._replace(obj=key)
         current = current_row(store, environ, path)
         state = read_pins(store, environ, path).state_in(self._epoch)
-        newest = next(self._version_rows(key, 1), None) if state is None else None
+        newest = next(self._version_rows(key), None) if state is None else None
         state = self._settled(path, state, current, newest)
         if not is_plain_state(state):
             return None if state == ABSENT else state
@@ -100,35 +99,42 @@ class SnapshotReader:
         row = self._row_of(key, state, ())
         return None if row is None else _id_of(row)
 
-    def rows(self, prefix: str, marker: str, delimiter: str, empty_pages_max: float = math.inf) -> Iterator[Row]:
-        """Yields the rows after a marker, as a listing of a container does. If it ends early, it sets `next_marker`."""
-        folder, size, empty_pages = marker if _folder_of(marker, prefix, delimiter) == marker else "", _PAGE_ROWS, 0
+    def page(self, selection: Selection) -> HistoryPage:
+        """Lists the snapshot as BucketHistory.page() lists an earlier state."""
+        rows: list[Row] = []
+        for position, row in self.keys(selection):
+            rows += [] if row is None else [row]
+            if len(rows) >= selection.limit:
+                break
+            # A key that has the name of its folder cannot end a page, because that marker would skip the folder.
+            if self._reads.is_spent and (row is not None or position != selection.subdir_of(position)):
+                return HistoryPage(rows, position)
+        return HistoryPage(rows)
+
+    def keys(self, selection: Selection) -> Iterator[tuple[str, Row | None]]:
+        """Yields each key or folder after the marker with its row, or with None for a key that the snapshot lacks."""
+        marker, size = selection.marker, _PAGE_ROWS
+        folder = marker if selection.subdir_of(marker) == marker else ""
         after: str | None = folder + _LAST_CHARACTER if folder else marker
         while after is not None:
-            if empty_pages >= empty_pages_max:
-                self.next_marker = folder if folder and after.startswith(folder) else after
-                return
-            empty_pages += 1
-            keys, after = self._page(prefix, after, min(size, self._store.page_rows or size))
+            keys, after = self._after(selection.prefix, after, self._reads.size(size))
             for key, current, pins, versions in keys:
                 if folder and key.startswith(folder):
                     continue
-                if (row := self._row(key, current, pins, versions)) is not None:
-                    folder = _folder_of(key, prefix, delimiter)
-                    empty_pages = 0
-                    yield {"subdir": folder} if folder else row
-            size = _PAGE_ROWS
+                row = self._row(key, current, pins, versions)
+                folder = "" if row is None else selection.subdir_of(key)
+                yield (folder, {"subdir": folder}) if folder else (key, row)
+            size = _PAGE_ROWS if len(keys) > 1 else _FOLDER_PAGE_ROWS
             if after is not None and folder and after.startswith(folder):
                 after, size = max(after, folder + _LAST_CHARACTER), _FOLDER_PAGE_ROWS
 
-    def _page(
+    def _after(
         self, prefix: str, after: str, size: int
     ) -> tuple[list[tuple[str, Row | None, KeyPins, Sequence[Row]]], str | None]:
         """Returns the next keys with their rows, pins and newest versions. The last key follows if more may exist."""
 
         def page(container: ClientPath, start: str, marker: str) -> list[Row]:
-            query = {"prefix": start + prefix, "marker": marker, "limit": str(size), WRITE_TIMES: "true"}
-            return list_page(self._store.app, self._environ, container, query)
+            return self._reads.rows(container, size, prefix=start + prefix, marker=marker)
 
         # A key is pinned before its row changes, and copied before it is replaced. The rows are therefore read first.
         records = self._bucket._replace(container=snapshots_container(self._bucket.container or ""))
@@ -168,6 +174,7 @@ class SnapshotReader:
                 return state
         elif state != UNDECIDED:
             return state
+        self._reads.charge(_PIN_REQUESTS)
         return pin(self._store, self._environ, key, self._catalog, self._epoch).state_in(self._epoch) or ABSENT
 
     def _row_of(self, key: str, state: str, known: Sequence[Row]) -> Row | None:
@@ -176,10 +183,19 @@ class SnapshotReader:
         def is_wanted(row: Row) -> bool:
             return state == (plain_state(_written(row)) if is_plain_state(state) else _id_of(row))
 
-        return next(filter(is_wanted, known), None) or next(filter(is_wanted, self._version_rows(key)), None)
+        if (row := next(filter(is_wanted, known), None)) is not None:
+            return row
+        # The id of a version is its write time, or that of a later POST.
+        self._reads.charge(1)
+        before = Timestamp(Timestamp.parse(state.removeprefix(plain_state(""))).ticks - 1)
+        return next(filter(is_wanted, self._version_rows(key, version_name(key, before))), None)
 
-    def _version_rows(self, key: str, expected: int = 0) -> Iterator[Row]:
-        return self._store.rows(self._environ, self._versions, f"{RESERVED}{key}{RESERVED}", expected=expected)
+    def _version_rows(self, key: str, later_than: str = "") -> Iterator[Row]:
+        """Yields a key's versions, newest first, or those that are later than the named one, oldest first."""
+        prefix, size = f"{RESERVED}{key}{RESERVED}", _FOLDER_PAGE_ROWS if later_than else 1
+        return self._store.rows(
+            self._environ, self._versions, prefix, after=later_than, expected=size, reverse=bool(later_than)
+        )
 
 
 def _id_of(row: Row) -> str:
@@ -190,9 +206,3 @@ def _written(row: Row) -> str:
     """Returns when a version was written. That differs from its id if a POST changed it before it became a version."""
     written = split(row["hash"])[1].get(NULL_PARAMETER, "")
     return written if is_plain_time(written) else _id_of(row)
-
-
-def _folder_of(key: str, prefix: str, delimiter: str) -> str:
-    """Returns the common prefix that a listing shows in place of a key, or ''."""
-    end = key.find(delimiter, len(prefix)) if delimiter and key.startswith(prefix) else -1
-    return "" if end < 0 else key[: end + len(delimiter)]

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import NamedTuple
 
-from objstore.core.listing import WRITE_TIMES, Selection
+from objstore.core.listing import Selection
 from objstore.core.names import ClientPath
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import RESTORED_PARAMETER
@@ -31,16 +31,12 @@ from objstore.core.version_names import (
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.listing_rows import Row
 from objstore.object_layer.listing_rows import pop_parameters
+from objstore.object_layer.page_reads import PageReads
 from objstore.object_layer.store import ObjectStore
-from objstore.object_layer.subrequests import list_page
 from objstore.object_layer.versions.listing import VERSION_PARAMETERS, version_of_row
 
 _FEW_ROWS, _MANY_ROWS = 50, 1000
 """The size of a read grows from the first to the second while its rows are used."""
-_PAGE_COST = 20_000
-"""The rows after which a page ends, however few of them it shows."""
-_READ_COST = 200
-"""What a read costs besides its rows."""
 _LAST_CHARACTER = "\U0010ffff"
 
 
@@ -107,34 +103,28 @@ class BucketHistory:
     """The histories of a bucket's keys, for the request `environ`. Each includes the version at the time `at`."""
 
     def __init__(self, store: ObjectStore, environ: Environ, bucket: ClientPath, at: Timestamp) -> None:
-        self._store = store
-        self._environ = environ
+        self._reads = PageReads(store, environ)
         self._bucket = bucket._replace(obj=None)
         self._hidden = self._bucket._replace(container=versions_container(bucket.container or ""))
         self._at = at
 
     def of_key(self, name: str) -> KeyHistory:
-        current = self._rows(self._bucket, 1, prefix=name)
-        versions = self._rows(self._hidden, _FEW_ROWS, prefix=f"\0{name}\0")
+        current = self._reads.rows(self._bucket, 1, prefix=name)
+        versions = self._reads.rows(self._hidden, _FEW_ROWS, prefix=f"\0{name}\0")
         found = self._grouped(current, versions).get(name) or KeyHistory(name)
-        return self._completed(found) if len(versions) == self._size(_FEW_ROWS) else found
+        return self._completed(found) if len(versions) == self._reads.size(_FEW_ROWS) else found
 
     def page(self, selection: Selection, show: RowOfKey) -> HistoryPage:
         """Lists the keys for which show() returns a row, and the folders that contain such a key.
 
         A marker that is a folder skips it. A marker inside a folder does not, because a page can end there.
         """
-        prefix, delimiter, marker = selection.prefix, selection.delimiter, selection.marker
-
-        def folder_of(name: str) -> str:
-            end = name.find(delimiter, len(prefix)) if delimiter and name.startswith(prefix) else -1
-            return name[: end + len(delimiter)] if end >= 0 else ""
-
+        prefix, marker, folder_of = selection.prefix, selection.marker, selection.subdir_of
         rows: list[Row] = []
         listed_folder = marker if folder_of(marker) == marker else ""
-        after, size, cost = marker + _LAST_CHARACTER if listed_folder else marker, _FEW_ROWS, 0
+        after, size = marker + _LAST_CHARACTER if listed_folder else marker, _FEW_ROWS
         # A key that has the name of its folder cannot end a page, because that marker would skip the folder.
-        while cost < _PAGE_COST or (marker != listed_folder and marker == folder_of(marker)):
+        while not self._reads.is_spent or (marker != listed_folder and marker == folder_of(marker)):
             histories, has_more = self._after(prefix, after, size)
             for history in histories:
                 if len(rows) >= selection.limit:
@@ -148,8 +138,8 @@ class BucketHistory:
                     marker, listed_folder = folder or marker, folder
             if not (has_more and histories) or len(rows) >= selection.limit:
                 return HistoryPage(rows)
-            cost += size + _READ_COST
-            after, size = histories[-1].name, min(size * 4, _MANY_ROWS)
+            # If the versions of one key have filled the read, most rows of a larger one would be skipped too.
+            after, size = histories[-1].name, min(size * 4, _MANY_ROWS) if len(histories) > 1 else _FEW_ROWS
             if marker == listed_folder:
                 after, size = max(after, marker + _LAST_CHARACTER), _FEW_ROWS
         return HistoryPage(rows, marker)
@@ -157,13 +147,15 @@ class BucketHistory:
     def _after(self, prefix: str, after: str, size: int) -> tuple[list[KeyHistory], bool]:
         """Returns the histories of the next keys, and whether there may be more keys."""
         # The bucket comes first, because an object is stored as a version before it leaves its key.
-        current = self._rows(self._bucket, size, prefix=prefix, marker=after)
-        versions = self._rows(self._hidden, size, prefix=f"\0{prefix}", marker=after and f"\0{after}\0{AFTER_IDS}")
+        current = self._reads.rows(self._bucket, size, prefix=prefix, marker=after)
+        versions = self._reads.rows(
+            self._hidden, size, prefix=f"\0{prefix}", marker=after and f"\0{after}\0{AFTER_IDS}"
+        )
         found = sorted(self._grouped(current, versions).values(), key=lambda history: history.name)
-        has_more = len(current) == self._size(size)
+        has_more = len(current) == self._reads.size(size)
         if has_more:
             found = [history for history in found if history.name <= current[-1]["name"]]
-        if len(versions) < self._size(size):
+        if len(versions) < self._reads.size(size):
             return found, has_more
         cut = versions[-1]["name"][1:].rpartition("\0")[0]  # The read has ended among the versions of this key.
         return [history for history in found if history.name < cut] or [self._completed(found[0])], True
@@ -172,8 +164,8 @@ class BucketHistory:
         """Adds the two versions around the time. The later one may be a null version that was written before it."""
         if all(version.written > self._at.normal for version in history.versions):
             prefix, marker = f"\0{history.name}\0", version_name(history.name, Timestamp(self._at.ticks + 1))
-            later = self._rows(self._hidden, 1, prefix=prefix, marker=f"{marker}{AFTER_IDS}", reverse="true")
-            rows = [*later, *self._rows(self._hidden, 1, prefix=prefix, marker=marker)]
+            later = self._reads.rows(self._hidden, 1, prefix=prefix, marker=f"{marker}{AFTER_IDS}", reverse="true")
+            rows = [*later, *self._reads.rows(self._hidden, 1, prefix=prefix, marker=marker)]
             history.versions += self._grouped([], rows).get(history.name, KeyHistory("")).versions
         return history
 
@@ -194,10 +186,3 @@ class BucketHistory:
                 version = HistoryEntry(version_id, written, bool(null), restores, row)
                 (found.get(name) or found.setdefault(name, KeyHistory(name))).versions.append(version)
         return found
-
-    def _rows(self, container: ClientPath, size: int, **query: str) -> list[Row]:
-        query |= {"limit": str(self._size(size)), WRITE_TIMES: "true"}
-        return list_page(self._store.app, self._environ, container, query)
-
-    def _size(self, wanted: int) -> int:
-        return min(wanted, self._store.page_rows or wanted)

@@ -10,7 +10,7 @@ from urllib.parse import quote, urlencode
 
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.core.errors import BadRequest
-from objstore.core.listing import WRITE_TIMES, Selection
+from objstore.core.listing import OF_VERSIONS, WRITE_TIMES, Selection
 from objstore.db.merge import ObjectRow
 from objstore.db.replication.wire_rows import object_row_of
 from objstore.http.status import HTTPStatus, is_success
@@ -171,6 +171,7 @@ def _query(selection: Selection) -> dict[str, str]:
         "delimiter": selection.delimiter,
         "reverse": "true" if selection.reverse else "",
         WRITE_TIMES: "true" if selection.has_write_times else "",
+        OF_VERSIONS: "true" if selection.is_of_versions else "",
     }
     query = {name: text for name, text in texts.items() if text}
     return query if selection.path is None else query | {"path": selection.path}

@@ -143,12 +143,14 @@ def _written(row: Row) -> str:
 
 def _position(call: S3Call, key: str) -> str:
     """Returns the position of a key's null version in the listing, or `null` if it has none."""
-    position = ""
+    position, limit = "", call.settings.max_bucket_listing
     while True:
-        limit = call.settings.max_bucket_listing
         rows, _ = _page(call, limit, key, marker=key if position else "", version_marker=position)
         own = [row for row in rows if row.get("name") == key]
-        for row in own:
+        # An object from before versioning is the oldest version, however many have followed it.
+        is_long = len(own) == limit and not position
+        oldest = _page(call, 1, key, marker=f"{key}\x01", reverse="true")[0] if is_long else []
+        for row in (*own, *oldest):
             if row["version_id"] == _NULL:
                 return _position_of(row)
         if len(own) < limit:

@@ -9,6 +9,7 @@ import pytest
 from objstore.core import snapshots
 from objstore.core.snapshots import alias_of, snapshots_container
 from objstore.http.wsgi.environ import BEFORE_COMMIT
+from objstore.object_layer import page_reads
 from objstore.object_layer.snapshots import reads
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from tests.integration.object.passes.test_expire import Expiry
@@ -142,10 +143,10 @@ def test_pages_and_common_prefixes_are_those_of_the_bucket_at_that_time(bucket, 
 )
 def test_a_page_ends_early_among_keys_that_the_snapshot_lacks(bucket, monkeypatch, query, marker, next_marker):
     monkeypatch.setattr(reads, "_PAGE_ROWS", 2)
-    monkeypatch.setattr(reads, "_EMPTY_PAGES_MAX", 1)
+    monkeypatch.setattr(page_reads, "_PAGE_COST", 1)
     bucket.put("a/3", b"")
     bucket.snapshot()
-    for key in ("a/1", "a/2", "b/1"):
+    for key in ("a/", "a/1", "a/2", "b/1"):
         bucket.put(key, b"")
     pages, after = [], [""]
     while after:

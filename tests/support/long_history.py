@@ -1,0 +1,97 @@
+"""A versioned bucket with a long history, whose rows are written directly into the databases of StorageNodes."""
+
+from __future__ import annotations
+
+import itertools
+from urllib.parse import urlencode
+
+from objstore.core.names import quoted
+from objstore.core.snapshots import KeyPins, alias_of, snapshots_container
+from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import DELETED_PARAMETER, DELETED_TYPE, version_name, versions_container
+from tests.support.iam import OWNER
+from tests.support.object_lock import versioning
+from tests.support.s3_site import Reply
+
+ACCOUNT = "AUTH_main"
+FIRST_S = 1_700_000_000
+"""When the oldest version of each key was written. The others follow at intervals of a second."""
+_ETAG = "0" * 32
+_INSERT = "INSERT INTO object (name, created_at, size, content_type, etag, deleted) VALUES (?, ?, 0, ?, ?, ?)"
+_numbers = itertools.count()
+
+
+def insert_rows(databases, names, rows):
+    """Adds (name, timestamp, content type, etag, deleted) rows to each replica of the container with these names."""
+    rows = list(rows)
+    for position in range(3):
+        database = databases.broker(position, names=names).database
+        database.write(lambda connection: connection.executemany(_INSERT, rows).rowcount)
+
+
+class LongHistory:
+    """The keys old/0000000_o and so on, with `version_count` versions each, and the snapshot `s`.
+
+    The newest version is a delete marker, except in every `live_every`-th key. The snapshot has the oldest version of
+    those keys, which is their null version.
+    """
+
+    def __init__(self, site, databases, key_count, version_count, live_every):
+        self.site, self.name = site, f"history-{next(_numbers)}"
+        for target, body in (("", b""), ("?versioning", versioning("Enabled")), ("?snapshots&name=s", b"")):
+            assert site.s3(OWNER, "PUT", f"/{self.name}{target}", body).status == 200
+        self.keys = [f"old/{number:07}_o" for number in range(key_count)]
+        self.live = self.keys[live_every - 1 :: live_every]
+        live, hidden = set(self.live), versions_container(self.name)
+        stamps = [Timestamp.from_seconds(FIRST_S + number) for number in range(version_count)]
+        oldest, newest = stamps[0], stamps[-1]
+
+        def current(key):
+            target = quoted(f"{hidden}/{version_name(key, newest)}")
+            etag = f"{_ETAG}; symlink_target={target}; symlink_target_etag={_ETAG}; symlink_target_bytes=0"
+            return (key, newest.internal, "a/b", *((etag, 0) if key in live else ("noetag", 1)))
+
+        def version(key, at):
+            kind = DELETED_TYPE + DELETED_PARAMETER if at is newest and key not in live else "a/b"
+            is_null = at is oldest and at is not newest and key in live
+            return version_name(key, at), at.internal, kind, _ETAG + "; null_version=true" * is_null, 0
+
+        insert_rows(databases, (ACCOUNT, self.name), map(current, self.keys))
+        insert_rows(databases, (ACCOUNT, hidden), (version(key, at) for key in self.keys for at in reversed(stamps)))
+        pins = KeyPins(((1, oldest.normal),)).dump()
+        records = [(f"\0{key}", newest.internal, pins, _ETAG, 0) for key in self.live if version_count > 1]
+        insert_rows(databases, (ACCOUNT, snapshots_container(self.name)), records)
+
+    def s3(self, query, *, of_snapshot=False, method="GET"):
+        name = alias_of(self.name, "s") if of_snapshot else self.name
+        return Reply(self.site.s3(OWNER, method, f"/{name}?{urlencode(query)}"))
+
+    def swift(self, query):
+        return self.site.swift(OWNER, "GET", f"/{self.name}", query=urlencode({"format": "json", **query}))
+
+    def requests(self, limit=1000):
+        """Returns a function for the first page of each kind of listing, by a description of it. `limit` is Swift's."""
+        v2, versions, first = {"list-type": 2}, {"versions": ""}, f"{FIRST_S}.5"
+        null = {"key-marker": (self.live or self.keys)[0], "version-id-marker": "null"}
+        found = {"DeleteBucket": lambda: self.s3({}, method="DELETE")}
+        found["ListObjectVersions after a null version"] = lambda: self.s3(versions | null)
+        listings = {
+            "ListObjects": self.s3,
+            "ListObjectsV2": lambda query: self.s3(v2 | query),
+            "ListObjectVersions": lambda query: self.s3(versions | query),
+            "ListObjectsV2 of a snapshot": lambda query: self.s3(v2 | query, of_snapshot=True),
+            "ListObjectsV2 of now": lambda query: self.s3(v2 | {"x-amz-objstore-at": "now"} | query),
+            "ListObjectsV2 of the first state": lambda query: self.s3(v2 | {"x-amz-objstore-at": first} | query),
+            "Swift": lambda query: self.swift({"limit": limit} | query),
+            "Swift, versions": lambda query: self.swift({"limit": limit} | versions | query),
+            "Swift, versions in reverse": lambda query: self.swift(
+                {"limit": limit, "reverse": "on"} | versions | query
+            ),
+        }
+        for (title, listing), delimiter in itertools.product(listings.items(), ("", "/", "_")):
+            found[title + f", delimiter {delimiter}" * bool(delimiter)] = lambda listing=listing, delimiter=delimiter: (
+                listing({"delimiter": delimiter})
+            )
+        for title, query in (("a snapshot", {"snapshot": "s"}), ("now", {})):
+            found[f"changes since {title}"] = lambda query=query: self.swift({"at": "now", "changes": "", **query})
+        return found
