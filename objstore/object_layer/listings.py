@@ -9,13 +9,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from functools import partial
 from itertools import islice
-from urllib.parse import urlencode
+from urllib.parse import unquote, urlencode
 
 from objstore.authz.request_parser import keep_operation
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import is_true
 from objstore.core.listing import OF_VERSIONS
-from objstore.core.names import RESERVED, ClientPath
+from objstore.core.names import RESERVED, ClientPath, quoted
+from objstore.core.undo import NEXT_MARKER
 from objstore.core.version_names import AFTER_IDS, NULL, NULL_PARAMETER, is_plain_time, parse_id, versions_container
 from objstore.http.wsgi.environ import ACCEPTS_ROWS, Environ
 from objstore.http.wsgi.listing_rows import Row, is_json_listing, rows_of
@@ -70,12 +71,24 @@ def of_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:
         links = list_page(store.app, environ, path, {"prefix": after, "limit": "1"})
         current = [*(row for row in links if row["name"] == after and version_of_row(row, container)), *current]
     rows = merged(current, versions, container, count, reverse=reverse, after=after, is_s3=is_s3)
+    if NEXT_MARKER in response.headers:
+        rows = _of_short_page(rows, response)
     for row in rows:
         if NULL_PARAMETER in (null := pop_parameters(row, VERSION_PARAMETERS)) and is_s3:
             row["position"], row["version_id"] = row["version_id"], NULL
             if is_plain_time(null[NULL_PARAMETER]):
                 row["written"] = null[NULL_PARAMETER]
     return call(partial(send_listing, response, rows), environ)
+
+
+def _of_short_page(rows: list[Row], response: SubResponse) -> list[Row]:
+    """Returns the rows up to the name at which the listing of the current objects has ended early."""
+    end = unquote(response.headers[NEXT_MARKER])
+    rows = [row for row in rows if (row.get("name") or row["subdir"]) <= end]
+    if rows and "subdir" in rows[-1] and end.startswith(rows[-1]["subdir"]):
+        others = [pair for pair in response.header_list if pair[0].lower() != NEXT_MARKER]
+        response.header_list[:] = [*others, (NEXT_MARKER, quoted(rows[-1]["subdir"]))]
+    return rows
 
 
 def _hidden_rows(store: ObjectStore, environ: Environ, hidden: ClientPath, query: dict[str, str]) -> Iterator[Row]:

@@ -23,7 +23,7 @@ from objstore.proxy.read.primary_calls import PrimaryCalls
 from objstore.proxy.responses import failure
 from objstore.proxy.services import RingLocation, Services, uses_replication
 from objstore.wire.consistency.times import WANTS_DIGEST
-from objstore.wire.container_info import RECORD_TYPE, is_sharded
+from objstore.wire.container_info import RECORD_TYPE, SHARD_GENERATION, is_sharded
 
 LISTING_BYTES_AT_MOST = 256 << 20
 _READ_RETRIES = 3
@@ -99,7 +99,9 @@ def _fetch_unrepaired(services: Services, request: Request, place: RingLocation,
     head = read.winner.head
     assert head is not None
     read.winner.discard()
-    if backend.method == "HEAD" or not is_success(head.status):
+    # The rows of a root that objstore has retired do not count.
+    is_retired = is_sharded(head.headers) and SHARD_GENERATION in head.headers
+    if backend.method == "HEAD" or not is_success(head.status) or is_retired:
         return _page(backend.method, head, b"")
     if is_sharded(head.headers) or any(name.lower() == RECORD_TYPE for name, _ in backend.headers):
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)

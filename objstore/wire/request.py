@@ -23,6 +23,8 @@ TRANSACTION = "x-trans-id"
 ALLOW_RESERVED = "x-backend-allow-reserved-names"
 USES_RESERVE = "x-backend-objstore-uses-reserve"
 DRIVE_FULL = "x-backend-objstore-full"
+MAY_END_EARLY = "x-backend-objstore-may-end-early"
+"""With this header, a filter accepts a short page of a listing from the proxy (NEXT_MARKER in core/undo.py)."""
 _POLICY_INDEX = title(POLICY_INDEX)
 
 RESERVED_TOO = (title(ALLOW_RESERVED), "true")

@@ -59,7 +59,7 @@ _LAST_CHARACTER = "\U0010ffff"
 def list_snapshot(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     """Lists the objects of the snapshot in READS_SNAPSHOT. Each row also describes its version."""
     environ, query = request.environ, Request(request.environ).query
-    response = store.forward({**environ, "QUERY_STRING": "format=json&limit=1", ACCEPTS_ROWS: True})
+    response = store.forward({**environ, "QUERY_STRING": "format=json&limit=0", ACCEPTS_ROWS: True})
     if not is_json_listing(response):  # The proxy has refused the client.
         return response
     response.discard()

@@ -105,7 +105,7 @@ def listing(
         environ[keys.S3_REQUEST] = s3._replace(action="s3:ListBucketVersions")
     keep_operation(environ)
     # The proxy authorizes this request as the client's listing, and provides the container's headers.
-    response = store.forward({**environ, "QUERY_STRING": "format=json&limit=1"})
+    response = store.forward({**environ, "QUERY_STRING": "format=json&limit=0"})
     if not is_json_listing(response):
         return response
     response.discard()

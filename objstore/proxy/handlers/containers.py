@@ -26,15 +26,14 @@ from objstore.proxy.handlers import locked_deletions
 from objstore.proxy.handlers.accounts import AccountHandlers
 from objstore.proxy.headers import hide_owner_headers, kept_headers
 from objstore.proxy.info_cache import InfoCache
-from objstore.proxy.listings import listing
 from objstore.proxy.responses import failure, write_response
 from objstore.proxy.services import Services
 from objstore.proxy.shards.deletion import deletion_refusal
-from objstore.proxy.shards.listing import with_sharded_rows
+from objstore.proxy.shards.listing import container_listing
 from objstore.proxy.write.timestamps import timestamp_of
 from objstore.proxy.write.update_targets import Headers
 from objstore.wire import account_info, container_change
-from objstore.wire.container_info import RECORD_TYPE, is_sharded, last_modified, was_deleted
+from objstore.wire.container_info import is_sharded, last_modified, was_deleted
 from objstore.wire.request import POLICY_INDEX
 
 _ACLS = (("x-container-read", False), ("x-container-write", True))
@@ -65,19 +64,14 @@ class ContainerHandlers:
             return denied
         if info.status == HTTPStatus.NOT_FOUND:
             return self._for_client(request, failure(HTTPStatus.NOT_FOUND))
-        place = self._services.container_place(account, container)
-        limit = self._services.cluster.limits.container_listing_limit
-        response = listing(self._services, request, place, limit)
+        response = container_listing(self._services, request, f"{account}/{container}", info)
         if self._services.settings.is_strong and is_success(response.status) and was_deleted(response.headers):
             # The container was deleted but still has rows, so its existence is not decided yet.
             info = self._infos.container(request.environ, account, container, fresh=True)
             if not info.exists:
                 is_gone = info.status == HTTPStatus.NOT_FOUND
                 return self._for_client(request, failure(info.status if is_gone else HTTPStatus.SERVICE_UNAVAILABLE))
-            response = listing(self._services, request, place, limit)
-        # An internal client that names a record type wants the records of this one database.
-        if request.method == "GET" and is_sharded(response.headers) and request.header(RECORD_TYPE) is None:
-            response = with_sharded_rows(self._services, request, f"{account}/{container}", response)
+            response = container_listing(self._services, request, f"{account}/{container}", info)
         return self._for_client(request, response)
 
     def _for_client(self, request: Request, response: Response) -> Response:

@@ -7,7 +7,7 @@ import json
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
-from urllib.parse import quote
+from urllib.parse import urlencode
 
 from objstore.consistency.object_forms import (
     original_timestamp,
@@ -21,8 +21,6 @@ from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.subrequest import IteratorInput
-from objstore.peers.exchange import BackendRequest
-from objstore.proxy import listings
 from objstore.proxy.consistency.removal_check import stored_request
 from objstore.proxy.handlers.object_change import ObjectChange
 from objstore.proxy.handlers.object_put import ObjectPuts
@@ -32,12 +30,14 @@ from objstore.proxy.moves.outcome import system_headers
 from objstore.proxy.policy_types.interface import ObjectReadResult
 from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.services import uses_replication
+from objstore.proxy.shards.listing import container_listing
 from objstore.storage.metadata_merge import MANIFEST_AT
 from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.container_info import RECORD_TYPE
 from objstore.wire.container_update import SENT_OVERRIDE
 from objstore.wire.fragments import is_fragment_header
 from objstore.wire.object_read import WRITTEN
-from objstore.wire.shard_range import WANTS_ROWS
+from objstore.wire.shard_range import ROWS
 
 _OVERTAKEN = (HTTPStatus.ACCEPTED, HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED)
 
@@ -118,10 +118,10 @@ class StoredName:
     def listed_row(self) -> ObjectRow | None:
         """Returns the name's row from a quorum of the container's replicas."""
         account, container, name = self._names
-        place, request = self._services.container_place(account, container), Request(self._environ)
-        path = f"{place.path}?format=json&limit=1&prefix={quote(name.encode('utf-8', 'surrogateescape'), safe='')}"
-        backend = BackendRequest("GET", path, listings.listing_headers(self._services, request, [WANTS_ROWS]))
-        response = listings.fetch(self._services, request, place, backend)
+        query = urlencode({"limit": 1, "prefix": name}, errors="surrogateescape")
+        get = {"REQUEST_METHOD": "GET", "QUERY_STRING": query, environ_key(RECORD_TYPE): ROWS}
+        info = self._infos.container_leased(self._environ, account, container)
+        response = container_listing(self._services, Request(self._environ | get), f"{account}/{container}", info)
         if not is_success(response.status) or not isinstance(response.body, bytes):
             raise ConversionFailed(f"the container cannot be listed (status {response.status})")
         return next((ObjectRow(**item) for item in json.loads(response.body) if item["name"] == name), None)

@@ -1,6 +1,6 @@
 """Containers that Swift has sharded. See doc/formats/databases.md.
 
-listing     a page of the container, assembled from its shards and from the rows that have not reached them
+listing     a page of the container, assembled from its shards; swift_listing serves Swift's shards
 page        the items of that page and the position of the next one (pure)
 reads       the requests to roots and shards that a listing needs
 routing     the databases of each name, by generation; route_cache keeps them, and swift_routing serves Swift's shards

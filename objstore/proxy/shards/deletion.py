@@ -7,13 +7,12 @@ container instead. If it is empty, the proxy corrects the counts, because the ro
 from __future__ import annotations
 
 from objstore.core.info import ContainerInfo
-from objstore.core.listing import Selection
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.request import Request
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.listings import listing_headers
 from objstore.proxy.services import Services, uses_replication
-from objstore.proxy.shards.listing import ShardedListing
+from objstore.proxy.shards.listing import has_objects
 from objstore.proxy.shards.reads import ShardReads, ShardUnavailable
 from objstore.proxy.write.update_targets import plan_without_targets
 from objstore.wire import shard_range
@@ -27,7 +26,7 @@ def deletion_refusal(services: Services, request: Request, root: str, info: Cont
     # The timestamp is taken first, so that a shard's report of an object that the listing misses is newer.
     now = services.clock.now().normal
     try:
-        if ShardedListing(reads, Selection(limit=1, allow_reserved=True)).run():
+        if has_objects(services, request, root, info):
             return HTTPStatus.CONFLICT
         ranges = reads.ranges(root)
     except ShardUnavailable as error:

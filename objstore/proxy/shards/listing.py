@@ -1,169 +1,153 @@
-"""Lists a sharded container.
+"""Lists a container, wherever its rows are.
 
-The namespace is divided at the bounds of all shard ranges, and the spans are listed one after the other. A span whose
-rows can be in only one database is listed by that database; this is the normal case once sharding has finished.
-
-While a container is being sharded, or a shard is being split or shrunk, older rows are still in the source and newer
-ones arrive in the destination. The proxy then reads rows and tombstones from both and merges them, so the listing
-includes every acknowledged write however far the sharder has come. Sources are read before destinations, so a row that
-moves during the listing is not missed.
-
-Swift's container servers do not return tombstones. With them a span is listed as Swift's proxy lists it: by its shard
-once that has been cleaved, and by the source until then.
+In a container that objstore has sharded, each name has one listed database. The proxy reads the shards of its cached
+routes, and then the root. It accepts the page if the root's generation still lists every shard that it has read, and
+otherwise reads those that have replaced them. The root comes last because a shard can be retired at any time, and a
+replica that has dropped its rows could form a quorum with one that has missed writes.
 """
 
 from __future__ import annotations
 
-import json
-from typing import NamedTuple
+from contextlib import suppress
+from dataclasses import replace
+from itertools import islice
 
+from objstore.core.info import ContainerInfo
 from objstore.core.listing import Selection
-from objstore.db.listing_row import item_of
-from objstore.db.merge import ObjectRow, merge_objects
-from objstore.http.status import HTTPStatus
+from objstore.core.names import quoted
+from objstore.core.undo import NEXT_MARKER
+from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.listing import selection_of
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
+from objstore.proxy.listings import listing
 from objstore.proxy.responses import failure
 from objstore.proxy.services import Services
-from objstore.proxy.shards.page import Item, NameSpan, ShardedPage
+from objstore.proxy.shards.page import ShardedPage
 from objstore.proxy.shards.reads import ShardReads, ShardUnavailable
-from objstore.wire.header_values import count
-from objstore.wire.request import POLICY_INDEX
-from objstore.wire.shard_range import LISTING, ShardState
+from objstore.proxy.shards.routing import routes_of
+from objstore.proxy.shards.swift_listing import SwiftShardedListing
+from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.wire import container_info, shard_range
+from objstore.wire.container_info import RECORD_TYPE, SHARD_GENERATION
+from objstore.wire.request import MAY_END_EARLY, POLICY_INDEX
+from objstore.wire.shard_routes import ShardRoutes, Span
 
-_WINDOW_ROWS_MIN = 100
-"""The row limit of the first request of a merge, and of the first request after a skipped subdirectory."""
-_SHARDED_MAX = 1000
-"""The most sharded containers that one listing follows. Only the root and shards that are being split count."""
+_GENERATIONS_MAX = 8
+"""The most generations that one listing follows."""
+_READ_AHEAD_MAX = 16
+"""The most concurrent reads in a run of empty shards. Only a shard itself knows for certain that it is empty."""
+_SPARSE_SHARDS_MAX = 100
+"""With MAY_END_EARLY, a page ends after this many shards that have had at most one item."""
 
 
-def with_sharded_rows(services: Services, request: Request, root: str, response: Response) -> Response:
-    """Returns the response to a GET of account/container `root`, with the headers of the root's own `response`."""
-    selection = selection_of(request, services.cluster.limits.container_listing_limit)
-    policy_index = count(response.headers, POLICY_INDEX)
+def container_listing(services: Services, request: Request, root: str, info: ContainerInfo) -> Response:
+    """Returns the response to a GET or HEAD of account/container `root`. `info` may be outdated. Raises BadRequest."""
+    place, limit = services.container_place(*root.split("/")), services.cluster.limits.container_listing_limit
+    # An internal client that names another record type wants the records of this one database.
+    if request.method != "GET" or request.header(RECORD_TYPE) not in (None, shard_range.ROWS):
+        return listing(services, request, place, limit)
     try:
-        items = ShardedListing(ShardReads(services, request, root, policy_index), selection).run()
+        for _ in range(_GENERATIONS_MAX):
+            if info.shard_generation:
+                sharded = ShardedListing(_reads(services, request, root, info), _selection(request, limit))
+                if (found := sharded.run(info.shard_generation)) is not None:
+                    return _response(*found)
+            response = listing(services, request, place, limit)
+            if not container_info.is_sharded(response.headers):
+                return response
+            info = container_info.decode(response.status, response.headers)
+            if not info.shard_generation:
+                swift = SwiftShardedListing(_reads(services, request, root, info), _selection(request, limit))
+                return _response(swift.run(), response)
+        raise ShardUnavailable(root, "it is sharded, but its generation lists no shards")
     except ShardUnavailable as error:
         services.logger.warning("container=%r %s: the sharded container cannot be listed", root, error)
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-    body = json.dumps(items).encode()
-    return Response(HTTPStatus.OK, {**response.headers, "content-length": str(len(body))}, body)
 
 
-class _Source(NamedTuple):
-    """A database that may hold rows of a span, with the state of its shard range."""
-
-    path: str
-    span: NameSpan
-    state: int
+def has_objects(services: Services, request: Request, root: str, info: ContainerInfo) -> bool:
+    """Returns whether the shards of a container, which may be deleted, have an object. Raises ShardUnavailable."""
+    reads, first = ShardReads(services, request, root, info.policy_index), Selection(limit=1, allow_reserved=True)
+    if not info.shard_generation:
+        return info.is_sharded and SwiftShardedListing(reads, first).run().item_count > 0
+    found = ShardedListing(reads, first).run(info.shard_generation)
+    return found is not None and found[0].item_count > 0
 
 
 class ShardedListing:
-    """The listing of one page of one container."""
+    """The listing of one page of a container that objstore has sharded."""
 
     def __init__(self, reads: ShardReads, selection: Selection) -> None:
         self._reads = reads
         self._selection = selection
-        self._page = ShardedPage(selection)
-        self._limit_max = reads.services.cluster.limits.container_listing_limit
-        self._sources = [_Source(reads.root, NameSpan(), ShardState.ACTIVE)]
-        self._sharded: dict[str, bool] = {}
-        """The sources that have shards, parents first, and whether each still holds rows itself."""
-        self._can_merge = True
-        self._window_rows = _WINDOW_ROWS_MIN
+        self._bodies: dict[tuple[Span, Selection], bytes] = {}
+        """The responses of shards. They remain valid in a later generation that still lists the shard."""
 
-    def run(self) -> list[Item]:
-        """Returns the items of the page. Raises ShardUnavailable."""
-        page = self._page
-        self._add_shards_of(self._reads.root)
-        while (span := page.next_span(source.span for source in self._sources)) is not None:
-            covering = [source for source in self._sources if span.within(source.span) == span]
-            if not self._can_merge:
-                self._list(span, self._listed_by_swift(covering))
-            elif not (paths := self._holding_rows(covering)):
-                page.finish(span)
-            elif len(paths) == 1 and paths[0] not in self._sharded:
-                self._list(span, paths[0])
-            else:
-                self._merge(span, paths)
-        return page.items
+    def run(self, generation: str) -> tuple[ShardedPage, Response] | None:
+        """Returns the page and the root's response to a HEAD, or None if the root itself is the listed database.
 
-    def _add_shards_of(self, path: str) -> None:
-        if len(self._sharded) >= _SHARDED_MAX:
-            raise ShardUnavailable(path, f"more than {_SHARDED_MAX} shards are sharded themselves")
-        first = self._reads.rows(path, self._page.names_in(NameSpan(), 1)) if self._can_merge else None
-        self._can_merge = first is not None
-        self._sharded[path] = first is None or any(first.pages)
-        parents = {source.span for source in self._sources if source.path == path}
-        for item in self._reads.ranges(path, self._selection):
-            spans = (NameSpan(item.lower, item.upper).within(parent) for parent in parents)
-            self._sources += [
-                _Source(item.name, span, item.state)
-                for span in spans
-                if not span.is_empty and self._page.may_include(span)
-            ]
+        Raises ShardUnavailable.
+        """
+        root, routes = self._reads.root, self._routes(generation)
+        for _ in range(_GENERATIONS_MAX):
+            if routes is None:
+                return None
+            page, spans, problem = ShardedPage(self._selection), list[Span](), None
+            try:
+                has_ended_early = self._fill(page, routes, spans)
+            except ShardUnavailable as error:
+                problem = error
+            head = self._reads.head_of_root()
+            routes = self._routes(head.headers.get(SHARD_GENERATION, ""))
+            if routes is not None and all(routes.listed_for(f"{span.lower}\0") == span.name for span in spans):
+                if problem is not None:
+                    raise problem
+                head.headers |= {NEXT_MARKER: quoted(page.position)} if has_ended_early else {}
+                return page, head
+        raise ShardUnavailable(root, f"its shards have changed {_GENERATIONS_MAX} times during one listing")
 
-    def _holding_rows(self, covering: list[_Source]) -> list[str]:
-        """Returns the databases that may hold rows, in the direction in which the sharder moves rows."""
-        paths = dict.fromkeys(source.path for source in sorted(covering, key=lambda source: -source.state))
-        sharded = [path for path, has_rows in self._sharded.items() if has_rows and path in paths]
-        return [*sharded, *(path for path in paths if path not in self._sharded)]
+    def _routes(self, generation: str) -> ShardRoutes | None:
+        reads = self._reads
+        routes = routes_of(reads.services, reads.request, reads.root, generation) if generation else None
+        return None if routes is None or routes.listed[0].name == reads.root else routes
 
-    def _listed_by_swift(self, covering: list[_Source]) -> str:
-        """Returns the first cleaved shard that has no shards of its own, or else the innermost source."""
-        cleaved = [source.path for source in covering if source.state in LISTING]
-        return next((path for path in cleaved if path not in self._sharded), cleaved[-1])
+    def _fill(self, page: ShardedPage, routes: ShardRoutes, used: list[Span]) -> bool:
+        """Adds the items to the page and their shards to `used`. Returns True if the page has ended early."""
+        may_end_early = self._reads.request.header(MAY_END_EARLY) is not None
+        empty_run = sparse_count = 0
+        while (span := next(page.next_spans(routes.listed), None)) is not None:
+            if may_end_early and sparse_count >= _SPARSE_SHARDS_MAX and page.has_marker:
+                return True
+            if empty_run > 1 and (span, page.selection_in(span)) not in self._bodies:
+                ahead = list(islice(page.next_spans(routes.listed), min(empty_run, _READ_AHEAD_MAX)))
+                with suppress(ShardUnavailable):  # The page may be full before it needs that shard.
+                    bounded_map(len(ahead), lambda each: self._body(each, page), ahead)
+            used.append(span)
+            count = self._reads.add_to(page, span, self._body(span, page))
+            empty_run, sparse_count = 0 if count else empty_run + 1, sparse_count + (count <= 1)
+        return False
 
-    def _list(self, span: NameSpan, path: str) -> None:
-        """Takes the next items of a span from the listing of one database."""
-        page, position = self._page, self._page.position
-        # The one extra item makes up for a subdirectory that has been listed already.
-        selection = page.selection_in(span, min(page.missing_count + 1, self._limit_max))
-        items, is_sharded = self._reads.items(path, selection)
-        if is_sharded and path not in self._sharded:
-            self._add_shards_of(path)
-            return
-        page.add_items(items)
-        if len(items) < selection.limit:
-            page.finish(span)
-        elif page.position == position:
-            raise ShardUnavailable(path, "its listing does not advance")
-
-    def _merge(self, span: NameSpan, paths: list[str]) -> None:
-        """Takes the next items of a span from the merged rows of several databases."""
-        page, position = self._page, self._page.position
-        selection = page.names_in(span, min(self._window_rows, self._limit_max))
-        pages: list[list[ObjectRow]] = []
-        for path in paths:
-            rows = self._reads.rows(path, selection)
-            if rows is None:
-                self._can_merge = False
-                return
-            if rows.is_sharded and path not in self._sharded:
-                self._add_shards_of(path)
-                return
-            pages += rows.pages
-        rows_in_order, horizon = _merged(pages, selection)
-        live = (row for row in rows_in_order if not row.deleted)
-        page.add_objects(item_of(row, has_write_time=selection.has_write_times) for row in live)
-        if horizon is None:
-            page.finish(span)
-            return
-        page.skip_past(horizon)
-        if page.position == position:
-            raise ShardUnavailable(paths[0], "its listing does not advance")
-        self._window_rows = 4 * selection.limit if page.position == horizon else _WINDOW_ROWS_MIN
+    def _body(self, span: Span, page: ShardedPage) -> bytes:
+        key = span, page.selection_in(span)
+        if key not in self._bodies:
+            self._bodies[key] = self._reads.listing(span.name, key[1]).body
+        return self._bodies[key]
 
 
-def _merged(pages: list[list[ObjectRow]], selection: Selection) -> tuple[list[ObjectRow], str | None]:
-    """Returns the newest row of each name in order, up to the last name for which all pages are complete.
+def _reads(services: Services, request: Request, root: str, info: ContainerInfo) -> ShardReads:
+    """An internal client can name another policy than the root's, to list misplaced rows."""
+    policy = services.cluster.policies.by_index(request.header(POLICY_INDEX) or str(info.policy_index))
+    return ShardReads(services, request, root, info.policy_index if policy is None else policy.index)
 
-    That name is returned as well. It is None if no page was cut off by the limit.
-    """
-    rows = sorted(merge_objects(row for page in pages for row in page).values(), reverse=selection.reverse)
-    ends = [page[-1].name for page in pages if len(page) >= selection.limit]
-    if not ends:
-        return rows, None
-    horizon = max(ends) if selection.reverse else min(ends)
-    return [row for row in rows if (row.name >= horizon if selection.reverse else row.name <= horizon)], horizon
+
+def _selection(request: Request, limit: int) -> Selection:
+    selection = selection_of(request, limit)
+    return replace(selection, delimiter="", path=None) if shard_range.wants_rows(request.header) else selection
+
+
+def _response(page: ShardedPage, of_root: Response) -> Response:
+    if not is_success(of_root.status):
+        return of_root
+    body = page.body
+    return Response(HTTPStatus.OK, {**of_root.headers, "content-length": str(len(body))}, body)

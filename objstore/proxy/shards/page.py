@@ -1,139 +1,148 @@
 """One page of a listing that is assembled from consecutive parts of the namespace. Pure.
 
-The result equals what db/walk.py returns for a single database with the same rows.
+The result equals what db/walk.py returns for a single database with the same rows. The servers' JSON is joined without
+being parsed, which would cost more than the rest of the request.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+import json
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, NamedTuple
+from typing import Any
 
 from objstore.core.listing import Selection, after_prefix
+from objstore.wire.shard_routes import Span
 
-Item = Mapping[str, Any]
 _LAST_CHARACTER = "\U0010ffff"
-
-
-class NameSpan(NamedTuple):
-    """The names with lower < name <= upper. "" is unbounded on either side."""
-
-    lower: str = ""
-    upper: str = ""
-
-    @property
-    def is_empty(self) -> bool:
-        return bool(self.upper) and self.upper <= self.lower
-
-    def within(self, other: NameSpan) -> NameSpan:
-        return NameSpan(max(self.lower, other.lower), _least_upper(self.upper, other.upper))
+_NAME_KEY, _SUBDIR_KEY = b'"name":', b'"subdir":'
+"""Each item has one of these. No JSON string contains them, because its quotation marks are escaped."""
 
 
 class ShardedPage:
-    """Collects items in listing order. `rest` is the part of the namespace that has not been listed yet."""
+    """Collects items in listing order."""
 
     def __init__(self, selection: Selection) -> None:
-        self.items: list[Item] = []
+        self.item_count = 0
         self._selection = selection
-        self._prefix, self._delimiter = selection.prefix, selection.delimiter
-        if selection.path is not None:
-            self._prefix, self._delimiter = (selection.path.rstrip("/") + "/" if selection.path else ""), "/"
-        # Both bounds are exclusive, as marker and end_marker are.
+        self._parts: list[bytes] = []
+        self._is_at_end = False
+        # The names that remain. Both bounds are exclusive, as marker and end_marker are.
         self._after, self._before = selection.marker, selection.end_marker
         if selection.reverse:
             self._after, self._before = self._before, self._after
-        self._rest: NameSpan | None = NameSpan()
         # A subdirectory that equals a marker is not listed, and none is listed twice.
-        self._hidden = {selection.marker, selection.end_marker}
+        self._hidden: set[str] = set()
+        if self._after and selection.path is None and selection.subdir_of(self._after) == self._after:
+            self._hidden.add(self._after)
+            self._after += _LAST_CHARACTER
 
     @property
-    def missing_count(self) -> int:
-        return self._selection.limit - len(self.items)
-
-    def next_span(self, spans: Iterable[NameSpan]) -> NameSpan | None:
-        """Returns the next span to list, which no bound of `spans` divides, or None if the page is complete."""
-        if self._rest is None or self.missing_count <= 0:
-            return None
-        rest = self._rest
-        bounds = {bound for span in spans for bound in span if bound > rest.lower}
-        edges = [rest.lower, *sorted(bound for bound in bounds if not rest.upper or bound < rest.upper), rest.upper]
-        parts = map(NameSpan, edges, edges[1:])
-        return next(filter(self.may_include, reversed([*parts]) if self._selection.reverse else parts), None)
-
-    def may_include(self, span: NameSpan) -> bool:
-        """Returns whether the markers and the prefix leave any names in a span."""
-        if span.upper and (span.upper <= self._after or span.upper < self._prefix):
-            return False
-        before = _least_upper(self._before, after_prefix(self._prefix) or "")
-        return not before or max(span.lower, self._after) < before
-
-    def selection_in(self, span: NameSpan, limit: int) -> Selection:
-        """Returns the selection for the next items of a span, for add_items()."""
-        after, before = max(self._after, span.lower), _least_upper(self._before, span.upper and f"{span.upper}\0")
-        if self._delimiter and after.endswith(self._delimiter):
-            after += "\0"  # As a marker, this bound would hide the subdirectory of the same name.
-        marker, end_marker = (before, after) if self._selection.reverse else (after, before)
-        return replace(self._selection, limit=limit, marker=marker, end_marker=end_marker)
-
-    def names_in(self, span: NameSpan, limit: int) -> Selection:
-        """Returns the selection for the next objects of a span, without subdirectories, for add_objects()."""
-        return replace(self.selection_in(span, limit), prefix=self._prefix, delimiter="", path=None)
-
-    def add_items(self, items: Iterable[Item]) -> None:
-        """Adds objects and subdirectories as a container server has listed them."""
-        for item in items:
-            if "subdir" in item:
-                self._add_subdir(item["subdir"])
-            else:
-                self._add_object(item)
-
-    def add_objects(self, objects: Iterable[Item]) -> None:
-        """Adds objects, and collapses those in subdirectories."""
-        is_path = self._selection.path is not None
-        for item in objects:
-            name = item["name"]
-            at = name.find(self._delimiter, len(self._prefix)) if self._delimiter else -1
-            subdir = name[: at + len(self._delimiter)] if at >= 0 else ""
-            if is_path and name == self._prefix:
-                continue
-            if not subdir or (is_path and subdir == name):
-                self._add_object(item)
-            elif is_path:
-                # An object with the name of the subdirectory is listed; in reverse order it is still to come.
-                self.skip_past(f"{subdir}\0" if self._selection.reverse else subdir + _LAST_CHARACTER)
-            else:
-                self._add_subdir(subdir)
-
-    def skip_past(self, name: str) -> None:
-        """Continues after this name, unless the position is already beyond it."""
-        if self._selection.reverse:
-            self._before = _least_upper(self._before, name)
-        else:
-            self._after = max(self._after, name)
-
-    def finish(self, span: NameSpan) -> None:
-        """Records that a span has no further items."""
-        if self._selection.reverse:
-            self._rest = NameSpan("", span.lower) if span.lower else None
-        else:
-            self._rest = NameSpan(span.upper, "") if span.upper else None
+    def body(self) -> bytes:
+        return b"[%b]" % b",".join(self._parts)
 
     @property
     def position(self) -> str:
         return self._before if self._selection.reverse else self._after
 
-    def _add_object(self, item: Item) -> None:
-        if self.missing_count > 0:
-            self.items.append(item)
-        self.skip_past(item["name"])
+    @property
+    def has_marker(self) -> bool:
+        """Whether a listing that has the position as its marker continues this page."""
+        subdir = self._selection.subdir_of(self._after)
+        return not self._selection.reverse and self._after != subdir and subdir not in self._hidden
 
-    def _add_subdir(self, subdir: str) -> None:
-        if self.missing_count > 0 and subdir not in self._hidden:
-            self.items.append({"subdir": subdir})
-        self._hidden.add(subdir)
-        self.skip_past(subdir if self._selection.reverse else subdir + _LAST_CHARACTER)
+    def next_spans(self, spans: Sequence[Span]) -> Iterator[Span]:
+        """Yields those of the sorted and disjoint spans that can have further items of the page, in listing order."""
+        if self._is_at_end or self.item_count >= self._selection.limit:
+            return iter(())
+        after, prefix = self._after, self._selection.scope[0]
+        before = least_upper(self._before, after_prefix(prefix) or "")
+        first = bisect_left(spans, True, key=lambda it: not it.upper or (it.upper > after and it.upper >= prefix))
+        end = bisect_left(spans, True, key=lambda it: bool(before) and f"{max(it.lower, after)}\0" >= before)
+        return (spans[at] for at in range(first, end)[:: -1 if self._selection.reverse else 1])
+
+    def selection_in(self, span: Span) -> Selection:
+        """Returns the selection for the page's items in a span, for add_listing()."""
+        after = max(self._after, span.lower)
+        # As a marker, a subdirectory hides itself, and the server skips its names.
+        if (subdir := self._selection.subdir_of(after)) in self._hidden:
+            after = subdir
+        elif subdir and subdir == after:
+            after += "\0"
+        return self._between(after, span, self._selection.limit - self.item_count)
+
+    def names_in(self, span: Span, limit: int) -> Selection:
+        """Returns the selection for the next objects of a span, without subdirectories, for add_objects()."""
+        selection = self._between(max(self._after, span.lower), span, limit)
+        return replace(selection, prefix=selection.scope[0], delimiter="", path=None)
+
+    def add_listing(self, span: Span, body: bytes) -> int:
+        """Adds a server's response to selection_in(span), and returns the number of its items. Raises ValueError."""
+        subdir_count = body.count(_SUBDIR_KEY) if self._selection.delimiter else 0
+        count = body.count(_NAME_KEY) + subdir_count
+        self.item_count += count
+        if body and not (body.startswith(b"[") and body.endswith(b"]") and self.item_count <= self._selection.limit):
+            raise ValueError("the listing is not a JSON list of the requested length")
+        self._parts += [body[1:-1]] if count else []
+        if self.item_count < self._selection.limit:
+            if subdir_count:
+                text = body.rpartition(_SUBDIR_KEY)[2].decode().lstrip()
+                self._pass_subdir(str(json.JSONDecoder().raw_decode(text)[0]))
+            self.finish(span)
+        return count
+
+    def add_objects(self, objects: Iterable[Mapping[str, Any]]) -> None:
+        """Adds objects, and collapses those in subdirectories."""
+        is_path = self._selection.path is not None
+        for item in objects:
+            name = item["name"]
+            subdir = self._selection.subdir_of(name)
+            if not subdir or (is_path and subdir == name):
+                if not (is_path and name == self._selection.scope[0]):
+                    self._add(item)
+                self.skip_past(name)
+            else:
+                if not is_path and subdir not in self._hidden:
+                    self._add({"subdir": subdir})
+                self._pass_subdir(subdir)
+
+    def skip_past(self, name: str) -> None:
+        """Continues after this name, unless the position is already beyond it."""
+        if self._selection.reverse:
+            self._before = least_upper(self._before, name)
+        else:
+            self._after = max(self._after, name)
+
+    def finish(self, span: Span) -> None:
+        """Records that a span has no further items."""
+        bound = span.lower if self._selection.reverse else span.upper
+        self._is_at_end = not bound
+        self.skip_past(f"{bound}\0" if self._selection.reverse else bound)
+        if self._selection.path is not None and (subdir := self._selection.subdir_of(bound)):
+            self._pass_subdir(subdir)
+
+    def _between(self, after: str, span: Span, limit: int) -> Selection:
+        before = least_upper(self._before, span.upper and f"{span.upper}\0")
+        marker, end_marker = (before, after) if self._selection.reverse else (after, before)
+        return replace(self._selection, limit=limit, marker=marker, end_marker=end_marker)
+
+    def _add(self, item: Mapping[str, Any]) -> None:
+        if self.item_count < self._selection.limit:
+            self.item_count += 1
+            self._parts.append(json.dumps(item).encode())
+
+    def _pass_subdir(self, subdir: str) -> None:
+        """Skips the names in a subdirectory, however many spans it covers."""
+        if self._selection.path is None:
+            self._hidden.add(subdir)
+        if not self._selection.reverse:
+            self.skip_past(subdir + _LAST_CHARACTER)
+        else:
+            # With a path, an object that has the name of the subdirectory is still to come.
+            self.skip_past(subdir if self._selection.path is None else f"{subdir}\0")
 
 
-def _least_upper(first: str, second: str) -> str:
+def least_upper(first: str, second: str) -> str:
     """Returns the lesser of two upper bounds, where "" is unbounded."""
     return min(first, second) if first and second else first or second

@@ -20,13 +20,14 @@ from objstore.peers.exchange import BackendExchange, BackendRequest
 from objstore.proxy.listings import LISTING_BYTES_AT_MOST, fetch, listing_headers
 from objstore.proxy.read.primary_calls import PrimaryCalls
 from objstore.proxy.services import RingLocation, Services, uses_replication
-from objstore.proxy.shards.page import Item
+from objstore.proxy.shards.page import ShardedPage
 from objstore.proxy.write.update_targets import Headers
 from objstore.wire import shard_range
 from objstore.wire.consistency.times import WANTS_DIGEST
 from objstore.wire.container_info import RECORD_TYPE, is_sharded, lists_objects_of
 from objstore.wire.request import RESERVED_TOO, of_policy
 from objstore.wire.shard_range import IN_USE, ShardRange
+from objstore.wire.shard_routes import Span
 
 _IN_USE = ",".join(state.name.lower() for state in sorted(IN_USE))
 
@@ -38,15 +39,15 @@ class ShardUnavailable(Exception):
         super().__init__(f"database={path!r} problem={str(problem)!r}")
 
 
-class ShardItems(NamedTuple):
-    """The items of one database. If is_sharded, the container has shards with further items."""
+class ShardListing(NamedTuple):
+    """The JSON listing of one database. If is_sharded, the container has shards with further items."""
 
-    items: list[Item]
+    body: bytes
     is_sharded: bool
 
 
 class ShardRows(NamedTuple):
-    """The first rows and tombstones of each replica that responded. is_sharded is as in ShardItems."""
+    """The first rows and tombstones of each replica that responded. is_sharded is as in ShardListing."""
 
     pages: list[list[ObjectRow]]
     is_sharded: bool
@@ -80,18 +81,31 @@ class ShardReads:
                 raise ShardUnavailable(path, f"{item.name} cannot be one of its shards")
         return ranges
 
-    def items(self, path: str, selection: Selection) -> ShardItems:
-        """Returns an ordinary listing of one database."""
+    def head_of_root(self) -> Response:
+        """Returns the root's response to a HEAD, which may be 404."""
+        place = self._place(self.root)
+        backend = BackendRequest("HEAD", place.path, listing_headers(self.services, self.request, []))
+        response = fetch(self.services, self.request, place, backend)
+        if not is_success(response.status) and response.status != HTTPStatus.NOT_FOUND:
+            raise ShardUnavailable(self.root, f"status {response.status}")
+        return response
+
+    def listing(self, path: str, selection: Selection) -> ShardListing:
+        """Returns the listing of one database. It has rows and tombstones if the client's request wants them."""
         response = self._get(path, _query(selection), self._headers(selection))
-        if not lists_objects_of(response.headers, self.policy_index):
+        if shard_range.wants_rows(self.request.header):
+            if response.headers.get(RECORD_TYPE) != shard_range.ROWS:
+                raise ShardUnavailable(path, "the server does not list tombstones")
+        elif not lists_objects_of(response.headers, self.policy_index):
             raise ShardUnavailable(path, f"the listing is not of storage policy {self.policy_index}")
+        return ShardListing(_body(response), is_sharded(response.headers))
+
+    def add_to(self, page: ShardedPage, span: Span, body: bytes) -> int:
+        """Works like ShardedPage.add_listing()."""
         try:
-            items = json.loads(_body(response) or b"[]")
-            if not all(isinstance(item["subdir" if "subdir" in item else "name"], str) for item in items):
-                raise ValueError("a name is not text")
-        except (ValueError, TypeError, KeyError) as error:
-            raise ShardUnavailable(path, repr(error)) from None
-        return ShardItems(items, is_sharded(response.headers))
+            return page.add_listing(span, body)
+        except ValueError as error:
+            raise ShardUnavailable(span.name, error) from None
 
     def rows(self, path: str, selection: Selection) -> ShardRows | None:
         """Returns rows and tombstones, from a majority of the replicas if consistency is strong and from one otherwise.

@@ -26,11 +26,15 @@ from objstore.s3.protocol.documents import HEAD, NAMESPACE, Content, element
 from objstore.s3.protocol.errors import S3Error, invalid_argument
 from objstore.s3.protocol.rows import ObjectColumns, escaped_names, objects_of, plain_objects
 from objstore.s3.protocol.times import document_time
+from objstore.wire.request import MAY_END_EARLY
 
 LISTING_BYTES_MAX = 64 << 20
 _ROWS_MAX = 10_000
 """The most rows in a page of the Swift API. One extra row is requested to learn whether the listing is truncated."""
 _OPTIONAL = "x-amz-optional-object-attributes"
+SHORT_PAGE = {MAY_END_EARLY: "yes"}
+_UNFINISHED = "[objstore:continue]"
+"""Ends a marker that is inside a common prefix that no page has shown yet."""
 Encode = Callable[[str], str]
 
 
@@ -56,7 +60,7 @@ def _version_1(call: S3Call) -> Response:
         *([("EncodingType", "url")] if page.is_encoded else []),
         ("IsTruncated", page.is_truncated),
     ]
-    if page.is_truncated and (delimiter or call.has_short_pages):
+    if page.is_truncated and (delimiter or call.has_short_pages or page.is_short):
         head.append(("NextMarker", encode(page.last)))
     return page.render(head, call.owner, restored=restore_statuses(call))
 
@@ -94,11 +98,12 @@ def _marker_of(token: str) -> str:
 class ObjectPage:
     """One page of a listing: its objects and its common prefixes, each in order. The next page begins after `last`."""
 
-    __slots__ = ("objects", "prefixes", "last", "most", "is_truncated", "is_encoded", "encode", "classes")
+    __slots__ = ("objects", "prefixes", "last", "most", "is_truncated", "is_short", "is_encoded", "encode", "classes")
 
     def __init__(self, listing: str | list[Row], most: int, *, is_encoded: bool) -> None:
         """Takes the first `most` rows of a listing, which is given as JSON or as rows. Raises ValueError."""
         self.most = most
+        self.is_short = False
         self.is_encoded = is_encoded
         self.encode: Encode = quoted if is_encoded else str
         self.prefixes: list[str] = []
@@ -128,14 +133,14 @@ class ObjectPage:
         # The request is sent even for max-keys=0, to check that the bucket exists and the client may list it.
         parameters = {
             "limit": str(max(most, 1) + 1),
-            "marker": marker if call.has_short_pages else common_prefix(marker, prefix, delimiter) or marker,
+            "marker": swift_marker(call, marker) or marker,
             "prefix": prefix,
             "delimiter": delimiter,
             WRITE_TIMES: "true",
         }
         query = "&".join([f"{name}={quoted(value)}" for name, value in parameters.items() if value])
         response = call.subrequest(
-            "GET", query=f"format=json&{query}{call.past_query}", facts={keys.ACCEPTS_ROWS: True}
+            "GET", query=f"format=json&{query}{call.past_query}", headers=SHORT_PAGE, facts={keys.ACCEPTS_ROWS: True}
         )
         if not response.is_success:
             raise call.failure(response)
@@ -146,7 +151,8 @@ class ObjectPage:
         except (ValueError, BodyTooLarge):
             raise S3Error("InternalError") from None
         if NEXT_MARKER in response.headers and most and not page.is_truncated:
-            page.is_truncated, page.last = True, unquote(response.headers[NEXT_MARKER])
+            page.is_truncated = page.is_short = True
+            page.last = s3_marker(call, unquote(response.headers[NEXT_MARKER]))
         return page
 
     @property
@@ -192,6 +198,20 @@ def common_prefix(key: str, prefix: str, delimiter: str) -> str:
     """
     end = key.find(delimiter, len(prefix)) if delimiter and key.startswith(prefix) else -1
     return "" if end < 0 else key[: end + len(delimiter)]
+
+
+def swift_marker(call: S3Call, marker: str) -> str:
+    """Returns the marker of the Swift API that continues after all versions of a key, or "" if it is the key itself."""
+    if call.has_short_pages:
+        return marker
+    folder = common_prefix(marker, call.query.get("prefix", ""), call.query.get("delimiter", ""))
+    position = marker.removesuffix(_UNFINISHED)
+    return position if folder and position != marker and position.startswith(folder) else folder
+
+
+def s3_marker(call: S3Call, position: str) -> str:
+    """Returns the marker that continues a short page. It is the inverse of swift_marker()."""
+    return position if swift_marker(call, position) in ("", position) else position + _UNFINISHED
 
 
 def limit_of(call: S3Call, name: str, most: int) -> int:

@@ -6,6 +6,7 @@ page begins (object_layer/listings.py).
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from urllib.parse import unquote
 
 from objstore.core.errors import BadRequest, BodyTooLarge
@@ -20,7 +21,14 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.listing_rows import Row, rows_of
 from objstore.http.wsgi.response import Response
 from objstore.s3.call import S3Call
-from objstore.s3.operations.listings import common_prefix, is_url_encoded, limit_of, restore_statuses
+from objstore.s3.operations.listings import (
+    SHORT_PAGE,
+    is_url_encoded,
+    limit_of,
+    restore_statuses,
+    s3_marker,
+    swift_marker,
+)
 from objstore.s3.protocol import storage_classes
 from objstore.s3.protocol.documents import HEAD, NAMESPACE, Content, document, element, escaped, parsed, text_in
 from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implemented
@@ -70,7 +78,7 @@ def list_versions(call: S3Call) -> Response:
     prefix, delimiter = query.get("prefix", ""), query.get("delimiter", "")
     limit = limit_of(call, "max-keys", call.settings.max_bucket_listing)
     is_encoded = is_url_encoded(call)
-    marker, position = key_marker if call.has_short_pages else common_prefix(key_marker, prefix, delimiter), ""
+    marker, position = swift_marker(call, key_marker), ""
     if not marker:
         marker, position = key_marker, _position(call, key_marker) if id_marker == _NULL else id_marker or ""
     try:
@@ -78,7 +86,7 @@ def list_versions(call: S3Call) -> Response:
     except BadRequest:
         raise invalid_argument("version-id-marker", id_marker, "The version id is not valid.") from None
     rows, next_marker = _page(
-        call, max(limit, 1) + 1, prefix, marker=marker, version_marker=position, delimiter=delimiter
+        call, max(limit, 1) + 1, prefix, SHORT_PAGE, marker=marker, version_marker=position, delimiter=delimiter
     )
     page = rows[:limit]
     is_truncated = 0 < limit < len(rows)
@@ -97,7 +105,7 @@ def list_versions(call: S3Call) -> Response:
             head.append(("NextVersionIdMarker", _position_of(last)))
     elif next_marker and limit:
         is_truncated = True
-        head.append(("NextKeyMarker", encode(next_marker)))
+        head.append(("NextKeyMarker", encode(s3_marker(call, next_marker))))
     head += [
         ("MaxKeys", limit),
         *([("Delimiter", encode(delimiter))] if delimiter else []),
@@ -111,11 +119,15 @@ def list_versions(call: S3Call) -> Response:
     return Response(HTTPStatus.OK, {"content-type": "application/xml"}, body)
 
 
-def _page(call: S3Call, limit: int, prefix: str, **others: str) -> tuple[list[Row], str]:
+def _page(
+    call: S3Call, limit: int, prefix: str, headers: Mapping[str, str] | None = None, /, **others: str
+) -> tuple[list[Row], str]:
     """Returns the rows of one page of the versions listing, and the next marker if it ends early. Raises S3Error."""
     parameters = {"limit": str(limit), "prefix": prefix, WRITE_TIMES: "true", **others}
     query = "&".join([f"{name}={quoted(value)}" for name, value in parameters.items() if value])
-    response = call.subrequest("GET", query=f"versions&format=json&{query}", facts={keys.ACCEPTS_ROWS: True})
+    response = call.subrequest(
+        "GET", query=f"versions&format=json&{query}", headers=headers, facts={keys.ACCEPTS_ROWS: True}
+    )
     if not response.is_success:
         raise call.failure(response)
     try:

@@ -17,7 +17,7 @@ from objstore.db.maintenance.reclaim import reclaim
 from objstore.db.merge import ObjectRow
 from objstore.db.replication.outbound import local_state
 from objstore.peers.node_client import NodeClient, Timeouts
-from objstore.proxy.shards import listing
+from objstore.proxy.shards import swift_listing
 from objstore.wire import shard_range
 from objstore.wire.shard_range import ShardState
 from tests.support.database_replicas import Replicas
@@ -122,7 +122,7 @@ def random_query(rng, bounds):
     indirect=["site"],
 )
 def test_every_listing_equals_that_of_an_unsharded_container(site, seed, monkeypatch):
-    monkeypatch.setattr(listing, "_WINDOW_ROWS_MIN", 3)
+    monkeypatch.setattr(swift_listing, "_WINDOW_ROWS_MIN", 3)
     rng = random.Random(seed)
     assert site.proxy.put("/v1/AUTH_a/plain").status == 201
     bounds = sorted({"a/", "b", random_name(rng), random_name(rng)})

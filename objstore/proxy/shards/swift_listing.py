@@ -1,0 +1,151 @@
+"""Lists a container that Swift's sharder manages, and may have left half done.
+
+The namespace is divided at the bounds of all shard ranges, and the spans are listed one after the other. A span whose
+rows can be in only one database is listed by that database; this is the normal case once sharding has finished.
+
+While a container is being sharded, or a shard is being split or shrunk, older rows are still in the source and newer
+ones arrive in the destination. The proxy then reads rows and tombstones from both and merges them, so the listing
+includes every acknowledged write however far the sharder has come. Sources are read before destinations, so a row that
+moves during the listing is not missed.
+
+Swift's container servers do not return tombstones. With them a span is listed as Swift's proxy lists it: by its shard
+once that has been cleaved, and by the source until then.
+"""
+
+from __future__ import annotations
+
+from itertools import pairwise
+from typing import NamedTuple
+
+from objstore.core.listing import Selection
+from objstore.db.listing_row import item_of
+from objstore.db.merge import ObjectRow, merge_objects
+from objstore.proxy.shards.page import ShardedPage, least_upper
+from objstore.proxy.shards.reads import ShardReads, ShardUnavailable
+from objstore.wire.shard_range import LISTING, ShardState, wants_rows
+from objstore.wire.shard_routes import Span
+
+_WINDOW_ROWS_MIN = 100
+"""The row limit of the first request of a merge, and of the first request after a skipped subdirectory."""
+_SHARDED_MAX = 1000
+"""The most sharded containers that one listing follows. Only the root and shards that are being split count."""
+
+
+class _Source(NamedTuple):
+    """A database that may hold rows of a span, with the state of its shard range."""
+
+    path: str
+    lower: str
+    upper: str
+    state: int
+
+
+class SwiftShardedListing:
+    """The listing of one page of one container."""
+
+    def __init__(self, reads: ShardReads, selection: Selection) -> None:
+        self._reads = reads
+        self._selection = selection
+        self._page = ShardedPage(selection)
+        self._limit_max = reads.services.cluster.limits.container_listing_limit
+        self._sources = [_Source(reads.root, "", "", ShardState.ACTIVE)]
+        self._spans: list[Span] = []
+        """The namespace, divided at the bounds of all sources. The spans have no names."""
+        self._sharded: dict[str, bool] = {}
+        """The sources that have shards, parents first, and whether each still holds rows itself."""
+        self._can_merge = True
+        self._window_rows = _WINDOW_ROWS_MIN
+
+    def run(self) -> ShardedPage:
+        """Raises ShardUnavailable."""
+        page = self._page
+        self._add_shards_of(self._reads.root)
+        while (span := next(page.next_spans(self._spans), None)) is not None:
+            covering = [
+                it for it in self._sources if it.lower <= span.lower and (not it.upper or span.lower < it.upper)
+            ]
+            if not self._can_merge:
+                self._list(span, self._listed_by_swift(covering))
+            elif not (paths := self._holding_rows(covering)):
+                page.finish(span)
+            elif len(paths) == 1 and paths[0] not in self._sharded:
+                self._list(span, paths[0])
+            else:
+                self._merge(span, paths)
+        return page
+
+    def _add_shards_of(self, path: str) -> None:
+        if len(self._sharded) >= _SHARDED_MAX:
+            raise ShardUnavailable(path, f"more than {_SHARDED_MAX} shards are sharded themselves")
+        first = self._reads.rows(path, self._page.names_in(Span(path, "", ""), 1)) if self._can_merge else None
+        self._can_merge = first is not None
+        self._sharded[path] = first is None or any(first.pages)
+        parents = {(source.lower, source.upper) for source in self._sources if source.path == path}
+        self._sources += [
+            _Source(item.name, max(item.lower, lower), least_upper(item.upper, upper), item.state)
+            for item in self._reads.ranges(path, self._selection)
+            for lower, upper in parents
+            if item.overlaps(lower, upper)
+        ]
+        bounds = sorted({bound for source in self._sources for bound in (source.lower, source.upper) if bound})
+        self._spans = [Span("", lower, upper) for lower, upper in pairwise(["", *bounds, ""])]
+
+    def _holding_rows(self, covering: list[_Source]) -> list[str]:
+        """Returns the databases that may hold rows, in the direction in which the sharder moves rows."""
+        paths = dict.fromkeys(source.path for source in sorted(covering, key=lambda source: -source.state))
+        sharded = [path for path, has_rows in self._sharded.items() if has_rows and path in paths]
+        return [*sharded, *(path for path in paths if path not in self._sharded)]
+
+    def _listed_by_swift(self, covering: list[_Source]) -> str:
+        """Returns the first cleaved shard that has no shards of its own, or else the innermost source."""
+        cleaved = [source.path for source in covering if source.state in LISTING]
+        return next((path for path in cleaved if path not in self._sharded), cleaved[-1])
+
+    def _list(self, span: Span, path: str) -> None:
+        """Takes the items of a span from the listing of one database."""
+        body, is_sharded = self._reads.listing(path, self._page.selection_in(span))
+        if is_sharded and path not in self._sharded:
+            self._add_shards_of(path)
+        else:
+            self._reads.add_to(self._page, span._replace(name=path), body)
+
+    def _merge(self, span: Span, paths: list[str]) -> None:
+        """Takes the next items of a span from the merged rows of several databases."""
+        page, position = self._page, self._page.position
+        selection = page.names_in(span, min(self._window_rows, self._limit_max))
+        pages: list[list[ObjectRow]] = []
+        for path in paths:
+            rows = self._reads.rows(path, selection)
+            if rows is None:
+                self._can_merge = False
+                return
+            if rows.is_sharded and path not in self._sharded:
+                self._add_shards_of(path)
+                return
+            pages += rows.pages
+        rows_in_order, horizon = _merged(pages, selection)
+        if wants_rows(self._reads.request.header):
+            page.add_objects(row._asdict() for row in rows_in_order)
+        else:
+            live = (row for row in rows_in_order if not row.deleted)
+            page.add_objects(item_of(row, has_write_time=selection.has_write_times) for row in live)
+        if horizon is None:
+            page.finish(span)
+            return
+        page.skip_past(horizon)
+        if page.position == position:
+            raise ShardUnavailable(paths[0], "its listing does not advance")
+        self._window_rows = 4 * selection.limit if page.position == horizon else _WINDOW_ROWS_MIN
+
+
+def _merged(pages: list[list[ObjectRow]], selection: Selection) -> tuple[list[ObjectRow], str | None]:
+    """Returns the newest row of each name in order, up to the last name for which all pages are complete.
+
+    That name is returned as well. It is None if no page was cut off by the limit.
+    """
+    rows = sorted(merge_objects(row for page in pages for row in page).values(), reverse=selection.reverse)
+    ends = [page[-1].name for page in pages if len(page) >= selection.limit]
+    if not ends:
+        return rows, None
+    horizon = max(ends) if selection.reverse else min(ends)
+    return [row for row in rows if (row.name >= horizon if selection.reverse else row.name <= horizon)], horizon
