@@ -34,10 +34,7 @@ def read_feed(connection: sqlite3.Connection, query: RowQuery) -> RowReply:
     ranges, origins = shards.read_ranges(connection), read_origins(connection)
     if len(query.names) == 1:
         ranges = [each for each in ranges if each.covers(query.names[0])]
-    passed = [
-        range(each.base + 1, each.base + min(row_id_of(query.cursors.get(each.id, 0)), each.last) + 1)
-        for each in origins
-    ]
+    passed = [each.passed(row_id_of(query.cursors.get(each.id, 0))) for each in origins]
     start = _beyond(connection, start, passed)
     reply = RowReply(
         replica_id,
@@ -45,7 +42,7 @@ def read_feed(connection: sqlite3.Connection, query: RowQuery) -> RowReply:
         through=start,
         shards=[each.name for each in ranges if each.state in IN_USE],
         destinations=[each.name for each in ranges if each.state == ShardState.FOUND],
-        origins=[each.id for each in origins],
+        origins=sorted({each.id for each in origins}),
     )
     if query.names:
         select = f"SELECT {_COLUMNS} FROM object WHERE deleted IN (0, 1) AND name = ?"

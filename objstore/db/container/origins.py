@@ -1,14 +1,16 @@
 """Records from which replicas the rows of a shard were copied, so that their readers need not begin again (feed.py).
 
-A copied row keeps its ROWID, plus a base that is the same for all rows of one source. A cursor of the source's replica
-therefore shows which of the copied rows its reader has passed. The table describes the ROWIDs of one file, so it
-travels with a copy of the file and is never merged. See doc/formats/databases.md.
+Copied rows keep their order, so a cursor of the source's replica shows which of them its reader has passed. The table
+describes the ROWIDs of one file. It travels with a copy of the file, and is not replicated. See
+doc/formats/databases.md.
 """
 
 from __future__ import annotations
 
 import json
 import sqlite3
+from collections.abc import Callable, Iterable, Sequence
+from itertools import pairwise
 from typing import NamedTuple
 
 from objstore.db import metadata as meta
@@ -21,44 +23,71 @@ _NO_ROW = (1 << 63) - 1
 
 
 class RowOrigin(NamedTuple):
-    """The rows with base < ROWID <= base + last had the ROWIDs from 1 to `last` in the replica with this id."""
+    """The rows with start < ROWID <= stop came from the replica with this id, in order and from ROWIDs up to `last`."""
 
     id: str
-    base: int
+    start: int
+    stop: int
     last: int
+
+    def passed(self, row_id: int) -> range:
+        """Returns the ROWIDs that a reader has certainly passed if it has reached this one in the origin."""
+        return range(self.start + 1, self.stop + 1 - max(self.last - row_id, 0))
 
 
 def read_origins(connection: sqlite3.Connection) -> list[RowOrigin]:
     if not columns(connection, _TABLE):
         return []
-    return [RowOrigin._make(row) for row in connection.execute(f"SELECT id, base, last FROM {_TABLE} ORDER BY base")]
+    return [RowOrigin._make(row) for row in connection.execute(f"SELECT * FROM {_TABLE} ORDER BY start")]
 
 
-def inherit(source: sqlite3.Connection, destination: sqlite3.Connection, base: int) -> None:
-    """Records that the destination has the source's rows, at their ROWIDs plus `base`.
+def inherit(source: sqlite3.Connection, destination: sqlite3.Connection) -> None:
+    """Records that a new file gets rows of the source under their own ROWIDs.
 
-    The destination also takes over the source's readers, and keeps all its tombstones until they have passed them. The
+    The file also takes over the source's readers, and keeps all its tombstones until they have passed them. The
     source's own origins are passed on while a reader may need them.
     """
     replica_id, kept = _readers(source)
+    # An origin ends at each reader's cursor, which therefore stays exact when take_over() closes the gaps.
+    last = max(max_row(source, "object"), 0)
+    edges = sorted({0, last, *(min(each, last) for each in _positions(replica_id, kept))})
     passed, unread = reclaimable_through(source), "SELECT 1 FROM object WHERE ROWID > ? AND ROWID <= ?"
-    origins = [RowOrigin(replica_id, base, max_row(source, "object"))] + [
-        each._replace(base=base + each.base)
-        for each in read_origins(source)
-        if source.execute(unread, (max(passed, each.base), each.base + each.last)).fetchone()
-    ]
-    destination.execute(f"CREATE TABLE IF NOT EXISTS {_TABLE} (id TEXT, base INTEGER, last INTEGER)")
-    destination.executemany(f"INSERT INTO {_TABLE} VALUES (?, ?, ?)", origins)
+    older = [each for each in read_origins(source) if source.execute(unread, (max(passed, each.start), each.stop)).fetchone()]
+    _add(destination, [*older, *(RowOrigin(replica_id, start, stop, stop) for start, stop in pairwise(edges))])
     if kept:
         (own,) = destination.execute("SELECT metadata FROM container_info").fetchone()
         merged = meta.merged(meta.parse(own), kept)
         destination.execute("UPDATE container_info SET metadata = ?", (meta.text_of(merged),))
 
 
+def take_over(connection: sqlite3.Connection, origins: Sequence[RowOrigin], absorb: Callable[[int, int], object]) -> int:
+    """Merges the copied rows of another file into this one, and returns the ROWID there at which they end, or -1.
+
+    origins: Those of the other file.
+    absorb: Merges its rows with after < ROWID <= through, in order.
+    """
+    edges = sorted({edge for each in origins for edge in (each.start, each.stop)})
+    moved = {}
+    for after, through in pairwise([-1, *edges]):
+        absorb(after, through)
+        moved[through] = max(max_row(connection, "object"), 0)
+    _add(connection, [each._replace(start=moved[each.start], stop=moved[each.stop]) for each in origins])
+    return max(edges, default=-1)
+
+
 def reclaimable_through(connection: sqlite3.Connection) -> int:
     """Returns the highest ROWID that all readers have passed."""
-    replica_id, kept = _readers(connection)
-    return min((row_id_of(json.loads(text).get(replica_id, 0)) for _, text in meta.live(kept)), default=_NO_ROW)
+    return min(_positions(*_readers(connection)), default=_NO_ROW)
+
+
+def _add(connection: sqlite3.Connection, origins: Iterable[RowOrigin]) -> None:
+    if origins := [each for each in origins if each.start < each.stop]:
+        connection.execute(f"CREATE TABLE IF NOT EXISTS {_TABLE} (id TEXT, start INTEGER, stop INTEGER, last INTEGER)")
+        connection.executemany(f"INSERT INTO {_TABLE} VALUES (?, ?, ?, ?)", origins)
+
+
+def _positions(replica_id: str, kept: meta.Metadata) -> list[int]:
+    return [row_id_of(json.loads(text).get(replica_id, 0)) for _, text in meta.live(kept)]
 
 
 def _readers(connection: sqlite3.Connection) -> tuple[str, meta.Metadata]:
