@@ -52,7 +52,9 @@ def inherit(source: sqlite3.Connection, destination: sqlite3.Connection) -> None
     last = max(max_row(source, "object"), 0)
     edges = sorted({0, last, *(min(each, last) for each in _positions(replica_id, kept))})
     passed, unread = reclaimable_through(source), "SELECT 1 FROM object WHERE ROWID > ? AND ROWID <= ?"
-    older = [each for each in read_origins(source) if source.execute(unread, (max(passed, each.start), each.stop)).fetchone()]
+    older = [
+        each for each in read_origins(source) if source.execute(unread, (max(passed, each.start), each.stop)).fetchone()
+    ]
     _add(destination, [*older, *(RowOrigin(replica_id, start, stop, stop) for start, stop in pairwise(edges))])
     if kept:
         (own,) = destination.execute("SELECT metadata FROM container_info").fetchone()
@@ -60,7 +62,9 @@ def inherit(source: sqlite3.Connection, destination: sqlite3.Connection) -> None
         destination.execute("UPDATE container_info SET metadata = ?", (meta.text_of(merged),))
 
 
-def take_over(connection: sqlite3.Connection, origins: Sequence[RowOrigin], absorb: Callable[[int, int], object]) -> int:
+def take_over(
+    connection: sqlite3.Connection, origins: Sequence[RowOrigin], absorb: Callable[[int, int], object]
+) -> int:
     """Merges the copied rows of another file into this one, and returns the ROWID there at which they end, or -1.
 
     origins: Those of the other file.

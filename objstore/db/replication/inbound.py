@@ -12,6 +12,7 @@ import time
 import uuid
 from collections.abc import Callable
 from contextlib import closing
+from functools import partial
 from itertools import count
 from typing import Any, TypeVar
 
@@ -21,6 +22,7 @@ from objstore.db.connection import connect, identity_of, retry_while_busy
 from objstore.db.container import broker as container
 from objstore.db.container import shards
 from objstore.db.container.moved import move_in
+from objstore.db.container.origins import read_origins, take_over
 from objstore.db.database import Database, MissingStat
 from objstore.db.location import ACCOUNTS, CONTAINERS
 from objstore.db.merge import ContainerRow, ObjectRow
@@ -130,11 +132,14 @@ def merge_database_file(
         connection.execute("UPDATE container_info SET x_container_sync_point1 = -1, x_container_sync_point2 = -1")
 
 
-def _absorb_rows(connection: sqlite3.Connection, other: sqlite3.Connection, datadir: str, after: int) -> int:
+def _absorb_rows(
+    connection: sqlite3.Connection, other: sqlite3.Connection, datadir: str, after: int, through: int = (1 << 63) - 1
+) -> int:
     """Merges the rows above `after` and returns the last ROWID. Reads in batches, so that writers never wait long."""
     kind: type[ContainerRow] | type[ObjectRow] = ContainerRow if datadir == ACCOUNTS else ObjectRow
     merge: Any = merge_container_rows if datadir == ACCOUNTS else merge_object_rows
-    query = f"SELECT ROWID, {', '.join(kind._fields)} FROM {_ROWS[datadir]} WHERE ROWID > ? ORDER BY ROWID LIMIT ?"
+    query = f"SELECT ROWID, {', '.join(kind._fields)} FROM {_ROWS[datadir]} "
+    query += f"WHERE ROWID > ? AND ROWID <= {through} ORDER BY ROWID LIMIT ?"
     while rows := retry_while_busy(lambda: other.execute(query, (after, _COPIED_AT_ONCE)).fetchall(), time.sleep):  # noqa: B023
         merge(connection, [kind._make(row[1:]) for row in rows])
         after = rows[-1][0]
@@ -195,7 +200,12 @@ def install_merged(database: Database, arrived: str, now: str) -> bool:
 
         def change(connection: sqlite3.Connection) -> int:
             assign_new_id(connection, location.datadir, location.device)
-            return _absorb_rows(connection, other, location.datadir, _known_rows(connection, other, location.datadir))
+            absorb = partial(_absorb_rows, connection, other, location.datadir)
+            known = _known_rows(connection, other, location.datadir)
+            copied = retry_while_busy(partial(read_origins, other), time.sleep)
+            if known < 0 and not {each.id for each in copied} <= {each.id for each in read_origins(connection)}:
+                known = take_over(connection, copied, absorb)  # This shard has another source too.
+            return absorb(known)
 
         with closing(retry_while_busy(lambda: connect(current), time.sleep)) as other:
             return _change_file(fs, own, change)
