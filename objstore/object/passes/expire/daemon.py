@@ -18,7 +18,7 @@ from __future__ import annotations
 
 import logging
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
@@ -76,7 +76,9 @@ class QueueRemover(Protocol):
 class BatchExpiry(Protocol):
     """The part of BatchExpirer that the expirer uses."""
 
-    def expire(self, tasks: Mapping[ExpiryTask, int], now_s: float) -> dict[ExpiryTask, ExpiryResult]: ...
+    def expire(
+        self, tasks: Mapping[ExpiryTask, int], now_s: float, sharded: Container[tuple[str, str]]
+    ) -> dict[ExpiryTask, ExpiryResult]: ...
 
 
 @dataclass(frozen=True, slots=True)
