@@ -14,9 +14,11 @@ from objstore.config.sync_realms import LiveRealms
 from objstore.container.account_update import AccountUpdates, Send
 from objstore.container.batch_reports import BatchReports
 from objstore.container.handlers import feed, put, read, replicate, rows, shards
+from objstore.container.handlers.sharding import ShardingHandler
 from objstore.container.reporter import CountReporter
 from objstore.container.service import ContainerService
 from objstore.container.settings import ContainerServerSettings
+from objstore.container.shard_copy import ShardCopier
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.db.container.broker import KIND
 from objstore.dbserver.server import DatabaseServer
@@ -37,12 +39,15 @@ from objstore.runtime.net.listen import format_address
 from objstore.wire import shard_range
 from objstore.wire.name_claim import CLAIM
 from objstore.wire.row_feed import FEED
+from objstore.wire.sharding import SHARD
 from objstore.wire.update_targets import UpdateTarget, targets_of
 from objstore.wire.write_batches import METHOD as WRITES
 
 logger = logging.getLogger("objstore.container")
 
 _RESPONSE_BYTES_MAX = 65536
+_SHARD_REPORT_S = 0.8
+"""The interval of the shards' reports. Quotas depend on the counts, which are otherwise exact at once."""
 
 
 def make_app(
@@ -63,7 +68,7 @@ def make_app(
     account_nodes: Returns the servers of an account. If it is None, this server does not report changed counts.
     is_handoff: Returns whether a drive is a handoff for a partition. Counts on a handoff are not reported.
     unresponsive: Tracks the account servers to skip. Tests pass their own.
-    shards: Reports the counts of shards to their roots.
+    shards: Reports the counts of shards to their roots. If it is None, this server does not support sharding.
     batches: Reports many containers at once.
     """
     updates = AccountUpdates(
@@ -73,21 +78,25 @@ def make_app(
         logger=logger,
         is_strong=cluster.is_strong,
     )
+
+    def reporter(interval_s: float) -> CountReporter | None:
+        return account_nodes and CountReporter(
+            updates,
+            account_nodes,
+            interval_s=interval_s,
+            logger=logger,
+            is_handoff=is_handoff,
+            shards=shards,
+            batches=batches,
+        )
+
     service = ContainerService(
         node=DatabaseServer.of(KIND, settings, cluster, clock, logger),
         settings=settings,
         account_updates=updates,
         realms=LiveRealms(cluster.swift_dir, clock.monotonic),
-        reports=account_nodes
-        and CountReporter(
-            updates,
-            account_nodes,
-            interval_s=settings.report_interval,
-            logger=logger,
-            is_handoff=is_handoff,
-            shards=shards,
-            batches=batches,
-        ),
+        reports=reporter(settings.report_interval),
+        shard_reports=reporter(min(settings.report_interval, _SHARD_REPORT_S)),
     )
     handlers: dict[str, Handler] = {
         "DELETE": partial(_delete, service),
@@ -105,9 +114,11 @@ def make_app(
         CLAIM: partial(rows.claim, service),
         FEED: partial(feed.follow_rows, service),
     }
+    if shards is not None:
+        own[SHARD] = ShardingHandler(service, shards, ShardCopier(service.node, shards.peers, repair.sender.files))
     app = service.node.app(handlers, replicating, {**repair.handlers, **own})
-    if service.reports is not None:
-        app.resources.callback(service.reports.close)
+    for reports in filter(None, (service.reports, service.shard_reports)):
+        app.resources.callback(reports.close)
     return app
 
 

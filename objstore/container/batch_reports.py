@@ -30,6 +30,11 @@ Report = tuple[ContainerBroker, ContainerStat]
 
 def read_stat(broker: ContainerBroker) -> ContainerStat:
     """Returns the same as broker.info(), but opens the database only if it has changed since any process read it."""
+    return summarized_stat(broker) or broker.info()
+
+
+def summarized_stat(broker: ContainerBroker) -> ContainerStat | None:
+    """Works like read_stat(), but returns None for a database without a summary, such as a retired one."""
     database = broker.database
 
     def look() -> tuple[ContainerStat | None, int]:
@@ -39,7 +44,7 @@ def read_stat(broker: ContainerBroker) -> ContainerStat:
         stat, pending_bytes = database.shared.threads.read(database.location.device_path, look)
     if stat is None and pending_bytes and (found := merge_pending(database)) is not None:
         stat = found.stat
-    return stat or broker.info()
+    return stat
 
 
 @dataclass(frozen=True, slots=True)

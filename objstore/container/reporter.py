@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
 from objstore.container.account_update import AccountUpdates
-from objstore.container.batch_reports import BATCH_CONTAINERS, BatchReports, read_stat
+from objstore.container.batch_reports import BATCH_CONTAINERS, BatchReports, summarized_stat
 from objstore.container.report_state import IN_DOUBT, is_acknowledged_by_all, is_in_doubt, needs_report
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.http.headers import title
@@ -41,7 +41,7 @@ class CountReporter:
     nodes_of: Returns the servers of an account.
     interval_s: The shortest time between rounds; 0 disables reports.
     is_handoff: Returns whether a drive is a handoff for a partition.
-    shards: Also reports the counts of a shard to its root.
+    shards: Also reports the counts of a shard to its root, and forwards the rows of a retired container.
     batches: Reports many containers at once.
     """
 
@@ -125,16 +125,24 @@ class CountReporter:
         for path, broker in changed:
             with self._logging_errors(path):
                 if not self._is_closed and not self._is_handoff(path.device, int(path.partition)):
-                    if needs_report(info := read_stat(broker)):
+                    if needs_report(info := summarized_stat(broker) or self._forward_and_read(path, broker)):
                         due[broker] = path, info
-        if self._batches is not None and due and not self._is_closed:
-            with self._logging_errors(changed[0][0]):
-                for broker in self._batches.send([(broker, info) for broker, (_, info) in due.items()]):
-                    del due[broker]
+        for send in (self._shards and self._shards.report_many, self._batches and self._batches.send):
+            if send is not None and due and not self._is_closed:
+                with self._logging_errors(changed[0][0]):
+                    for broker in send([(broker, info) for broker, (_, info) in due.items()]):
+                        del due[broker]
         for broker, (path, _) in due.items():
             with self._logging_errors(path):
                 if not self._is_closed:
                     self.report(path, broker)
+
+    def _forward_and_read(self, path: BackendPath, broker: ContainerBroker) -> ContainerStat:
+        """Forwards the rows of a retired container. The replicator finishes what fails here."""
+        if self._shards is not None:
+            with self._logging_errors(path):
+                self._shards.forward_rows(broker)
+        return broker.info()
 
     @contextmanager
     def _logging_errors(self, path: BackendPath) -> Iterator[None]:

@@ -38,6 +38,8 @@ class ContainerService:
     realms: LiveRealms
     reports: CountReporter | None
     """If this is None, only the updater reports changed counts to accounts."""
+    shard_reports: CountReporter | None = None
+    """The reporter for shards, which has a shorter interval."""
     template: ContainerTemplate = field(default_factory=ContainerTemplate)
 
     def broker(self, path: BackendPath) -> ContainerBroker:
@@ -47,8 +49,9 @@ class ContainerService:
 
     def note_change(self, path: BackendPath, broker: ContainerBroker) -> None:
         """Records that a container may have to be reported to its account."""
-        if self.reports is not None:
-            self.reports.note(path, broker)
+        is_shard = path.account is not None and path.account.startswith(SHARDS_PREFIX)
+        if (reports := is_shard and self.shard_reports or self.reports) is not None:
+            reports.note(path, broker)
 
     def report_to_account(
         self,

@@ -1,12 +1,10 @@
-"""Keeps a sharded container correct when Swift's sharder is not running.
+"""The duties that last for as long as a container is sharded. All of them are safe to repeat.
 
-The sharder has two duties besides splitting containers, and both are needed for as long as a container is sharded:
-
-- A shard reports its counts to its root, which reports their sum to the account. The container server and the
-  container-updater call report_counts() whenever they report a shard to its own account.
-- A row that has arrived in a sharded container is moved to its shard. The container-replicator calls forward_rows().
-
-Both are safe to repeat, and safe beside a running sharder. Neither changes the bounds or the state of a range.
+- A shard reports its counts to its root, which reports their sum to the account. The container server does so soon
+  after a change, and the container-updater repeats what was lost.
+- A retired root or shard forwards the rows that its shards may lack, and then drops its rows. The container server does
+  so soon after the retirement or a late row, and the container-replicator in each pass until it has succeeded.
+- A container that Swift has sharded moves late rows to its shards too, which is safe beside Swift's sharder.
 """
 
 from __future__ import annotations
@@ -14,31 +12,42 @@ from __future__ import annotations
 import json
 import logging
 import sqlite3
-from collections.abc import Callable, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from objstore.consistency.quorum import majority
+from objstore.container.batch_reports import Report
+from objstore.container.shard_copy import remove_old_copies
+from objstore.core.errors import BadRequest, DomainError
 from objstore.core.hashing import HashSecrets
-from objstore.core.names import quoted
-from objstore.db.container import shards
-from objstore.db.container.broker import SHARDED, ContainerBroker, ContainerStat
+from objstore.core.http.headers import LATER
+from objstore.core.timestamp import Timestamp
+from objstore.db.container import retired, shards
+from objstore.db.container.broker import SHARDED, ContainerBroker, ContainerStat, ContainerState
 from objstore.db.location import CONTAINERS
 from objstore.db.replication import outbound
-from objstore.http.status import HTTPStatus, is_success
+from objstore.http.status import HTTPStatus
 from objstore.peers.node_client import NodeClient, Reply
+from objstore.peers.shards import ShardingFailed, ShardPeers
 from objstore.ring.model import Ring
 from objstore.runtime.clock import Clock
 from objstore.wire import shard_range
-from objstore.wire.request import of_policy
-from objstore.wire.shard_range import ShardState
+from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.container_info import SHARD_GENERATION
+from objstore.wire.shard_range import ShardRange, ShardState
+from objstore.wire.shard_routes import ShardRoutes
 
 ROWS_PER_BATCH = 500
 BATCHES_MAX = 100
-"""The number of batches of one container in one pass. The remaining rows wait for the next pass."""
+"""The number of batches of one container at a time. The remaining rows wait for the replicator's next pass."""
 _REPORTING = frozenset({ShardState.CREATED, ShardState.CLEAVED, ShardState.ACTIVE})
-"""A shard in any other state is being split or shrunk, and the sharder reports it together with its successors."""
+"""A shard in any other state is retired, or Swift's sharder reports it together with its successors."""
+_REPORT_ATTEMPTS = 3
+_UNKNOWN = -1
+"""The reported count of a shard whose report only some replicas of its root may have (report_state.py)."""
 _log = logging.getLogger("objstore.container")
 
 Row = dict[str, Any]
@@ -53,32 +62,99 @@ class ShardUpkeep:
     secrets: HashSecrets
     clock: Clock
 
+    @property
+    def peers(self) -> ShardPeers:
+        return ShardPeers(self.calls, self.ring, self.secrets)
+
     def report_counts(self, broker: ContainerBroker, info: ContainerStat) -> bool:
         """Reports a shard's counts to all replicas of its root. Returns False if the report has to be repeated."""
-        root = shards.root_of(info)
-        if root == info.path or root.count("/") != 1 or not shard_range.may_hold_rows(info.path, root):
-            return True
-        _, own = broker.shard_ranges()
-        if own is None or own.deleted or own.state not in _REPORTING:
-            return True
-        # The root keeps the report with the newest timestamp, so the counts are read after the clock.
-        now = self.clock.now().normal
-        info = broker.info()
-        report = own._replace(object_count=info.object_count, bytes_used=info.bytes_used, meta_timestamp=now)
-        headers = [shard_range.OF_RANGES, shard_range.COUNTS_ONLY]
-        statuses = self._send("PUT", root, headers, shard_range.encode([report]))
-        # A replica without the root gets the counts together with the database.
-        return all(is_success(status) or status == HTTPStatus.NOT_FOUND for status in statuses)
+        return self._report(shards.root_of(info), [(broker, info)])
 
-    def forward_rows(self, broker: ContainerBroker) -> None:
-        """Moves the rows of a fully sharded container to its shards.
+    def report_many(self, reports: Iterable[Report]) -> set[ContainerBroker]:
+        """Reports the shards whose account needs no report, in one request for each root, and returns them."""
+        by_root: dict[str, list[Report]] = defaultdict(list)
+        for broker, info in reports:
+            if not shards.is_root(info) and info.last_report[:2] == (info.put_timestamp, info.delete_timestamp):
+                by_root[shards.root_of(info)].append((broker, info))
+        for root, some in by_root.items():
+            is_stored = self._report(root, some)
+            for broker, info in some:
+                with suppress(DomainError):
+                    if is_stored:
+                        broker.acknowledge(info)
+                    elif info.reported_object_count != _UNKNOWN:
+                        broker.reported(info.put_timestamp, info.delete_timestamp, _UNKNOWN, _UNKNOWN)
+        return {broker for some in by_root.values() for broker, _ in some}
+
+    def _report(self, root: str, reports: Sequence[Report]) -> bool:
+        owners: dict[str, tuple[ContainerBroker, ShardRange]] = {}
+        for broker, info in reports:
+            if root != info.path and root.count("/") == 1 and shard_range.may_hold_rows(info.path, root):
+                own = broker.shard_ranges()[1]
+                if own is not None and not own.deleted and own.state in _REPORTING:
+                    owners[own.name] = broker, own._replace(object_count=info.object_count, bytes_used=info.bytes_used)
+        stamp, headers = self.clock.now(), [shard_range.OF_RANGES, shard_range.COUNTS_ONLY]
+        for _ in range(_REPORT_ATTEMPTS if owners else 0):
+            body = shard_range.encode(own._replace(meta_timestamp=stamp.normal) for _, own in owners.values())
+            results = self.peers.request(root, "PUT", [*headers, ("X-Timestamp", stamp.internal)], body)
+            replies = [each for each in results if isinstance(each, Reply)]
+            for reply in replies:
+                for broker, own in (owners[name] for name in shard_range.removed_in(reply.body) if name in owners):
+                    own = own._replace(state=int(ShardState.SHRUNK), deleted=1)
+                    broker.publish(timestamp_in(reply.headers, SHARD_GENERATION), [own])
+            # Clocks can be wrong, so a report that meets a later one is repeated with a timestamp after it.
+            later = [timestamp_in(each.headers, LATER) for each in replies if LATER in each.headers]
+            if not later:
+                # A replica without the root gets the counts together with the database.
+                stored = [each for each in replies if each.is_success or each.status == HTTPStatus.NOT_FOUND]
+                return len(stored) == len(results)
+            stamp = Timestamp(max(later).ticks + 1)
+        return not owners
+
+    def forward_rows(self, broker: ContainerBroker) -> bool:
+        """Moves the rows of a retired or fully sharded container to its shards. Returns False if work remains.
 
         A row is removed here only after a majority of its shard's replicas has stored it.
         """
-        state, database, after = broker.state(), broker.database, -1
-        if state.sharding != SHARDED:
-            return
-        root = shards.root_of(state.info)
+        state = broker.state(fresh=False)
+        if not state.is_retired:
+            if state.sharding == SHARDED:
+                self._forward_for_swift(broker, shards.root_of(state.info))
+            return True
+        database = broker.database
+        try:
+            is_done = self._forward_uncovered(broker, state)
+        except (ShardingFailed, BadRequest) as error:
+            _log.warning("container=%r problem=%s: rows not forwarded", state.info.path, error)
+            is_done = False
+        retired.drop_rows(database)
+        device, hash_hex = database.location.device_path, database.location.hash
+        database.shared.threads.run(device, remove_old_copies, database.shared.fs, device, hash_hex)
+        return is_done
+
+    def _forward_uncovered(self, broker: ContainerBroker, state: ContainerState) -> bool:
+        """A shard that has been retired since gets the rows anyway, and forwards them in turn."""
+        database, path, root = broker.database, state.info.path, shards.root_of(state.info)
+        for _ in range(BATCHES_MAX):
+            database.flush()
+            replica_id, rows = database.read(partial(retired.unforwarded, count=ROWS_PER_BATCH), fresh=False)
+            if not rows:
+                return True
+            batch: dict[str, list[Row]] = defaultdict(list)
+            # Without a root, the container was deleted long ago, and its rows belong nowhere.
+            if (table := self.peers.table(root)) is not None:
+                routes = ShardRoutes.of(root, table.generation, table.ranges)
+                for _, row in rows:
+                    batch[routes.listed_for(row.name)].append(row._asdict())
+                if table.generation < state.generation or path in batch:
+                    return False
+            for shard, some in batch.items():
+                self._store(shard, some)
+            database.write(partial(retired.note_forwarded, replica_id=replica_id, row_id=rows[-1][0]))
+        return False
+
+    def _forward_for_swift(self, broker: ContainerBroker, root: str) -> None:
+        database, after = broker.database, -1
         for _ in range(BATCHES_MAX):
             batch, after = database.read(partial(_next_batch, after=after))
             if not batch:
@@ -86,23 +162,19 @@ class ShardUpkeep:
             for shard, rows in batch.items():
                 if shard is None or not shard_range.may_hold_rows(shard, root):
                     continue
-                if self._is_stored(shard, rows, state.info.storage_policy_index):
-                    database.write(partial(_remove, rows=rows))
+                try:
+                    self._store(shard, [{key: value for key, value in row.items() if key != "ROWID"} for row in rows])
+                except ShardingFailed as error:
+                    _log.warning("container=%r problem=%s: rows not forwarded", root, error)
                 else:
-                    _log.warning("container=%r shard=%r rows=%d: rows not forwarded", state.info.path, shard, len(rows))
+                    database.write(partial(_remove, rows=rows))
 
-    def _is_stored(self, shard: str, rows: Sequence[Row], policy_index: int) -> bool:
-        items = [{column: value for column, value in row.items() if column != "ROWID"} for row in rows]
-        statuses = self._send("UPDATE", shard, [of_policy(policy_index)], json.dumps(items).encode())
-        return sum(map(is_success, statuses)) >= majority(len(statuses))
-
-    def _send(self, method: str, path: str, headers: Sequence[tuple[str, str]], body: bytes) -> list[int]:
-        """Sends a request to each replica of account/container. Returns their statuses, with 0 for no response."""
-        ring = self.ring()
-        partition = ring.partition(self.secrets.digest(*path.split("/")))
-        headers = [*headers, ("X-Timestamp", self.clock.now().internal), ("Content-Type", "application/json")]
-        replies = self.calls.request_all(ring.members(partition), method, quoted(f"/{partition}/{path}"), headers, body)
-        return [reply.status if isinstance(reply, Reply) else 0 for reply in replies]
+    def _store(self, shard: str, rows: Sequence[Row]) -> None:
+        """Raises ShardingFailed unless a majority has stored the rows."""
+        headers = [("X-Timestamp", self.clock.now().internal)]
+        results = self.peers.request(shard, "UPDATE", headers, json.dumps(rows).encode())
+        if not self.peers.is_quorum(shard, [each for each in results if isinstance(each, Reply) and each.is_success]):
+            raise ShardingFailed(shard, f"no quorum for {len(rows)} rows", results)
 
 
 def _next_batch(connection: sqlite3.Connection, after: int) -> tuple[dict[str | None, list[Row]], int]:

@@ -465,11 +465,18 @@ class Database:
             handle.close()  # The file was replaced before the lock was acquired.
 
     def _open(self, path: str | None, used: list[str]) -> Handle:
-        path = path or self.location.current()
-        if path is None:
+        found = path or self.location.current()
+        if found is None:
             raise NotFound(self.location.hash)
-        used.append(path)
-        return self.shared.handles.take(path)
+        used.append(found)
+        if found != self.location.new_path:
+            self.shared.handles.forget(self.location.new_path)  # It would keep the space of an unlinked root in use.
+        try:
+            return self.shared.handles.take(found)
+        except (FileNotFoundError, sqlite3.OperationalError):
+            if path is not None or self.location.current() == found:
+                raise
+        return self._open(None, used)  # The file of an epoch has just replaced it.
 
     def _put_back(self, handle: Handle, error: BaseException) -> None:
         """Keeps a handle for the next attempt if it only met a lock, and closes it after any other error."""

@@ -21,6 +21,18 @@ def has_room_for_copy(path: str) -> bool:
     return shutil.disk_usage(path).free >= _FREE_FACTOR * os.stat(path).st_size
 
 
+def run_program(program: str, source: str, target: str, *, expected: int = 0) -> int:
+    """Runs a module that copies in a child process, and returns 0 or the expected exit code. Raises OSError."""
+    command = [sys.executable, "-I", "-S", program, source, target]
+    # A pipe would need select(), which is green in this process and unusable in a native thread.
+    with tempfile.TemporaryFile(dir=os.path.dirname(target)) as errors:
+        code = subprocess.call(command, stdin=subprocess.DEVNULL, stdout=errors, stderr=errors)
+        if code not in (0, expected):
+            errors.seek(0)
+            raise OSError(f"the copier exited with {code}: {errors.read(500).decode(errors='replace').strip()}")
+    return code
+
+
 def snapshot(source: str, target: str) -> None:
     """Copies a consistent snapshot of a database, page by page, to an empty file. Blocks, and runs in a native thread.
 
@@ -28,15 +40,8 @@ def snapshot(source: str, target: str) -> None:
     Raises sqlite3.Error, Busy or OSError.
     """
     if live_copy.is_large(source):
-        command = [sys.executable, "-I", "-S", live_copy.__file__, source, target]
-        # A pipe would need select(), which is green in this process and unusable in a native thread.
-        with tempfile.TemporaryFile(dir=os.path.dirname(target)) as errors:
-            code = subprocess.call(command, stdin=subprocess.DEVNULL, stdout=errors, stderr=errors)
-            if code == 0:
-                return
-            if code != live_copy.DISTURBED:
-                errors.seek(0)
-                raise OSError(f"the copier exited with {code}: {errors.read(500).decode(errors='replace').strip()}")
+        if run_program(live_copy.__file__, source, target, expected=live_copy.DISTURBED) == 0:
+            return
         os.truncate(target, 0)
     # SQLite makes this copy, because closing any other descriptor of the file would release the process's locks on it.
     reader = retry_while_busy(lambda: connect(source), time.sleep)

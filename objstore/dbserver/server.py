@@ -48,6 +48,7 @@ from objstore.wire.container_change import is_closed
 from objstore.wire.probe import METHOD as PROBE
 from objstore.wire.request import USES_RESERVE
 from objstore.wire.row_feed import FEED
+from objstore.wire.sharding import SHARD
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,7 +153,7 @@ class DatabaseServer:
 
         Only a proxy that forms quorums requests these headers.
         """
-        if method not in ("GET", "HEAD", "PUT", "POST", "DELETE", TIMES, FEED):
+        if method not in ("GET", "HEAD", "PUT", "POST", "DELETE", TIMES, FEED, SHARD):
             return handler
 
         def respond(request: Request) -> Response:
@@ -223,21 +224,22 @@ class DatabaseStat(Protocol):
     def is_deleted(self) -> bool: ...
 
 
-def digest_of(info: DatabaseStat) -> str:
+def digest_of(info: DatabaseStat, generation: str = "") -> str:
     """Returns a digest of a database (wire/consistency/times.py). Replicas with equal digests look the same to
-    clients."""
+    clients. `generation` is that of a container's shard ranges."""
     stored = sorted(meta.parse(info.metadata).items()) if info.metadata else []
     # Removed items are left out, because each replica reclaims them at a different time.
     items = [(name, entry) for name, entry in stored if entry[0] != ""]
-    state = repr((info.put_timestamp, info.delete_timestamp, info.is_deleted, items)).encode("utf-8", "surrogateescape")
+    text = repr((info.put_timestamp, info.delete_timestamp, info.is_deleted, items)) + generation
+    state = text.encode("utf-8", "surrogateescape")
     return str(DatabaseDigest(hashlib.md5(state, usedforsecurity=False).hexdigest()[:16], info.hash))
 
 
-def digest_headers(request: Request, info: DatabaseStat | None) -> dict[str, str]:
+def digest_headers(request: Request, info: DatabaseStat | None, generation: str = "") -> dict[str, str]:
     """Returns the digest header if the request asks for it. `info` is None if there is no database."""
     if not is_true(request.header(WANTS_DIGEST)):
         return {}
-    return {DIGEST: str(NO_DATABASE) if info is None else digest_of(info)}
+    return {DIGEST: str(NO_DATABASE) if info is None else digest_of(info, generation)}
 
 
 def newer_timestamp_headers(timestamp: Timestamp, info: DatabaseStat, names: Iterable[str] = ()) -> dict[str, str]:

@@ -16,6 +16,8 @@
     > a JSON list of ranges
 
     < 201, 202; 404 if the container does not exist and may not be created
+    < X-Objstore-Later                                   a managed root has kept other counts, with this timestamp
+    < a JSON list of names                               the reported shards that have left a managed root's map
 
     > GET /device/partition/account/container?marker=…   the rows that are still in a sharded container, in both files
     > X-Backend-Record-Type: objstore-row                limit, marker, end_marker, prefix and reverse apply
@@ -132,6 +134,15 @@ def decode(body: bytes) -> list[ShardRange]:
         return [shard_range_of(item) for item in json.loads(body)]
     except (ValueError, TypeError) as error:
         raise BadRequest(f"Invalid shard ranges: {error!r}") from None
+
+
+def removed_in(body: bytes) -> list[str]:
+    """Parses the response to a report of counts. The body of any other server names no shard."""
+    try:
+        found = json.loads(body)
+    except (ValueError, RecursionError):
+        return []
+    return [name for name in found if isinstance(name, str)] if isinstance(found, list) else []
 
 
 def may_hold_rows(name: str, root: str) -> bool:

@@ -36,6 +36,8 @@ def put_container(service: ContainerService, request: Request, path: BackendPath
     headers = {POLICY_INDEX: str(result.info.storage_policy_index), **later}
     if result.is_mismatch:
         return plain(HTTPStatus.CONFLICT, "The container has another storage policy", headers)
+    if result.is_closed:
+        return plain(HTTPStatus.SERVICE_UNAVAILABLE, "The shards of the deleted container are being removed")
     if result.is_stale and not is_final(request.header):
         return plain(HTTPStatus.CONFLICT, "The container has a newer DELETE timestamp", headers)
     if result.info.metadata:

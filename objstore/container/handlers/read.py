@@ -13,7 +13,7 @@ from objstore.core.errors import Corrupt, NotFound
 from objstore.core.http import metadata_headers
 from objstore.core.timestamp import Timestamp, http_date
 from objstore.db import metadata as meta
-from objstore.db.container.broker import SHARDED, SHARDING, UNSHARDED, ContainerStat, ContainerState
+from objstore.db.container.broker import SHARDED, SHARDING, UNSHARDED, ContainerStat, ContainerState, RowsRetired
 from objstore.db.container.moved import spans_policies
 from objstore.dbserver.server import digest_headers
 from objstore.http.status import HTTPStatus
@@ -26,6 +26,7 @@ from objstore.wire.container_info import (
     NO_DATABASE,
     RECORD_POLICY,
     RECORD_TYPE,
+    SHARD_GENERATION,
     SHARDING_STATE,
     ContainerTimestamps,
     policy_usage,
@@ -42,7 +43,7 @@ def head(service: ContainerService, request: Request) -> Response:
     except (NotFound, Corrupt):
         return plain(HTTPStatus.NOT_FOUND, headers=NO_DATABASE.headers() | digest_headers(request, None))
     headers = backend_headers(state.info) | _digest_headers(request, state)
-    if state.info.is_deleted:
+    if state.is_gone:
         return plain(HTTPStatus.NOT_FOUND, headers=headers)
     add_live_headers(headers, state)
     headers["content-type"] = f"{media_type}; charset=utf-8"
@@ -59,7 +60,7 @@ def get(service: ContainerService, request: Request) -> Response:
     try:
         state = broker.state()
         info = state.info
-        if info.is_deleted and not shard_range.overrides_deleted(request.header):
+        if state.is_gone and not _overrides_deletion(request, state):
             return missing(info, _digest_headers(request, state))
         headers = backend_headers(info) | _digest_headers(request, state)
         if not info.is_deleted:
@@ -70,7 +71,9 @@ def get(service: ContainerService, request: Request) -> Response:
         policy_index = None if spans_policies(info.account, info.metadata) else stated
         if shard_range.wants_rows(request.header):
             return remaining_rows(broker, selection, policy_index, headers)
-        body = broker.listing(selection, policy_index)
+        body = b"[]" if state.is_retired else broker.listing(selection, policy_index)
+    except RowsRetired:
+        return get(service, request)
     except (NotFound, Corrupt):
         return missing(None, digest_headers(request, None))
     if media_type != listing.JSON:
@@ -116,8 +119,16 @@ def add_live_headers(headers: dict[str, str], state: ContainerState) -> None:
         headers.update(metadata_headers.sent(meta.live(meta.parse(info.metadata))))
 
 
+def _overrides_deletion(request: Request, state: ContainerState) -> bool:
+    is_retired_shard = state.is_retired and state.sharding != SHARDED
+    return shard_range.overrides_deleted(request.header) and not is_retired_shard
+
+
 def _digest_headers(request: Request, state: ContainerState) -> dict[str, str]:
-    return digest_headers(request, state.info._replace(hash=state.layout) if state.layout else state.info)
+    """Returns the headers by which a caller compares replicas."""
+    info = state.info._replace(hash=state.layout) if state.layout else state.info
+    headers = digest_headers(request, info, state.generation)
+    return headers | {SHARD_GENERATION: state.generation} if state.generation else headers
 
 
 def _internal(text: str) -> str:

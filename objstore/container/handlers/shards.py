@@ -6,6 +6,7 @@ import json
 
 from objstore.container.handlers.rows import json_list
 from objstore.container.service import ContainerService
+from objstore.core.http.headers import LATER
 from objstore.core.listing import Selection
 from objstore.core.names import BackendPath
 from objstore.core.policy import LEGACY_INDEX
@@ -15,7 +16,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import JSON, Response, plain
 from objstore.wire import shard_range
-from objstore.wire.container_info import RECORD_POLICY, RECORD_TYPE
+from objstore.wire.container_info import RECORD_POLICY, RECORD_TYPE, SHARD_GENERATION
 from objstore.wire.request import POLICY_INDEX
 from objstore.wire.shard_range import ShardRange
 
@@ -25,8 +26,9 @@ def shard_ranges(
 ) -> Response:
     """Returns a 200 with the requested shard ranges."""
     reply = shard_range.RangeFormat.to(request.header, state.sharding)
-    found = _selected(request, broker, selection, reply.is_unfiltered)
-    headers |= reply.headers()
+    ranges, own, generation = broker.shard_table(with_deleted=shard_range.includes_deleted(request.header))
+    found = _selected(request, ranges, own, selection, reply.is_unfiltered)
+    headers |= reply.headers() | ({SHARD_GENERATION: generation} if generation else {})
     headers["content-type"] = JSON
     return Response(HTTPStatus.OK, headers, reply.encode(found))
 
@@ -61,18 +63,24 @@ def put_shard_ranges(service: ContainerService, request: Request, path: BackendP
         is_created = broker.create(path.account, path.container, timestamp, service.node.clock.now(), index)
     if items:
         broker.post(None, items, service.check_metadata)
+    result = shards.CountsResult()
     if shard_range.is_counts_only(request.header):
-        broker.merge_shard_counts(ranges)
+        result = broker.merge_shard_counts(ranges)
     else:
         broker.merge_shard_ranges(ranges)
     service.note_change(path, broker)
     headers = {POLICY_INDEX: str(broker.info(fresh=False).storage_policy_index)}
+    if result.generation:
+        headers |= {SHARD_GENERATION: result.generation, "content-type": JSON}
+        headers |= {LATER: result.later} if result.later else {}
+        return Response(HTTPStatus.ACCEPTED, headers, json.dumps(result.removed).encode())
     return plain(HTTPStatus.CREATED if is_created else HTTPStatus.ACCEPTED, headers=headers)
 
 
-def _selected(request: Request, broker: ContainerBroker, selection: Selection, is_unfiltered: bool) -> list[ShardRange]:
+def _selected(
+    request: Request, ranges: list[ShardRange], own: ShardRange | None, selection: Selection, is_unfiltered: bool
+) -> list[ShardRange]:
     query = request.query
-    ranges, own = broker.shard_ranges(with_deleted=shard_range.includes_deleted(request.header))
     states, with_own, fill = shard_range.states_of(query.get("states", ""))
     if with_own and own is not None:
         ranges = sorted([*ranges, own], key=lambda item: item.order)

@@ -52,10 +52,7 @@ class ContainerReplicationHooks:
     roots: ContainerPolicies | None = None
 
     def prepare(self, database: Database, state: LocalState) -> Sequence[Location]:
-        queues = self._queue_misplaced(database)
-        if self.upkeep is not None and state.shard_max_row >= 0:
-            self.upkeep.forward_rows(ContainerBroker(database))
-        return queues
+        return self._queue_misplaced(database)
 
     def _queue_misplaced(self, database: Database) -> Sequence[Location]:
         if not database.read(misplaced.has_other_policies, fresh=False):
@@ -96,9 +93,15 @@ class ContainerReplicationHooks:
             info.bytes_used,
         )
 
-    def after_exchange(self, database: Database) -> None:
-        """Updates the directory of synced containers to match the current metadata."""
-        ContainerBroker(database).update_sync_link()
+    def after_exchange(self, database: Database) -> int:
+        """Updates the directory of synced containers, and forwards rows to shards.
+
+        The exchange may just have shown that the database is retired. Until its rows have left, they hold the reclaim
+        horizon back, because only the shards' tombstones keep them from being listed again.
+        """
+        broker = ContainerBroker(database)
+        broker.update_sync_link()
+        return int(self.upkeep is not None and broker.exists and not self.upkeep.forward_rows(broker))
 
     def _entries(self, found: misplaced.MisplacedRows) -> dict[str, list[ObjectRow]]:
         queues: dict[str, list[ObjectRow]] = {}

@@ -11,15 +11,17 @@ import uuid
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import NamedTuple
 
 from objstore.core.bucket_move import MOVE_HEADER
 from objstore.core.errors import NotFound
 from objstore.core.listing import Selection
-from objstore.core.timestamp import Timestamp
+from objstore.core.timestamp import ZERO, Timestamp
 from objstore.db import listing_row
 from objstore.db import metadata as meta
-from objstore.db.container import acknowledged, schema, shards, sync_links
+from objstore.db.connection import read_transaction
+from objstore.db.container import acknowledged, generations, schema, shards, sync_links
 from objstore.db.container.moved import move_in, spans_policies
 from objstore.db.database import Database, MissingStat
 from objstore.db.kind import DatabaseKind
@@ -117,12 +119,20 @@ class ContainerState:
     sharding: UNSHARDED, SHARDING, SHARDED or COLLAPSED.
     layout: The result of shards.layout().
     policies: The counts of each policy in a shard, and in a container that is being moved. Otherwise it is None.
+    generation, is_retired: See generations.MapState.
     """
 
     info: ContainerStat
     sharding: str
     layout: str = ""
     policies: dict[int, ContainerPolicyUsage] | None = None
+    generation: str = ""
+    is_retired: bool = False
+
+    @property
+    def is_gone(self) -> bool:
+        """Whether requests get 404, because the container is deleted or is a retired shard."""
+        return self.info.is_deleted or (self.is_retired and self.sharding != SHARDED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,12 +143,14 @@ class PutResult:
     is_created: The container did not exist, or was deleted.
     is_mismatch: The request named a policy other than the container's (409).
     is_stale: The container was deleted at or after the request's timestamp.
+    is_closed: The container is deleted, and its shards are being removed.
     """
 
     info: ContainerStat
     is_created: bool
     is_mismatch: bool = False
     is_stale: bool = False
+    is_closed: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -156,6 +168,10 @@ class DeleteResult:
     @property
     def is_deleted(self) -> bool:
         return self.info.is_deleted
+
+
+class RowsRetired(Exception):
+    """The container has been retired since the caller read its state."""
 
 
 class ContainerBroker:
@@ -204,11 +220,11 @@ class ContainerBroker:
         if not files:
             raise NotFound(self.database.location.hash)
         epoch = epoch_of(files[-1])
-        current = self.database.query(lambda connection: _read_state(connection, epoch), path=files[-1], fresh=fresh)
-        if len(files) == 1:
-            return current
-        # During sharding, the rows are still in the retiring database, and later changes are in the fresh one.
         try:
+            current = self.database.query(partial(_read_state, epoch=epoch), path=files[-1], fresh=fresh)
+            if len(files) == 1 or current.generation:
+                return current
+            # During sharding, the rows are still in the retiring database, and later changes are in the fresh one.
             old = self.database.read(read_info, path=files[0], fresh=False)
         except NotFound:
             if self.database.files() == files:
@@ -220,12 +236,17 @@ class ContainerBroker:
     def listing(self, selection: Selection, policy_index: int | None) -> bytes:
         """Returns one page of the rows of a policy, or of all for None, as a JSON list of objects and subdirectories.
 
-        During sharding, the page comes from the retiring database. Raises NotFound if there is no database.
+        While Swift shards the container, the page comes from the retiring database. Raises NotFound or RowsRetired.
         """
+
+        def read(connection: sqlite3.Connection) -> bytes:
+            with read_transaction(connection):
+                if shards.map_state(connection).is_retired:
+                    raise RowsRetired
+                return read_listing(connection, selection, policy_index)
+
         files = self.database.files()
-        return self.database.query(
-            lambda connection: read_listing(connection, selection, policy_index), path=files[0] if files else None
-        )
+        return self.database.query(read, path=files[0] if len(files) > 1 else None)
 
     def rows(self, selection: Selection, policy_index: int | None) -> list[ObjectRow]:
         """Returns the first rows of a selection, including tombstones. During sharding, both files are merged."""
@@ -253,19 +274,51 @@ class ContainerBroker:
 
     def shard_ranges(self, *, with_deleted: bool = False) -> tuple[list[ShardRange], ShardRange | None]:
         """Returns the other shard ranges in order, and the container's own range if it is stored."""
+        return self.shard_table(with_deleted=with_deleted)[:2]
 
-        def read(connection: sqlite3.Connection) -> tuple[list[ShardRange], ShardRange | None]:
-            return shards.read_ranges(connection, with_deleted=with_deleted), shards.own_range(connection)
+    def shard_table(self, *, with_deleted: bool = False) -> tuple[list[ShardRange], ShardRange | None, str]:
+        """Works like shard_ranges(), and also returns the generation of these ranges."""
+
+        def read(connection: sqlite3.Connection) -> tuple[list[ShardRange], ShardRange | None, str]:
+            with read_transaction(connection):
+                ranges = shards.read_ranges(connection, with_deleted=with_deleted)
+                return ranges, shards.own_range(connection), shards.map_state(connection).generation
 
         return self.database.read(read, fresh=False)
 
-    def merge_shard_ranges(self, ranges: Sequence[ShardRange]) -> None:
-        """Merges reported shard ranges durably."""
-        self.database.write(lambda connection: shards.merge_ranges(connection, ranges))
+    def root(self) -> str:
+        """Returns account/container of a shard's root, or of this container if it is no shard."""
+        return shards.root_of(self.database.read(read_info, fresh=False))
 
-    def merge_shard_counts(self, ranges: Sequence[ShardRange]) -> None:
+    def publish(self, generation: Timestamp, ranges: Sequence[ShardRange]) -> bool:
+        """Stores a generation unless a later one is known. Returns False if Swift's sharder has other ranges here.
+
+        In a shard, the only generation is that of its retirement, which also deletes the container.
+        """
+
+        def change(connection: sqlite3.Connection) -> bool:
+            if not shards.map_state(connection).generation:
+                is_cleaving = len(self.database.location.files()) > 1
+                if is_cleaving or not generations.may_publish(shards.read_ranges(connection), ranges):
+                    return False
+            shards.merge_ranges(connection, generations.published(generation.normal, ranges))
+            if not shards.is_root(info := read_info(connection)):
+                mark_deleted(
+                    connection, info, max(generation, Timestamp(Timestamp.parse(info.put_timestamp).ticks + 1))
+                )
+            return True
+
+        return self.database.write(change)
+
+    def merge_shard_ranges(self, ranges: Sequence[ShardRange], reclaimed_before: Timestamp = ZERO) -> None:
+        """Merges reported shard ranges durably. Replicas usually agree, and then nothing is written."""
+        changes = partial(shards.range_changes, incoming=ranges, reclaimed_before=reclaimed_before)
+        if self.database.read(changes, fresh=False):
+            self.database.write(lambda connection: shards.merge_ranges(connection, changes(connection)))
+
+    def merge_shard_counts(self, ranges: Sequence[ShardRange]) -> shards.CountsResult:
         """Merges only the counts of reported shard ranges, durably."""
-        self.database.write(lambda connection: shards.merge_counts(connection, ranges))
+        return self.database.write(lambda connection: shards.merge_counts(connection, ranges))
 
     def policies(self) -> dict[int, ContainerPolicyUsage]:
         """Returns the counts of each policy. Rows of a policy other than the container's are misplaced."""
@@ -290,6 +343,9 @@ class ContainerBroker:
             if before.is_deleted:
                 if before.delete_timestamp >= timestamp.internal:
                     return PutResult(before, False, is_stale=True)
+                own = shards.own_range(connection) if shards.map_state(connection).generation else None
+                if own is not None and own.deleted:
+                    return PutResult(before, False, is_closed=True)
                 index = default_index if policy_index is None else policy_index
                 set_policy(connection, before, index, timestamp.internal)
                 connection.execute("UPDATE container_info SET status_changed_at = ?", (timestamp.internal,))
@@ -497,6 +553,9 @@ def read_info(connection: sqlite3.Connection) -> ContainerStat:
 def read_totals(connection: sqlite3.Connection) -> ContainerStat:
     """Returns the stat row like read_info(), but with the counts of the shards for a sharded root."""
     info = read_info(connection)
+    if (managed := shards.map_state(connection)).generation:
+        counted = info._replace(object_count=managed.object_count, bytes_used=managed.bytes_used)
+        return counted if managed.is_retired and shards.is_root(info) else info
     if not (shards.is_finished(connection) and shards.is_root(info)):
         return info
     object_count, bytes_used = shards.usage(connection)
@@ -522,13 +581,21 @@ def read_listing(connection: sqlite3.Connection, selection: Selection, policy_in
 
 def _read_state(connection: sqlite3.Connection, epoch: str | None) -> ContainerState:
     """Returns the state of a database whose file name has this epoch."""
-    layout = shards.layout(connection)
+    with read_transaction(connection):
+        return _state(connection, epoch)
+
+
+def _state(connection: sqlite3.Connection, epoch: str | None) -> ContainerState:
+    managed, layout = shards.map_state(connection), shards.layout(connection)
     info = read_totals(connection) if layout else read_info(connection)
-    own = None if epoch is None else shards.own_range(connection)
+    if managed.is_retired:
+        return ContainerState(info, SHARDED if shards.is_root(info) else UNSHARDED, layout, None, *managed[:2])
+    own = None if epoch is None or managed.generation else shards.own_range(connection)
     if own is None or own.epoch != epoch:
         move = move_in(info.metadata)
         has_policies = move.is_running if move else spans_policies(info.account, info.metadata)
-        return ContainerState(info, UNSHARDED, layout, read_policies(connection) if has_policies else None)
+        policies = read_policies(connection) if has_policies else None
+        return ContainerState(info, UNSHARDED, layout, policies, managed.generation)
     if not shards.read_ranges(connection):
         return ContainerState(info, COLLAPSED)
     object_count, bytes_used = shards.usage(connection)

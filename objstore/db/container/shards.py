@@ -1,6 +1,7 @@
 """The table of shard ranges (wire/shard_range.py), and the rules that merge two reports of one range.
 
 For each part of a range, the newer timestamp wins. Of two states with the same timestamp, the higher one wins.
+generations.py has the further rules for a table that objstore's sharder manages.
 """
 
 from __future__ import annotations
@@ -8,21 +9,36 @@ from __future__ import annotations
 import hashlib
 import sqlite3
 from collections.abc import Iterable, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import unquote
 
-from objstore.core.timestamp import Timestamp
+from objstore.core.timestamp import ZERO, Timestamp
 from objstore.db import metadata as meta
+from objstore.db.container.generations import MARKER, MapState, with_latest_counts
 from objstore.db.container.schema import SHARD_COLUMNS
 from objstore.wire.shard_range import IN_USE, MOVING_OUT, UPDATING, ShardRange, ShardState
 
 STATS = frozenset({ShardState.ACTIVE, ShardState.SHARDING, ShardState.SHRINKING})
 
-_ROOT_NAMES = ("X-Container-Sysmeta-Shard-Quoted-Root", "X-Container-Sysmeta-Shard-Root")
+QUOTED_ROOT = "X-Container-Sysmeta-Shard-Quoted-Root"
+_ROOT_NAMES = (QUOTED_ROOT, "X-Container-Sysmeta-Shard-Root")
 _SELECT = f"SELECT {', '.join(SHARD_COLUMNS)} FROM shard_range"
 _INSERT = f"INSERT INTO shard_range ({', '.join(SHARD_COLUMNS)}) VALUES ({', '.join('?' * len(SHARD_COLUMNS))})"
+_NAMES_PER_STATEMENT = 500
 _OWN_NAME = "(SELECT account || '/' || container FROM container_info)"
-_IS_RECLAIMABLE = f"deleted = 1 AND timestamp < ? AND name != {_OWN_NAME}"
+_IS_RECLAIMABLE = f"deleted = 1 AND timestamp < ? AND name NOT IN ({_OWN_NAME}, '{MARKER}')"
+
+
+class CountsResult(NamedTuple):
+    """The outcome of a report of counts. All fields are empty unless objstore manages the root.
+
+    later: The latest timestamp of other counts that were kept instead of the reported ones.
+    removed: The shards that have left the map.
+    """
+
+    generation: str = ""
+    later: str = ""
+    removed: Sequence[str] = ()
 
 
 def merge_shard(stored: ShardRange | None, incoming: ShardRange) -> ShardRange:
@@ -100,6 +116,27 @@ def own_range(connection: sqlite3.Connection) -> ShardRange | None:
     return None if row is None else ShardRange._make(row)
 
 
+def range_named(connection: sqlite3.Connection, name: str) -> ShardRange | None:
+    row = connection.execute(f"{_SELECT} WHERE name = ?", (name,)).fetchone()
+    return None if row is None else ShardRange._make(row)
+
+
+def map_state(connection: sqlite3.Connection) -> MapState:
+    """Returns the summary of the table. It is in the last row, unless another program has written since."""
+    rows = connection.execute(f"{_SELECT} ORDER BY ROWID DESC LIMIT 1").fetchall()
+    if rows and rows[0][0] == MARKER:
+        return MapState.of_marker(ShardRange._make(rows[0]))
+    if not rows or range_named(connection, MARKER) is None:
+        return MapState()
+    return MapState.of_table(_table(connection), _own_name(connection))
+
+
+def is_plain_shard(connection: sqlite3.Connection) -> bool:
+    """Returns whether the only row is the container's own range, and is active."""
+    rows = connection.execute(f"SELECT name = {_OWN_NAME}, deleted, state, epoch FROM shard_range LIMIT 2").fetchall()
+    return rows == [(1, 0, ShardState.ACTIVE, None)]
+
+
 def layout(connection: sqlite3.Connection) -> str:
     """Returns a hash of the bounds and states of the shards, or "" if all rows belong in this database.
 
@@ -107,6 +144,8 @@ def layout(connection: sqlite3.Connection) -> str:
     """
     if connection.execute("SELECT 1 FROM shard_range LIMIT 1").fetchone() is None:
         return ""
+    if (managed := map_state(connection)).generation:
+        return managed.generation if managed.is_retired else ""
     ranges, own = read_ranges(connection), own_range(connection)
     is_moving_out = own is not None and own.state in MOVING_OUT
     if not any(is_moving_out or item.state in IN_USE for item in ranges):
@@ -156,37 +195,61 @@ def usage(connection: sqlite3.Connection) -> tuple[int, int]:
 
 
 def merge_ranges(connection: sqlite3.Connection, incoming: Iterable[ShardRange]) -> None:
-    """Merges reported ranges into the table.
+    """Merges reported ranges into the table."""
+    _store(connection, range_changes(connection, incoming))
 
-    The container's own range is never replaced by one without an epoch if it has an epoch, because that would undo a
-    sharding that has begun.
+
+def range_changes(
+    connection: sqlite3.Connection, incoming: Iterable[ShardRange], reclaimed_before: Timestamp = ZERO
+) -> list[ShardRange]:
+    """Returns the rows that merging these ranges would store, in that order.
+
+    Without a generation, the container's own range is never replaced by one without an epoch if it has an epoch,
+    because that would undo a sharding that has begun.
+
+    reclaimed_before: Older deletions are not brought back, or replicas would return them to each other for ever.
     """
-    own = own_range(connection)
+    stored, own_name, incoming = _table(connection), _own_name(connection), list(incoming)
+    generation = max((item.timestamp for item in (*stored.values(), *incoming) if item.name == MARKER), default="")
+    table = dict(stored)
     for item in incoming:
-        if own is not None and item.name == own.name and own.epoch and not item.epoch:
+        known = table.get(item.name)
+        if known is None and item.name not in (own_name, MARKER):
+            if item.timestamp < (reclaimed_before.normal if item.deleted else generation):
+                continue
+        elif known is not None and item.name == own_name and known.epoch and not item.epoch and not generation:
             continue
-        rows = connection.execute(f"{_SELECT} WHERE name = ?", (item.name,)).fetchall()
-        stored = None
-        for row in rows:
-            stored = merge_shard(stored, ShardRange._make(row))
-        merged = merge_shard(stored, item)
-        if len(rows) == 1 and merged == stored:
-            continue
-        connection.execute("DELETE FROM shard_range WHERE name = ?", (item.name,))
-        connection.execute(_INSERT, merged)
+        merged = merge_shard(known, item)
+        table[item.name] = with_latest_counts(merged, known, item) if generation and known else merged
+    for name, item in table.items():
+        if not item.deleted and item.timestamp < generation and name != own_name:
+            table[name] = item._replace(deleted=1, timestamp=generation)
+    changes = [item for name, item in table.items() if item != stored.get(name) and name != MARKER]
+    state = MapState.of_table(table, own_name)
+    if state.generation and (changes or state != map_state(connection)):
+        return [*changes, state.marker()]
+    return changes
 
 
-def merge_counts(connection: sqlite3.Connection, incoming: Iterable[ShardRange]) -> None:
+def merge_counts(connection: sqlite3.Connection, incoming: Iterable[ShardRange]) -> CountsResult:
     """Merges only the counts of these ranges. A range that is not stored is ignored, so a report cannot revive it."""
-    stored = {item.name: item for item in read_ranges(connection)}
-    counted = [
-        stored[item.name]._replace(
-            object_count=item.object_count, bytes_used=item.bytes_used, meta_timestamp=item.meta_timestamp
-        )
-        for item in incoming
-        if item.name in stored
-    ]
-    merge_ranges(connection, counted)
+    state, later, removed = map_state(connection), "", []
+    for item in incoming:
+        known = range_named(connection, item.name)
+        if known is None or known.deleted:
+            # A shard is created with the timestamp of a generation that has it.
+            removed += [item.name] if item.timestamp <= state.generation else []
+        elif item.meta_timestamp > known.meta_timestamp and item.name != _own_name(connection):
+            counted = with_latest_counts(known, item)._replace(reported=0)
+            if state.generation and known.state == ShardState.ACTIVE:
+                state = state._replace(
+                    object_count=state.object_count + item.object_count - known.object_count,
+                    bytes_used=state.bytes_used + item.bytes_used - known.bytes_used,
+                )
+            _store(connection, [counted, state.marker()] if state.generation else [counted])
+        elif state.generation and (known.object_count, known.bytes_used) != (item.object_count, item.bytes_used):
+            later = max(later, known.meta_timestamp)
+    return CountsResult(state.generation, later, removed)
 
 
 def has_reclaimable(connection: sqlite3.Connection, cutoff: Timestamp) -> bool:
@@ -198,6 +261,27 @@ def has_reclaimable(connection: sqlite3.Connection, cutoff: Timestamp) -> bool:
 def reclaim(connection: sqlite3.Connection, cutoff: Timestamp) -> None:
     """Removes the ranges that were deleted before `cutoff`, except the container's own range."""
     connection.execute(f"DELETE FROM shard_range WHERE {_IS_RECLAIMABLE}", (cutoff.internal,))
+
+
+def _own_name(connection: sqlite3.Connection) -> str:
+    return str(connection.execute(f"SELECT {_OWN_NAME}").fetchone()[0])
+
+
+def _table(connection: sqlite3.Connection) -> dict[str, ShardRange]:
+    """Returns all rows by name, with any duplicates merged."""
+    table: dict[str, ShardRange] = {}
+    for item in map(ShardRange._make, connection.execute(_SELECT)):
+        table[item.name] = merge_shard(table.get(item.name), item)
+    return table
+
+
+def _store(connection: sqlite3.Connection, rows: Sequence[ShardRange]) -> None:
+    """Replaces rows. Names have no index, so the table is scanned once for all of them."""
+    names = [item.name for item in rows]
+    for start in range(0, len(names), _NAMES_PER_STATEMENT):
+        some = names[start : start + _NAMES_PER_STATEMENT]
+        connection.execute(f"DELETE FROM shard_range WHERE name IN ({', '.join('?' * len(some))})", some)
+    connection.executemany(_INSERT, rows)
 
 
 def _state_key(item: ShardRange) -> tuple[str, int]:

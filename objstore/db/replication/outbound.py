@@ -14,6 +14,8 @@ from typing import Any
 from objstore.db.account import broker
 from objstore.db.connection import read_transaction
 from objstore.db.container import broker as container
+from objstore.db.container import shards
+from objstore.db.container.generations import MapState
 from objstore.db.location import ACCOUNTS
 from objstore.db.merge import ContainerRow, ObjectRow
 from objstore.db.sync_points import OUTGOING, max_row, sync_point, sync_points
@@ -31,6 +33,8 @@ class LocalState:
     status: The status of an account.
     followed: The argument of merge_syncs. A replica that has all of our rows also has those that we merged from others.
     shard_max_row: -1 for an account, and for a container that has never had a shard range.
+    layout: The result of shards.layout().
+    managed: The result of shards.map_state().
     """
 
     account: str
@@ -49,6 +53,8 @@ class LocalState:
     status: str
     followed: tuple[tuple[str, int], ...]
     shard_max_row: int
+    layout: str = ""
+    managed: MapState = MapState()
 
     @property
     def names(self) -> tuple[str, str | None]:
@@ -83,6 +89,7 @@ def local_state(connection: sqlite3.Connection, datadir: str) -> LocalState:
 
 def _state(connection: sqlite3.Connection, is_account: bool) -> LocalState:
     info: Any = broker.read_info(connection) if is_account else container.read_totals(connection)
+    shard_max_row = -1 if is_account else max_row(connection, "shard_range")
     return LocalState(
         account=info.account,
         container=None if is_account else info.container,
@@ -99,7 +106,9 @@ def _state(connection: sqlite3.Connection, is_account: bool) -> LocalState:
         is_deleted=info.is_deleted,
         status=info.status or "",
         followed=tuple((str(remote_id), int(point)) for remote_id, point in sync_points(connection)),
-        shard_max_row=-1 if is_account else max_row(connection, "shard_range"),
+        shard_max_row=shard_max_row,
+        layout=shards.layout(connection) if shard_max_row >= 0 else "",
+        managed=shards.map_state(connection) if shard_max_row >= 0 else MapState(),
     )
 
 

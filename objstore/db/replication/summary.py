@@ -5,6 +5,8 @@ first one that reads them therefore stores them in an attribute of the file (db/
 inode, size and modification time, which any writer changes. It also has the kernel's boot ID, because a power failure
 can keep a write and lose its modification time.
 
+"Shard ranges" below do not include the only range of an ordinary shard, which is its own.
+
 The functions block, and run in native threads.
 """
 
@@ -24,7 +26,7 @@ from objstore.core.errors import InsufficientStorage, LockTimeout
 from objstore.db import attributes
 from objstore.db import metadata as meta
 from objstore.db.connection import read_transaction
-from objstore.db.container import misplaced
+from objstore.db.container import misplaced, shards
 from objstore.db.container.broker import SYNC_TO, ContainerStat, read_info, with_last_report
 from objstore.db.database import STALE_READ_WAIT_S, Database
 from objstore.db.location import CONTAINERS, Location
@@ -159,12 +161,13 @@ def _decoded(value: Any) -> Overview | None:
 
 def _read(connection: sqlite3.Connection, datadir: str) -> LocalSummary | None:
     state = local_state(connection, datadir)
-    if state.shard_max_row >= 0:
+    if state.shard_max_row >= 0 and not shards.is_plain_shard(connection):
         return None
     metadata = meta.parse(state.metadata)
     times = state.created_at, state.put_timestamp, state.delete_timestamp
     replicated = state.names, state.hash, times, sorted(metadata.items()), state.policy_index, state.status
-    digest = blake2b(ascii(replicated).encode(), digest_size=16).hexdigest()
+    own = repr(shards.own_range(connection)) if state.shard_max_row >= 0 else ""
+    digest = blake2b((ascii(replicated) + own).encode(), digest_size=16).hexdigest()
     is_linked = any(name.lower() in _LINKED for name in metadata)
     return LocalSummary(
         DatabaseSummary(digest, _number(state.id), state.max_row),

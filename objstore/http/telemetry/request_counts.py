@@ -34,7 +34,7 @@ APIS = (SWIFT, S3, OTHER, CLUSTER)
 METHODS = (
     "GET", "HEAD", "PUT", "POST", "DELETE", "COPY", "OPTIONS",
     "REPLICATE", "SSYNC", "UPDATE", "BATCH", "COLLECT", "PROMISE", "PROBE", "SPREAD", "TIMES", "WRITES",
-    "CLAIM", "ROWS", "FEED", "STAGE", "COMMIT", "ABORT", "DISCARD", OTHER,
+    "CLAIM", "ROWS", "FEED", "SHARD", "STAGE", "COMMIT", "ABORT", "DISCARD", OTHER,
 )  # fmt: skip
 """The values of the label method. Those from REPLICATE to DISCARD occur only between servers."""
 STATUSES = (*map(str, KNOWN), OTHER)

@@ -21,7 +21,6 @@ from objstore.core.names import BackendPath
 from objstore.core.timestamp import ZERO
 from objstore.db import metadata as meta
 from objstore.db import on_disk
-from objstore.db.container import shards
 from objstore.db.database import Database
 from objstore.db.pending import records
 from objstore.db.replication import outbound
@@ -81,8 +80,8 @@ class DatabaseRepairHandlers:
             return Response(HTTPStatus.NOT_FOUND, {DIGEST: str(NO_DATABASE), LATEST: ZERO.internal})
         metadata = meta.parse(state.metadata)
         latest = max(state.put_timestamp, state.delete_timestamp, *(stamp for _, stamp in metadata.values()))
-        layout = database.read(shards.layout, fresh=False) if state.shard_max_row >= 0 else ""
-        headers = {DIGEST: digest_of(replace(state, hash=layout) if layout else state), LATEST: latest}
+        digest = digest_of(replace(state, hash=state.layout) if state.layout else state, state.managed.generation)
+        headers = {DIGEST: digest, LATEST: latest}
         if is_closed(dict(meta.live(metadata))):
             headers |= dict([CLOSED])
         return Response(HTTPStatus.NOT_FOUND if state.is_deleted else HTTPStatus.OK, headers)
@@ -191,7 +190,8 @@ class DatabaseRepairHandlers:
         for _ in range(_ROUNDS_MAX):
             # The peer may have lost rows since the last push, so use its own sync point instead of ours.
             report = self.sender.send(database, state, place, is_handoff=True, is_urgent=is_urgent)
-            if is_for_read and report.has_ranges_only:
+            # The shards have all acknowledged rows of a retired database.
+            if report.has_ranges_only and (is_for_read or state.managed.is_retired):
                 return PeerStatus.CONFIRMED
             if report.fate is not PeerStatus.BEHIND:
                 break

@@ -180,6 +180,9 @@ def _complete_rsync(database: Database, arguments: list[Any], now: Timestamp) ->
 
 def _rsync_then_merge(database: Database, arguments: list[Any], now: Timestamp) -> Response:
     received, _ = _received_file(database, arguments)
+    if database.location.datadir != ACCOUNTS and database.exists and ContainerBroker(database).state().is_retired:
+        database.shared.threads.run(database.location.device_path, database.shared.fs.unlink, received)
+        return _missing()
     if not inbound.install_merged(database, received, now.internal):
         return _missing()
     _update_sync_link(database)

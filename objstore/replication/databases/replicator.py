@@ -151,9 +151,9 @@ class ReplicationHooks(Protocol):
         """Returns whether a database that was deleted long ago has no outstanding work, and so may be removed."""
         ...
 
-    def after_exchange(self, database: Database) -> None:
+    def after_exchange(self, database: Database) -> int | None:
         """Runs after the exchange, during which other replicas may have changed the database or it may have been
-        removed."""
+        removed. Returns the amount of deferred work, if there is any."""
         ...
 
 
@@ -439,7 +439,8 @@ class DatabaseReplicator:
         if more:
             state = self._state(database)
         self._send(database, state, Cutoffs.of(now, age_s).deleted, counts, stamps, silent)
-        self.kindred.after_exchange(database)
+        if deferred := self.kindred.after_exchange(database):
+            counts[DEFERRED] += deferred
         for other in more:
             counts.update(self.replicate(other))
 

@@ -13,6 +13,7 @@ interrupted, because a sync point is raised only after its rows are durable on t
 from __future__ import annotations
 
 import os
+import sqlite3
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -23,6 +24,7 @@ from objstore.core.policy import Policies
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.db import metadata as meta
 from objstore.db.container import shards
+from objstore.db.container.broker import ContainerBroker
 from objstore.db.database import Database
 from objstore.db.location import CONTAINERS
 from objstore.db.replication import inbound, outbound
@@ -183,7 +185,9 @@ class _Exchange:
         files = self.database.files()
         if not files:
             return self.failed("the local database was removed during the exchange")
-        if self.is_urgent and self.state.max_row > _URGENT_ROWS_MAX:
+        if self.state.managed.is_retired and self._has_rows():
+            return self._create_empty()
+        if self.is_urgent and self.state.max_row > _URGENT_ROWS_MAX and not self.state.managed.is_retired:
             return self._report(PeerStatus.POSTPONED)
         # During sharding the older file has the rows. The peer's own sharder creates the newer file.
         sender_id = self.state.id
@@ -196,6 +200,9 @@ class _Exchange:
             return self._report(PeerStatus.BEHIND)
         if isinstance(response, NodeFailure) and response.is_unmounted:
             return self.failed(response.reason, is_unmounted=True)
+        return self._create_empty()
+
+    def _create_empty(self) -> SendResult:
         made = self.sender.peers.put(self.place, "/" + "/".join(filter(None, self.state.names)), self._put_headers())
         if isinstance(made, NodeFailure):
             return self.failed(made.reason, made.is_unmounted)
@@ -224,8 +231,7 @@ class _Exchange:
                 return self.failed(problem)
             if not self._has_rows_for_replicas():
                 # The rows go to the shards, so a replica is complete when it has the shard ranges.
-                has_rows = self.database.read(lambda connection: outbound.has_rows(connection, CONTAINERS), fresh=False)
-                is_converged = not has_rows and len(self.database.files()) == 1
+                is_converged = not self._has_rows() and len(self.database.files()) == 1
                 report = self._report(PeerStatus.CONFIRMED if is_converged else PeerStatus.BEHIND)
                 report.has_ranges_only = not is_converged
                 return report
@@ -249,7 +255,7 @@ class _Exchange:
             if not isinstance(theirs, list):
                 return theirs.reason if isinstance(theirs, NodeFailure) else "the peer no longer has shard ranges"
             if theirs:
-                self.database.write(lambda connection: shards.merge_ranges(connection, theirs))
+                ContainerBroker(self.database).merge_shard_ranges(theirs, self.reclaimed_before)
         ours = self.database.read(
             lambda connection: shards.read_ranges(connection, with_deleted=True, with_own=True), fresh=False
         )
@@ -258,11 +264,16 @@ class _Exchange:
         reply = peers.merge_shard_ranges(place, ours, self.state.id)
         return "" if isinstance(reply, CallSucceeded) else getattr(reply, "reason", _REMOVED)
 
+    def _has_rows(self) -> bool:
+        return self.database.read(lambda connection: outbound.has_rows(connection, CONTAINERS), fresh=False)
+
     def _has_rows_for_replicas(self) -> bool:
-        return self.database.read(
-            lambda connection: may_send_rows(shards.own_range(connection), bool(shards.read_ranges(connection))),
-            fresh=False,
-        )
+        def read(connection: sqlite3.Connection) -> bool:
+            if (managed := shards.map_state(connection)).generation:
+                return not managed.is_retired
+            return may_send_rows(shards.own_range(connection), bool(shards.read_ranges(connection)))
+
+        return self.database.read(read, fresh=False)
 
     def _send(self, response: SyncResponse, with_file: bool) -> SendResult:
         state, limits = self.state, self.sender.limits

@@ -1,0 +1,104 @@
+"""SHARD, with which the container-sharder creates, fills and retires shards (wire/sharding.py)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+from objstore.container.handlers.rows import json_list
+from objstore.container.service import ContainerService
+from objstore.container.shard_copy import ShardCopier
+from objstore.container.shard_upkeep import ShardUpkeep
+from objstore.core.errors import BadRequest
+from objstore.core.names import BackendPath
+from objstore.core.timestamp import Timestamp
+from objstore.db.container import shard_files
+from objstore.db.container.broker import ContainerBroker, new_replica_id
+from objstore.db.container.survey import survey
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import JSON, Response, plain
+from objstore.wire import sharding
+from objstore.wire.replication.replicate_database import row_id, text
+from objstore.wire.shard_range import ShardRange, may_hold_rows, shard_range_of
+from objstore.wire.shard_routes import ShardRoutes
+from objstore.wire.sharding import CopyReceipt
+
+
+@dataclass(frozen=True, slots=True)
+class ShardingHandler:
+    service: ContainerService
+    upkeep: ShardUpkeep
+    copier: ShardCopier
+
+    def __call__(self, request: Request) -> Response:
+        path = request.backend_path(4, 4)
+        broker = self.service.broker(path)
+        match json_list(request):
+            case ["ping"]:
+                return plain(HTTPStatus.NO_CONTENT)
+            case ["publish", str(generation), list(items)]:
+                return self._publish(path, broker, Timestamp.parse(generation), [shard_range_of(i) for i in items])
+            case ["create", item, int(policy_index), str(root)]:
+                return self._create(path, broker, shard_range_of(item), policy_index, text(root))
+            case ["survey", int(step)] if row_id(step) > 0:
+                return _ok(survey(broker.database, step))
+            case ["copy", list(items), int() | None as own_id] if items:
+                root = broker.root()
+                ranges = _checked(sorted(map(shard_range_of, items), key=lambda each: each.order), root)
+                if any(each.name in (root, _name(path)) for each in ranges):
+                    raise BadRequest("A destination must be a new shard")
+                return _ok(self.copier.poll(broker, ranges, own_id))
+            case ["confirm", str(file_id)]:
+                return self._confirm(path, broker, file_id)
+        raise BadRequest(f"Invalid {sharding.SHARD}: expected a known operation and its arguments")
+
+    def _publish(
+        self, path: BackendPath, broker: ContainerBroker, generation: Timestamp, ranges: list[ShardRange]
+    ) -> Response:
+        root, name = broker.root(), _name(path)
+        own = next((each for each in _checked(ranges, root) if each.name == name), None)
+        if own is None or not generation.is_set() or (name != root and (len(ranges) > 1 or not own.deleted)):
+            raise BadRequest("Expected a generation with the container's own range, which in a shard must be deleted")
+        ShardRoutes.of(root, generation.normal, ranges)
+        if not broker.publish(generation, ranges):
+            return plain(HTTPStatus.CONFLICT, "Swift's sharder has left other shard ranges in this container")
+        self.service.note_change(path, broker)
+        return plain(HTTPStatus.NO_CONTENT)
+
+    def _create(
+        self, path: BackendPath, broker: ContainerBroker, shard: ShardRange, policy_index: int, root: str
+    ) -> Response:
+        if shard.name != _name(path) or shard.name == root or root.count("/") != 1:
+            raise BadRequest(f"{shard.name!r} is not this shard of {root!r}")
+        if self.service.node.policies.by_index(policy_index) is None:
+            raise BadRequest(f"Invalid storage policy index {policy_index}")
+        _checked([shard], root)
+        if not broker.exists:
+            self.service.node.check_free_space(path)
+            new_id = new_replica_id(broker.database)
+            broker.database.create(lambda new: shard_files.initialize_shard(new, shard, root, policy_index, new_id))
+            self.service.note_change(path, broker)
+        return plain(HTTPStatus.NO_CONTENT)
+
+    def _confirm(self, path: BackendPath, broker: ContainerBroker, file_id: str) -> Response:
+        own_id = broker.database.read(lambda connection: shard_files.id_if_copied_from(connection, file_id))
+        info = broker.info()
+        self.upkeep.report_counts(broker, info)  # The root then has the counts before the shard is listed.
+        self.service.note_change(path, broker)
+        return _ok(CopyReceipt(own_id, info.object_count, info.bytes_used))
+
+
+def _checked(ranges: list[ShardRange], root: str) -> list[ShardRange]:
+    for each in ranges:
+        if not may_hold_rows(each.name, root) or (each.upper and each.lower >= each.upper):
+            raise BadRequest(f"{each.name!r} from {each.lower!r} to {each.upper!r} cannot be a shard of {root!r}")
+    return ranges
+
+
+def _name(path: BackendPath) -> str:
+    return f"{path.account}/{path.container}"
+
+
+def _ok(fields: tuple[Any, ...]) -> Response:
+    return Response(HTTPStatus.OK, {"content-type": JSON}, sharding.encode(*fields))

@@ -1,0 +1,224 @@
+"""Copies the rows of a source to its destinations, in the background of the server that has a replica of the source.
+
+1. The other replicas push their rows here. Once a quorum has done so, this replica has every acknowledged row.
+2. One snapshot is taken. For each destination in turn, a file is built from it and sent to that shard's replicas, which
+   merge their own rows into it.
+3. The source's table records the ROWIDs that the snapshot covers, so that only later rows are forwarded at retirement.
+
+Merging is idempotent, and neither a missing nor a retired shard accepts a file, so a second or a late copy is harmless.
+A copy works in a directory in the drive's tmp/. Its file `status` is locked while it runs, and holds the result
+afterwards, so every worker of the server can answer a poll.
+"""
+
+from __future__ import annotations
+
+import glob
+import hashlib
+import json
+import logging
+import os
+import shutil
+import sqlite3
+import time
+from collections.abc import Sequence
+from contextlib import nullcontext, suppress
+from dataclasses import dataclass, field
+from functools import partial
+
+from objstore.core.errors import DomainError
+from objstore.db.connection import Busy
+from objstore.db.container import generations, shard_files
+from objstore.db.container.broker import ContainerBroker
+from objstore.db.database import Database
+from objstore.db.file_copy import snapshot
+from objstore.db.live_copy import is_large
+from objstore.dbserver.server import DatabaseServer
+from objstore.http.status import HTTPStatus
+from objstore.peers.database_replication import CallSucceeded, DatabaseLocation
+from objstore.peers.node_client import Reply
+from objstore.peers.shards import LONG_TIMEOUT_S, ShardingFailed, ShardPeers
+from objstore.replication.databases.file_transfer import DatabaseFileSender
+from objstore.runtime import green
+from objstore.runtime.concurrency.keyed_lock import KeyedLock
+from objstore.runtime.disk.errors import disk_errors
+from objstore.runtime.disk.fs import Fs
+from objstore.wire import sharding
+from objstore.wire.consistency.times import DIGEST, NO_DATABASE, SPREAD, TIMES, TO, devices_in
+from objstore.wire.shard_range import ShardRange
+from objstore.wire.sharding import CopyStatus
+
+WAIT_S = 1.0
+"""How long the request that starts a copy waits for its result."""
+_QUEUED_S = 3600.0
+_RESULT_LIFE_S = 600.0
+_SEND_ATTEMPTS = 2
+"""A replica refuses a file if replication replaces its database at the same time."""
+_PREFIX = "shard-copy-"
+_log = logging.getLogger("objstore.container")
+
+
+@dataclass(frozen=True, slots=True)
+class ShardCopier:
+    """The copies of one process. A drive runs one large copy at a time, because each needs space and a thread."""
+
+    node: DatabaseServer
+    peers: ShardPeers
+    files: DatabaseFileSender
+    _drives: KeyedLock = field(default_factory=KeyedLock)
+
+    def poll(self, broker: ContainerBroker, destinations: Sequence[ShardRange], own_id: int | None) -> CopyStatus:
+        """Returns the status of a copy. With own_id, the ID of this drive, it starts one that is not running."""
+        state, location = broker.state(fresh=False), broker.database.location
+        if state.is_retired:
+            return CopyStatus(sharding.RETIRED)
+        key = hashlib.md5(repr([each.name for each in destinations]).encode(), usedforsecurity=False).hexdigest()
+        directory = f"{location.device_path}/tmp/{_PREFIX}{location.hash}-{key}"
+        threads, fs = self.node.databases.threads, self.node.databases.fs
+        with disk_errors(location.device):
+            status = threads.read_short(location.device_path, _status, fs, directory)
+            if own_id is None or status.state in (sharding.RUNNING, sharding.DONE):
+                return status
+            fd = threads.run(location.device_path, _claim, fs, directory)
+        result = green.Future()
+        if fd is not None:
+            green.spawn(lambda: result.set(self._run(broker, state.info.path, destinations, own_id, directory, fd)))
+            with suppress(green.TimedOut):
+                status = result.wait(WAIT_S)
+                return status
+        return CopyStatus(sharding.RUNNING)
+
+    def _run(
+        self, broker: ContainerBroker, path: str, ranges: Sequence[ShardRange], own_id: int, directory: str, fd: int
+    ) -> CopyStatus:
+        database, device = broker.database, broker.database.location.device_path
+        status = CopyStatus(sharding.FAILED, problem="it was interrupted")
+        try:
+            is_long = any(database.read_in_thread(is_large, each) for each in database.files())
+            with self._drives.held(device, _QUEUED_S) if is_long else nullcontext():
+                self._complete(path, own_id)
+                status = self._copy(broker, path, ranges, directory)
+        except (DomainError, OSError, sqlite3.Error, Busy) as error:
+            _log.warning("container=%r problem=%s: its rows were not copied to its new shards", path, error)
+            status = CopyStatus(sharding.FAILED, problem=str(error))
+        finally:
+            threads, fs = database.shared.threads, database.shared.fs
+            with suppress(DomainError, OSError):
+                threads.run(device, _finish, fs, directory, fd, status)
+            threads.release(device, partial(os.close, fd))
+        return status
+
+    def _complete(self, path: str, own_id: int) -> None:
+        """Gives this replica the rows of a quorum. A replica that is in sync before its push has pushed them all."""
+
+        def has_pushed(reply: Reply) -> bool:
+            if reply.node.id == own_id or reply.headers[DIGEST] == str(NO_DATABASE):
+                return True
+            to_here = [(TO, str(own_id))]
+            (pushed,) = self.peers.request(path, SPREAD, to_here, nodes=[reply.node], answer_s=LONG_TIMEOUT_S)
+            return isinstance(pushed, Reply) and own_id in devices_in(pushed.headers.get(TO))
+
+        results = self.peers.request(path, TIMES)
+        replies = [each for each in results if isinstance(each, Reply) and DIGEST in each.headers]
+        if not self.peers.is_quorum(path, [each for each in replies if has_pushed(each)]):
+            missing = [each for each in results if not isinstance(each, Reply) or each.status != HTTPStatus.NOT_FOUND]
+            raise ShardingFailed(path, "too few replicas have pushed their rows", missing)
+
+    def _copy(self, broker: ContainerBroker, path: str, ranges: Sequence[ShardRange], directory: str) -> CopyStatus:
+        database, copy = broker.database, f"{directory}/source"
+        run, device = database.shared.threads.run, database.location.device_path
+        database.flush()
+        run(device, self._snapshot, database, copy)
+        # A file that has lost its rows to retirement is never copied, because this check follows the snapshot.
+        if broker.state(fresh=False).is_retired:
+            return CopyStatus(sharding.RETIRED)
+        counts = {each.name: self._deliver(database, copy, each) for each in ranges}
+        now = self.node.clock.now().normal
+        covered = run(device, shard_files.covered_rows, copy, ranges)
+        notes = [generations.note(generations.COPIED + name, now, row_id) for name, row_id in covered.items()]
+        broker.merge_shard_ranges(notes)
+        # A replica that misses the notes gets them by replication, or forwards all its rows.
+        for place in self._places(path):
+            self.files.peers.merge_shard_ranges(place, notes, database.location.hash)
+        return CopyStatus(sharding.DONE, counts)
+
+    def _snapshot(self, database: Database, copy: str) -> None:
+        source, device = database.location.current() or database.location.new_path, database.location.device_path
+        self.node.devices.check_reserve(device, os.stat(source).st_size, self.node.settings.fallocate_reserve)
+        snapshot(source, copy)
+
+    def _deliver(self, database: Database, copy: str, shard: ShardRange) -> tuple[int, int]:
+        """Gives a quorum of a destination its rows, and returns its objects and bytes."""
+        run, device = database.shared.threads.run, database.location.device_path
+        members = self._places(shard.name)
+        file = f"{os.path.dirname(copy)}/{members[0].hash}.db"
+        file_id, last = run(device, shard_files.build_shard, copy, file, shard)
+
+        def is_sent(place: DatabaseLocation) -> bool:
+            for _ in range(_SEND_ATTEMPTS):
+                response = self.files.send(database, file, file_id, place, is_merge=True)
+                if isinstance(response, CallSucceeded):
+                    return True
+            _log.warning("shard=%r peer=%s problem=%r: rows not delivered", shard.name, place, response)
+            return False
+
+        places = {place.node: place for place in members if is_sent(place)}
+        run(device, database.shared.fs.unlink, file)
+        receipts = self.peers.confirm(shard.name, list(places), file_id)
+        # Without these sync points, the first read repair between the replicas would compare all their rows.
+        points = [{"remote_id": each.id, "sync_point": last} for each in receipts.values() if each.id]
+        for node in receipts:
+            self.files.peers.merge_syncs(places[node], points)
+        return max((each.object_count, each.bytes_used) for each in receipts.values())
+
+    def _places(self, path: str) -> list[DatabaseLocation]:
+        partition, members = self.peers.place(path)
+        return [DatabaseLocation(node, partition, self.node.secrets.hash_path(*path.split("/"))) for node in members]
+
+
+def remove_old_copies(fs: Fs, device_path: str, retired_hash: str = "") -> None:
+    """Removes the directories of copies that ended long ago, and of those whose source is retired. Blocks."""
+    for directory in glob.glob(f"{glob.escape(device_path)}/tmp/{_PREFIX}*"):
+        with suppress(FileNotFoundError):
+            is_old = abs(time.time() - os.stat(directory).st_mtime) > _RESULT_LIFE_S
+            if (is_old or f"{_PREFIX}{retired_hash}-" in directory) and (fd := _lock(fs, directory)) is not None:
+                shutil.rmtree(directory, ignore_errors=True)
+                os.close(fd)
+
+
+def _status(fs: Fs, directory: str) -> CopyStatus:
+    try:
+        with open(f"{directory}/status", "rb") as file:
+            if text := file.read():
+                return CopyStatus(*json.loads(text))
+            return CopyStatus(sharding.FAILED if fs.hold(file.fileno()) else sharding.RUNNING)
+    except (FileNotFoundError, ValueError):
+        return CopyStatus(sharding.IDLE)
+
+
+def _lock(fs: Fs, directory: str) -> int | None:
+    """Returns the locked descriptor of a copy's status, or None if another descriptor holds the lock."""
+    fd = os.open(f"{directory}/status", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    if fs.hold(fd) and os.fstat(fd).st_nlink:
+        return fd
+    os.close(fd)
+    return None
+
+
+def _claim(fs: Fs, directory: str) -> int | None:
+    """Works like _lock(), and discards what an earlier attempt has left."""
+    remove_old_copies(fs, os.path.dirname(os.path.dirname(directory)))
+    fs.make_directories(directory)
+    if (fd := _lock(fs, directory)) is not None:
+        fs.truncate(fd, 0)
+        _remove_files(fs, directory)
+    return fd
+
+
+def _finish(fs: Fs, directory: str, fd: int, status: CopyStatus) -> None:
+    _remove_files(fs, directory)
+    fs.write_at(fd, sharding.encode(*status), 0)
+
+
+def _remove_files(fs: Fs, directory: str) -> None:
+    for name in set(os.listdir(directory)) - {"status"}:
+        fs.unlink(f"{directory}/{name}")

@@ -1,0 +1,76 @@
+"""Builds the databases of new shards: empty ones, and files with the rows of a source. The functions block."""
+
+from __future__ import annotations
+
+import sqlite3
+import uuid
+from collections.abc import Sequence
+from contextlib import closing
+from itertools import pairwise
+
+from objstore.core.names import quoted
+from objstore.core.timestamp import Timestamp
+from objstore.db import metadata as meta
+from objstore.db import range_copy
+from objstore.db.connection import connect
+from objstore.db.container import origins, shards
+from objstore.db.container.broker import initialize, read_info
+from objstore.db.file_copy import run_program
+from objstore.db.live_copy import is_large
+from objstore.db.sync_points import max_row, sync_points
+from objstore.wire.shard_range import ShardRange, ShardState
+
+
+def initialize_shard(
+    connection: sqlite3.Connection, shard: ShardRange, root: str, policy_index: int, new_id: str
+) -> None:
+    """Creates an empty shard. Its own range is active from the start, because only the root's map decides its role."""
+    stamp = Timestamp.parse(shard.timestamp)
+    items = meta.with_timestamp([(shards.QUOTED_ROOT, quoted(root)), ("X-Container-Sysmeta-Sharding", "True")], stamp)
+    account, container = shard.name.split("/")
+    initialize(connection, account, container, stamp, stamp, policy_index, new_id, items)
+    own = shard._replace(state=int(ShardState.ACTIVE), state_timestamp=stamp.normal, meta_timestamp=stamp.normal)
+    shards.merge_ranges(connection, [own._replace(object_count=0, bytes_used=0, deleted=0, epoch=None)])
+
+
+def build_shard(snapshot: str, path: str, shard: ShardRange) -> tuple[str, int]:
+    """Writes a new file with a shard's rows, and returns its id and its highest ROWID.
+
+    Raises sqlite3.Error or OSError.
+    """
+    new_id = str(uuid.uuid4())
+    with closing(connect(snapshot)) as source, closing(connect(path, create=True)) as connection:
+        info, last = read_info(source), max_row(source, "object")
+        connection.execute("PRAGMA synchronous = OFF")
+        connection.execute("BEGIN")
+        initialize_shard(connection, shard, shards.root_of(info), info.storage_policy_index, new_id)
+        origins.inherit(source, connection, 0)
+        connection.execute("COMMIT")
+    if is_large(snapshot):
+        run_program(range_copy.__file__, snapshot, path)
+    else:
+        range_copy.fill(snapshot, path)
+    return new_id, last
+
+
+def covered_rows(snapshot: str, destinations: Sequence[ShardRange]) -> dict[str, int]:
+    """Returns, for each replica of the source, the ROWID up to which these ordered ranges cover its rows.
+
+    The result is empty if the snapshot has a row that belongs to none of them.
+    """
+    gaps = [(before.upper, after.lower) for before, after in pairwise(destinations)]
+    stray = "SELECT 1 FROM object WHERE deleted IN (0, 1) AND name > ? AND name <= ? LIMIT 1"
+    with closing(connect(snapshot)) as source:
+        for gap in (("", destinations[0].lower), *gaps, (destinations[-1].upper or b"", b"")):
+            if source.execute(stray, gap).fetchall():
+                return {}
+        return {**dict(sync_points(source)), read_info(source).id: max_row(source, "object")}
+
+
+def id_if_copied_from(connection: sqlite3.Connection, file_id: str) -> str:
+    """Returns the replica's id if it consists of this file and later rows, and otherwise "".
+
+    A file from build_shard() has no sync points, so its own id becomes the first one when a replica installs it.
+    """
+    first = next((remote_id for remote_id, _ in sync_points(connection)), None)
+    return read_info(connection).id if first == file_id else ""

@@ -1,0 +1,57 @@
+"""Fills the file of a new shard with the rows of its range, from a snapshot of the source.
+
+The rows keep their ROWIDs, so both files are passed in order, and the index is sorted once at the end. Hashing each row
+would occupy a server's interpreter, so a large copy runs in a child process. This module is that program, and therefore
+imports only the standard library.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import sqlite3
+import sys
+from contextlib import closing
+
+_COLUMNS = "ROWID, name, created_at, size, content_type, etag, deleted, storage_policy_index"
+_SUSPENDED = "name IN ('ix_object_deleted_name', 'object_insert_policy_stat')"
+
+
+def fill(snapshot: str, shard: str) -> None:
+    """`shard` has no rows yet, and its only range is its own. It is not synced. Raises sqlite3.Error."""
+    with closing(sqlite3.connect(shard, isolation_level=None)) as connection:
+        run = connection.execute
+        run("PRAGMA journal_mode = OFF")
+        run("PRAGMA synchronous = OFF")
+        run("PRAGMA temp_store = MEMORY")
+        run("ATTACH ? AS source", (snapshot,))
+        run("BEGIN")
+        suspended = run(f"SELECT type, name, sql FROM main.sqlite_master WHERE {_SUSPENDED}").fetchall()
+        for kind, name, _ in suspended:
+            run(f"DROP {kind} main.{name}")
+        lower, upper = run("SELECT lower, upper FROM main.shard_range").fetchone()
+        in_range = "SELECT ROWID FROM source.object WHERE deleted IN (0, 1) AND name > ? AND name <= ?"
+        run(
+            f"INSERT INTO main.object ({_COLUMNS}) SELECT {_COLUMNS} FROM source.object WHERE ROWID IN ({in_range})",
+            (lower, upper or b""),  # Every text sorts before a blob.
+        )
+        for _, _, statement in suspended:
+            run(statement)
+        # Later rows follow all ROWIDs of the source, and not only those of this range.
+        run("DELETE FROM main.sqlite_sequence WHERE name = 'object'")
+        run("INSERT INTO main.sqlite_sequence SELECT name, seq FROM source.sqlite_sequence WHERE name = 'object'")
+        run(
+            "INSERT OR REPLACE INTO main.policy_stat "
+            "SELECT storage_policy_index, sum(1 - deleted), sum(size) FROM main.object GROUP BY 1"
+        )
+        total = 0
+        for (text,) in run("SELECT CAST(name || '-' || created_at AS BLOB) FROM main.object"):
+            total ^= int.from_bytes(hashlib.md5(text, usedforsecurity=False).digest())
+        run("UPDATE main.container_info SET hash = ?", (f"{total:032x}",))
+        run("COMMIT")
+
+
+if __name__ == "__main__":
+    try:
+        fill(*sys.argv[1:])
+    except sqlite3.Error as error:
+        sys.exit(str(error))
