@@ -1839,6 +1839,7 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "AccessReports.answer": "respond",
         "AccessReports.is_asked": "is_requested",
     },
+    "objstore.object.updates.container_updates": {"UpdateDestinations.goes_alone": "container_path"},
     "objstore.proxy.handlers.object_change": {"ObjectChanges.carry_out": "execute"},
     "objstore.proxy.read.primary_calls": {
         "PrimaryCalls.ask": "send",

@@ -45,6 +45,8 @@ class Pool(Protocol):
 
     def write_channel(self, address: tuple[str, int], timeout_s: float) -> WriteChannel | None: ...
 
+    def is_unreachable(self, address: tuple[str, int]) -> bool: ...
+
 
 class BackendRequest(NamedTuple):
     """A request without its drive. `path` is /partition/account…, percent-encoded, with the query.

@@ -22,10 +22,12 @@ from objstore.http.wsgi.free_space import lacks_space
 from objstore.peers.container_rows import UPDATE_NOT_UNDERSTOOD
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Reply, Timeouts, Unresponsive
+from objstore.peers.shard_routes import read_routes
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.wire.container_update import ContainerUpdate, update_request
 from objstore.wire.name_claim import CLAIM
 from objstore.wire.request import DRIVE_FULL, OF_A_DAEMON
+from objstore.wire.shard_routes import ShardRoutes
 
 ROWS_AT_ONCE = 500
 
@@ -77,6 +79,11 @@ class QueueRows:
             needed = quorum_size(_replica_count(nodes, nodes)) if by_quorum else 1
             is_taken &= self._remove_some(some, partition, nodes, needed, one_by_one or len(some) == 1)
         return is_taken
+
+    def routes(self, account: str, container: str) -> ShardRoutes:
+        """Returns the routes of a container that objstore has sharded."""
+        partition, nodes = self._place(account, container)
+        return read_routes(self._calls, nodes, partition, f"{account}/{container}")
 
     def add(self, row: ContainerUpdate) -> list[Reply | NodeFailure]:
         """Writes one row, creating the container if necessary. Returns the responses of its primaries."""

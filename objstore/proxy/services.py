@@ -8,9 +8,12 @@ and timeouts. Objects are read and written through policy_types/, which builds o
 from __future__ import annotations
 
 import logging
+import math
 import random
 from collections.abc import Collection, Iterable, Mapping, Sequence, Set
+from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import NamedTuple, Protocol
 
 from objstore.config.cluster import Cluster
@@ -38,8 +41,9 @@ from objstore.proxy.write.replicated_write import ReplicatedWrite, WriteTimeouts
 from objstore.proxy.write.update_targets import RequestPlan
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime.clock import Clock, UniqueTimestampClock
+from objstore.runtime.concurrency.single_flight import FlightAborted, SingleFlight
 from objstore.runtime.shared_memory.generations import Generations
-from objstore.wire.consistency.lease import LESSEE
+from objstore.wire.consistency.lease import LEASE_S, LESSEE
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.consistency.times import TIMES, WANTS_DIGEST
 from objstore.wire.expiry_queue import ExpiryQueue
@@ -148,6 +152,8 @@ class Services:
         self._container_places: dict[tuple[str, str], RingLocation] = {}
         self._named: dict[tuple[bool, int], Set[int]] = {}
         """For partitions whose servers use a different ring, the IDs of the primaries in that ring."""
+        self._refreshed_s: dict[str, float] = {}
+        self._refreshes: SingleFlight[None] = SingleFlight()
         # The key is the object's identity, which is safe because the settings live as long as this object.
         self._read_times = {id(own): _read_times(own) for own in (settings, *policy_settings.values())}
         self._orders = {index: self._ordered(own) for index, own in policy_settings.items()}
@@ -279,10 +285,22 @@ class Services:
         return [node for node in place.members if named is None or node.id in named]
 
     def refresh_members(self, place: RingLocation) -> None:
-        """Queries the servers of a database for its primaries, which decide the members whose rows count."""
+        """Queries the servers of a database for its primaries, which decide the members whose rows count.
+
+        The result is used for as long as a lease would be.
+        """
+        if self._refreshed_s.get(place.path, -math.inf) + LEASE_S < self.clock.monotonic():
+            with suppress(FlightAborted):
+                self._refreshes.run(place.path, partial(self._read_members, place))
+
+    def _read_members(self, place: RingLocation) -> None:
+        started_s = self.clock.monotonic()
         read = self.read_database(place, BackendRequest("HEAD", place.path, [("Host", "localhost")]))
         if read.winner is not None:
             read.winner.discard()
+        if len(self._refreshed_s) >= _LOCATIONS_CACHED:
+            self._refreshed_s.clear()
+        self._refreshed_s[place.path] = started_s
 
     def is_row_quorum(self, place: RingLocation, stored: Collection[ReplicaLocation]) -> bool:
         """Returns whether every later listing of a database includes a row that these members have stored."""

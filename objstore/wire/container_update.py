@@ -10,7 +10,7 @@ server.
 
     UPDATE /device/partition/account/container                   several rows of one policy, stored atomically
         a JSON list of rows with the columns of the container's table
-    202; there are no redirects, so the rows of a container that is being sharded are sent singly
+    202; there are no redirects, so a sharded container stores the rows and forwards them later
 
 The object server sends the row before it responds to the change. It saves a row that it cannot send on disk as an async
 pending, which the object-updater sends later. Rows of the system's queues have no object, and the process that queues

@@ -40,7 +40,7 @@ from objstore.wire.header_values import Header
 
 CONTAINER, QUEUE, ACCOUNT = "x-container", "x-delete-at", "x-account"
 SHARDING_STATE = "x-container-root-db-state"
-_SHARD = "x-backend-quoted-container-path"
+SHARD = "x-backend-quoted-container-path"
 QUEUE_CONTAINER = "x-delete-at-container"
 FOOTERS = {CONTAINER: "x-objstore-container", QUEUE: "x-objstore-delete-at"}
 """The footer names of each kind of target."""
@@ -119,12 +119,12 @@ def acknowledged_targets(targets: Sequence[UpdateTarget], headers: Mapping[str, 
 
 def of_shard(path: str) -> tuple[str, str]:
     """Returns the header that sends the row to the shard account/container."""
-    return title(_SHARD), quoted(path)
+    return title(SHARD), quoted(path)
 
 
 def shard_path(header: Header) -> str | None:
     """Returns the shard that gets the row, as account/container, or None if the container itself gets it."""
-    quoted_path = header(_SHARD)
+    quoted_path = header(SHARD)
     if quoted_path is not None:
         path = unquote(quoted_path)
     else:

@@ -48,7 +48,7 @@ from objstore.wire.object_change import CLEANS_QUEUE
 from objstore.wire.object_lock import CHECKED
 from objstore.wire.request import POLICY_INDEX, USES_RESERVE
 from objstore.wire.staging import STAGED
-from objstore.wire.update_targets import SHARDING_STATE
+from objstore.wire.update_targets import SHARD, SHARDING_STATE
 from objstore.wire.write_batches import to_json
 
 ROW = "x-objstore-row"
@@ -57,7 +57,7 @@ ROW = "x-objstore-row"
 _ORDERS = {order.value: order for order in WriteOrder}
 _LEFT_OUT = frozenset({
     "host", "user-agent", "x-trans-id", "x-timestamp", "content-length", "transfer-encoding", POLICY_INDEX,
-    SHARDING_STATE, "x-backend-allow-reserved-names", "x-backend-use-replication-network", USES_RESERVE,
+    SHARDING_STATE, SHARD, "x-backend-allow-reserved-names", "x-backend-use-replication-network", USES_RESERVE,
     *[order.value.lower() for order in WriteOrder],
 })  # fmt: skip
 """The headers that a record expresses in its fields, or that it does not need. A drive that has reached its reserve

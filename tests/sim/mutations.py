@@ -287,7 +287,9 @@ def _lost_records_unnoticed() -> None:
 
 def _rows_confirmed_unsent() -> None:
     """The proxy confirms a row to the object servers although it has not sent it."""
-    BatchedWrite.send_row = lambda self, channels, fields: list(self._plan.rows.members)
+    BatchedWrite.send_row = lambda self, channels, fields: {
+        name: list(rows.members) for name, rows in self._plan.databases.items()
+    }
 
 
 def _compaction_copies_nothing() -> None:

@@ -116,6 +116,10 @@ class ConnectionPool:
         """Returns the write channel to a server, or None if writes must use HTTP. timeout_s is as in times_call()."""
         return self._writes.get(address, timeout_s)
 
+    def is_unreachable(self, address: Address) -> bool:
+        """Returns whether a server has not responded to the last attempt to open its write channel."""
+        return address in self._writes.unreachable
+
     def park(self, address: Address, stream: PeerStream) -> None:
         parked = self._idle.setdefault(address, deque())
         if len(parked) >= self._idle_per_address:

@@ -47,6 +47,8 @@ class UpgradedConnections(Generic[Shared]):
         self._open: dict[Address, Shared] = {}
         self._opening: dict[Address, green.Task] = {}
         self._not_before_s: dict[Address, float] = {}
+        self.unreachable: set[Address] = set()
+        """The servers that have not responded to the last attempt."""
 
     def get(self, address: Address, timeout_s: float) -> Shared | None:
         """Returns the connection to a server, or None if there is none yet. timeout_s applies to opening one."""
@@ -59,12 +61,14 @@ class UpgradedConnections(Generic[Shared]):
         pause_s = AGAIN_S
         try:
             stream = self._upgrade(address, timeout_s)
+            self.unreachable.discard(address)
             if stream is not None:
                 self._open[address] = self._adopt(stream, partial(self._forget, address))
                 return
             pause_s = RETRY_S
         except PeerError:
-            pass  # The request over HTTP will fail as well, and its caller reports the error.
+            # The request over HTTP will fail as well, and its caller reports the error.
+            self.unreachable.add(address)
         finally:
             del self._opening[address]
         self._not_before_s[address] = monotonic() + pause_s

@@ -102,6 +102,7 @@ class WriteChannels:
     def __init__(self, connect: Callable[[str, int, float], PeerConnection]) -> None:
         self._channels = UpgradedConnections(connect, METHOD, PROTOCOL, partial(WriteChannel, RoundPacer()))
         self.get = self._channels.get
+        self.unreachable = self._channels.unreachable
         self.close = self._channels.close
 
 

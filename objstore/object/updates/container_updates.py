@@ -23,7 +23,7 @@ from objstore.runtime.green import spawn
 from objstore.storage.outbox.pending import DeferredUpdate
 from objstore.storage.outbox.store import Outbox
 from objstore.wire import update_targets
-from objstore.wire.container_update import UNSHARDED, ContainerUpdate, OriginatingRequest
+from objstore.wire.container_update import ContainerUpdate, OriginatingRequest
 from objstore.wire.header_values import Header
 from objstore.wire.request import USES_RESERVE
 from objstore.wire.update_targets import SHARDING_STATE, UpdateTarget
@@ -34,7 +34,7 @@ class UpdateDelivery(Protocol):
         """Returns a context manager that announces a row for these targets. The row must be delivered right after the
         block."""
 
-    def deliver(self, target: ContainerReplica, row: ContainerUpdate, *, alone: bool = False) -> bool:
+    def deliver(self, target: ContainerReplica, row: ContainerUpdate) -> bool:
         """Sends a row, and returns whether the peer accepted it in time."""
 
 
@@ -49,12 +49,6 @@ class UpdateDestinations(NamedTuple):
     is_broken: bool = False
     db_state: str | None = None
     container_path: str | None = None
-
-    @property
-    def goes_alone(self) -> bool:
-        """Whether the row needs its own request. Rows of sharded containers do, because UPDATE does not support
-        redirects."""
-        return self.container_path is not None or (self.db_state or "") not in UNSHARDED
 
 
 class RowUpdate(NamedTuple):
@@ -85,7 +79,7 @@ class ContainerUpdates:
 
         The caller must call send() immediately after the block.
         """
-        return self._delivery.announced(() if replicas.goes_alone else replicas.targets)
+        return self._delivery.announced(replicas.targets)
 
     def send(
         self, device: str, policy_index: int, reports: Sequence[RowUpdate], *, is_again: bool = False
@@ -121,7 +115,7 @@ class ContainerUpdates:
         return update_targets.listed([is_accepted]) if is_again or not is_accepted else NO_MORE_HEADERS
 
     def _deliver(self, report: RowUpdate, target: ContainerReplica) -> bool:
-        return self._delivery.deliver(target, report.row, alone=report.replicas.goes_alone)
+        return self._delivery.deliver(target, report.row)
 
     def keep(
         self, device: str, policy_index: int, row: ContainerUpdate, replicas: UpdateDestinations = NO_DESTINATIONS

@@ -135,7 +135,7 @@ class RowDelivery:
     def deliver(self, target: ContainerReplica, row: ContainerUpdate, *, alone: bool = False) -> bool:
         """Sends a row, and returns whether the peer accepted it within the timeout.
 
-        alone: Whether the row must not be part of an UPDATE, as for sharded containers.
+        alone: Whether the row must not be part of an UPDATE.
         """
         now = self._clock.monotonic()
         address = (target.host, target.port)

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 
 from objstore.consistency.write_quorum import is_done
+from objstore.core.names import SHARDS_PREFIX
 from objstore.http.client.api import PeerTimedOut
 from objstore.http.wsgi.free_space import lacks_space
 from objstore.peers.exchange import BackendRequest, wait_for_completed
@@ -42,21 +43,15 @@ def is_in_doubt(
     requests: Sequence[BackendRequest],
     replies: Iterable[WriteReply],
     rows: RingLocation,
-    *,
-    is_shard: bool = False,
 ) -> bool:
     """Returns whether the row is not known to be on a majority of the container's replicas.
 
     requests: The request of each slot of the write.
     rows: The location of the container or shard that gets the row.
-    is_shard: Whether that is a shard.
     """
     replies = list(replies)
     if not any(LISTED in reply.headers for reply in replies):
         return False  # The usual case: the update targets were assigned so that the row reaches a majority.
-    if is_shard:
-        # The proxy holds no lease on a shard, so it has not learned which of its members the servers' rings list.
-        services.refresh_members(rows)
     return not is_majority(services, rows, targets_with_row(CONTAINER, requests, replies))
 
 
@@ -123,7 +118,12 @@ def _full_drives(services: Services, nodes: Iterable[ReplicaLocation], use_repli
 
 def is_on_majority(services: Services, rows: RingLocation, with_row: Collection[ReplicaLocation]) -> bool:
     """Returns whether these members are all replicas of the database, or a quorum of those that count."""
-    return len(with_row) >= len(rows.members) or services.is_row_quorum(rows, with_row)
+    if len(with_row) >= len(rows.members):
+        return True
+    if rows.path.split("/")[2].startswith(SHARDS_PREFIX):
+        # The proxy holds no lease on a shard, so it has not learned which of its members the servers' rings list.
+        services.refresh_members(rows)
+    return services.is_row_quorum(rows, with_row)
 
 
 def is_majority(services: Services, rows: RingLocation, taken: Collection[UpdateTarget]) -> bool:

@@ -37,6 +37,7 @@ from objstore.proxy.consistency.removal_check import RemovalCheck
 from objstore.proxy.consistency.row_quorum import is_in_doubt, is_on_majority, resend_row
 from objstore.proxy.consistency.write_abort import abort_write
 from objstore.proxy.headers import object_headers, trace_headers
+from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.lock_servers import replica_time
 from objstore.proxy.moves.outcome import is_write_visible
 from objstore.proxy.moves.records import MoveRecords
@@ -46,7 +47,7 @@ from objstore.proxy.policy_types.interface import ObjectWriter
 from objstore.proxy.policy_types.table import reader_of, writer_of
 from objstore.proxy.responses import failure
 from objstore.proxy.services import RingLocation, Services
-from objstore.proxy.shards.swift_routing import ShardRouter, shard_of
+from objstore.proxy.shards.write_rule import WriteRule
 from objstore.proxy.write.batched_write import BatchablePlan
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import (
@@ -77,12 +78,11 @@ from objstore.runtime import green
 from objstore.runtime.concurrency import cohorts
 from objstore.wire.consistency.promise import WriteOrder, plain_headers
 from objstore.wire.consistency.times import ReplicaTimes
-from objstore.wire.container_update import UNSHARDED
 from objstore.wire.fragments import COMMIT
 from objstore.wire.object_change import CLEANS_QUEUE, NEXT_PART_POWER
 from objstore.wire.object_lock import CHECKED
 from objstore.wire.request import POLICY_INDEX, of_policy
-from objstore.wire.update_targets import CONTAINER, QUEUE, QUEUE_CONTAINER, SHARDING_STATE, of_shard
+from objstore.wire.update_targets import CONTAINER, QUEUE, QUEUE_CONTAINER, SHARDING_STATE, of_shard, shard_path
 
 NO_BODY = ("Content-Length", "0")
 _CLEANS = title(CLEANS_QUEUE)
@@ -142,11 +142,11 @@ WriteComparison = ConditionalWrite | SpanningWrite
 class ObjectChanges:
     """Executes object changes. There is one instance per worker."""
 
-    def __init__(self, services: Services, records: MoveRecords | None = None) -> None:
+    def __init__(self, services: Services, records: MoveRecords | None = None, infos: InfoCache | None = None) -> None:
         """Without `records`, the changes ignore moves between policies."""
         self._services = services
         self._records = records if services.settings.is_strong else None
-        self._shards = ShardRouter(services)
+        self._rule = WriteRule(infos or InfoCache(services))
 
     def execute(
         self,
@@ -371,15 +371,17 @@ class ObjectChanges:
         services = self._services
         if not services.settings.is_strong:
             return True
-        # The ranges may have changed during the write, so the shard is taken from the requests that were sent.
-        shard = shard_of(write.replicas.requests) if change.container.is_sharded else None
-        rows, routing = self._row_place(change, shard)
+        method, planned = change.request.method, _planned_database(change, write)
         if write.row_replicas is not None:
-            if is_on_majority(services, rows, write.row_replicas):
-                return True
-        elif not is_in_doubt(services, write.replicas.requests, write.replies, rows, is_shard=shard is not None):
-            return True
-        return self._resend_row(change, stamp, write, etag, rows, routing)
+            found = write.row_replicas.items()
+            reached = [name for name, nodes in found if is_on_majority(services, self.row_place(name), nodes)]
+        else:
+            is_open = is_in_doubt(services, write.replicas.requests, write.replies, self.row_place(planned))
+            reached = [] if is_open else [planned]
+        if planned in reached and not is_done(method, write.status):
+            return True  # Repeating a refused write for another database could apply it.
+        resend = partial(self._resend_row, change, stamp, write, method, etag)
+        return self._rule.fulfil(change.request, change.names, planned, reached, resend)
 
     def is_successor_listed(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite) -> bool:
         """Returns whether every later listing includes the write that has overwritten a refused PUT.
@@ -388,22 +390,26 @@ class ObjectChanges:
         """
         if not self._services.settings.is_strong:
             return True
-        shard = shard_of(write.replicas.requests) if change.container.is_sharded else None
         # Both writes may have one timestamp, and a commit with it could then mix their fragments.
         older = Timestamp(max(0, stamp.ticks - 1))
-        return self._resend_row(change, older, write, _MISMATCHING_ETAG, *self._row_place(change, shard))
+        resend = partial(self._resend_row, change, older, write, change.request.method, _MISMATCHING_ETAG)
+        return self._rule.fulfil(change.request, change.names, _planned_database(change, write), (), resend)
+
+    def roll_back(self, change: ObjectChange, stamp: Timestamp) -> ReplicatedWrite:
+        """Deletes what a PUT with this timestamp has stored, and its row in every database that may list it."""
+        change = change._replace(stamp=Timestamp(stamp.ticks + 1))
+        write = self.writer(change).delete(self.plan(change, [*self.headers(change), NO_BODY], method="DELETE"))
+        if write.stored and self._services.settings.is_strong:
+            planned = _planned_database(change, write)
+            resend = partial(self._resend_row, change, change.stamp, write, "DELETE", "")
+            self._rule.fulfil(change.request, change.names, planned, [planned], resend)
+        return write
 
     def _resend_row(
-        self,
-        change: ObjectChange,
-        stamp: Timestamp,
-        write: ReplicatedWrite,
-        etag: str,
-        rows: RingLocation,
-        routing: Headers,
+        self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite, method: str, etag: str, database: str
     ) -> bool:
-        headers = [*self.headers(change, WriteAttempt(stamp)), *routing, (_CLEANS, "f")]
-        method, replicated, stored = change.request.method, change.is_replicated, write.stored.values()
+        headers = [*self.headers(change, WriteAttempt(stamp)), *_routing(change, database), (_CLEANS, "f")]
+        rows, replicated, stored = self.row_place(database), change.is_replicated, write.stored.values()
         if write.fragment_quorum:
             method, etag = COMMIT, ""
         return resend_row(self._services, change.place, rows, stored, method, headers, etag, use_replication=replicated)
@@ -432,9 +438,9 @@ class ObjectChanges:
         """Returns a plan of one request per replica, each with its update targets. `method` overrides the client's."""
         place, replicated = change.place, change.is_replicated
         account, container, obj = change.names
-        shard = self._shards.shard_for(change.request, *change.names) if change.container.is_sharded else None
-        rows, routing = self._row_place(change, shard)
-        common = [*common, *routing]
+        databases = self.row_places(change)
+        listed, rows = next(iter(databases.items()))
+        common = [*common, *_routing(change, listed)]
         if place.ring.next_part_power is not None:
             common.append((title(NEXT_PART_POWER), str(place.ring.next_part_power)))
         queue = None
@@ -457,16 +463,18 @@ class ObjectChanges:
                 self._add_queue(found, queue, servers, replicated, is_coded)
             return [BackendRequest(method, place.path, headers, body) for headers in found]
 
-        if change.policy_index in self._services.batched_policies and change.container.sharding_state in UNSHARDED:
-            return BatchablePlan(requests, method, common, obj, change.policy_index, rows)
+        if change.policy_index in self._services.batched_policies:
+            return BatchablePlan(requests, method, common, obj, change.policy_index, databases)
         return requests
 
-    def _row_place(self, change: ObjectChange, shard: str | None) -> tuple[RingLocation, Headers]:
-        """Returns the database that gets the row and the headers that name it. `shard` is None for the root."""
-        state = (title(SHARDING_STATE), change.container.sharding_state)
-        if shard is None:
-            return self._services.container_place(*change.names[:2]), [state]
-        return self._services.container_place(*shard.split("/")), [state, of_shard(shard)]
+    def row_places(self, change: ObjectChange) -> dict[str, RingLocation]:
+        """Returns the databases that get the row, by account/container. The listed one comes first."""
+        return {
+            name: self.row_place(name) for name in self._rule.planned(change.request, change.names, change.container)
+        }
+
+    def row_place(self, database: str) -> RingLocation:
+        return self._services.container_place(*database.split("/"))
 
     def _add_queue(self, found: list[Headers], queue: str, servers: Servers, replicated: bool, is_coded: bool) -> None:
         place = self._services.container_place(self._services.expiry_queue.account, queue)
@@ -476,6 +484,23 @@ class ObjectChanges:
         ):
             headers.append((title(QUEUE_CONTAINER), queue))
             headers += target_headers(QUEUE, place.partition, nodes, use_replication=replicated)
+
+
+def _routing(change: ObjectChange, database: str) -> Headers:
+    """Returns the headers that direct the row to the database account/container."""
+    state = (title(SHARDING_STATE), change.container.sharding_state)
+    return [state] if database == "/".join(change.names[:2]) else [state, of_shard(database)]
+
+
+def _planned_database(change: ObjectChange, write: ReplicatedWrite) -> str:
+    """Returns the database that the requests of a write have named. The routes may have changed since."""
+    if write.row_replicas is not None:
+        return next(iter(write.row_replicas))
+    shard = None
+    if write.replicas.requests and (change.container.shard_generation or change.container.is_sharded):
+        headers = dict(write.replicas.requests[0].headers)
+        shard = shard_path(lambda name: headers.get(title(name)))
+    return shard or "/".join(change.names[:2])
 
 
 @lru_cache(maxsize=1024)

@@ -30,7 +30,7 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page
 from objstore.proxy.consistency.conditional_write import TOO_LATE, WriteAttempt, is_conditional, may_be_stored
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
-from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectChanges, WriteComparison
+from objstore.proxy.handlers.object_change import ObjectChange, ObjectChanges, WriteComparison
 from objstore.proxy.moves.write import SpanningWrite
 from objstore.proxy.policy_types.interface import ObjectUpload
 from objstore.proxy.responses import failure, replaced_stub, replaced_upload
@@ -199,9 +199,8 @@ class ObjectPuts:
         upload, limit_bytes = staging.upload, self._services.cluster.limits.max_file_size
         if not upload.is_open:
             return failure(upload.write.status)
-        self._services.open_write_channels(
-            (*change.place.members, *self._services.container_place(*change.names[:2]).members), change.is_replicated
-        )
+        for place in (change.place, *self._changes.row_places(change).values()):
+            self._services.open_write_channels(place.members, change.is_replicated)
         staged = staging.stage() if upload.relay(change.request.body, limit_bytes, length) else None
         if staged is None:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
@@ -338,7 +337,7 @@ class ObjectPuts:
         if not change.place.settings.is_strong:
             return False
         if is_done_by_quorum(write, "PUT"):
-            return is_success(self._roll_back(change, stamp).status)
+            return is_success(self._changes.roll_back(change, stamp).status)
         replies = (*write.prepare_replies, *write.counted_replies)
         refusals = [each for each in replies if each.status == HTTPStatus.CONFLICT and SAME_WRITE not in each.headers]
         return len({each.slot for each in refusals if each.is_primary}) >= write.quorum.quorum
@@ -368,14 +367,8 @@ class ObjectPuts:
         account, container, _ = change.names
         doubt = self._deletions.doubt(change.request, account, container)
         if doubt == HTTPStatus.NOT_FOUND:
-            self._roll_back(change, stamp)
+            self._changes.roll_back(change, stamp)
         return doubt
-
-    def _roll_back(self, change: ObjectChange, stamp: Timestamp) -> ReplicatedWrite:
-        """Deletes what a PUT with this timestamp has stored."""
-        change = change._replace(stamp=Timestamp(stamp.ticks + 1))
-        plan = self._changes.plan(change, [*self._changes.headers(change), NO_BODY], method="DELETE")
-        return self._changes.writer(change).delete(plan)
 
 
 def _has_taken_id(change: ObjectChange, write: ReplicatedWrite) -> bool:

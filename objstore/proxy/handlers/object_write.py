@@ -74,7 +74,7 @@ class ObjectWrites:
         self._services = services
         self._infos = infos
         self._deletions = deletions
-        self._changes = ObjectChanges(services, MoveRecords(infos, ContainerWrites(services, infos)))
+        self._changes = ObjectChanges(services, MoveRecords(infos, ContainerWrites(services, infos)), infos)
         self._snapshots = snapshots
         self._puts = ObjectPuts(services, deletions, self._changes, self._snapshot_refusal)
         self._bodies = ClassBodies(infos, self._changes, self._puts)

@@ -52,7 +52,7 @@ class ObjectConverter:
     def __init__(self, services: Services, infos: InfoCache, deletions: ContainerDeletions) -> None:
         self.services = services
         self.infos = infos
-        self.changes = ObjectChanges(services)
+        self.changes = ObjectChanges(services, infos=infos)
         self.puts = ObjectPuts(services, deletions, self.changes)
 
     def convert(self, environ: Environ, names: Names, source: int, target: int, row: ObjectRow | None) -> ConvertedName:

@@ -13,7 +13,6 @@ from collections.abc import Sequence
 from functools import partial
 from typing import NamedTuple
 
-from objstore.core.http.headers import title
 from objstore.http.status import is_success
 from objstore.http.wsgi.request import Request
 from objstore.peers.exchange import BackendRequest
@@ -22,7 +21,6 @@ from objstore.proxy.services import Services
 from objstore.runtime.concurrency.single_flight import FlightAborted, SingleFlight
 from objstore.wire import shard_range
 from objstore.wire.consistency.lease import LEASE_S
-from objstore.wire.update_targets import shard_path
 
 _CONTAINERS_MAX = 256
 """The most containers whose ranges one worker caches."""
@@ -84,9 +82,3 @@ class ShardRouter:
                 problem = repr(error)
         services.logger.warning("container=%r problem=%r: no shard ranges, so rows go to the root", root, problem)
         return []
-
-
-def shard_of(requests: Sequence[BackendRequest]) -> str | None:
-    """Returns the shard that the requests of one write named, as account/container, or None for the root."""
-    headers = dict(requests[0].headers) if requests else {}
-    return shard_path(lambda name: headers.get(title(name)))

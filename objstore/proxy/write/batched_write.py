@@ -5,9 +5,10 @@ write. If every replica stores its record promptly, that is all. Otherwise Repli
 that are under way, and sends HTTP requests to handoffs and to the replicas that have declined.
 
 An object server sends no row for a record. If any replica has stored one, the proxy sends the row to all replicas of
-the container. It leaves those that do not take it to an object server, which delivers the row or keeps it for the
-updater. The proxy then confirms the row to the object servers, which hold it in case the proxy fails
-(object/updates/held_rows.py). See doc/decisions/0040-write-batches.md.
+the container, or of its shards (proxy/shards/write_rule.py). With strong consistency a quorum suffices, and replication
+brings the row to a replica that has failed. The proxy leaves any other replica that lacks it to an object server, which
+delivers the row or keeps it for the updater. The proxy then confirms the row to the object servers, which hold it in
+case the proxy fails (object/updates/held_rows.py). See doc/decisions/0040-write-batches.md.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from objstore.consistency.write_quorum import is_done
 from objstore.http.client.write_channels import RecordCall, WriteChannel, wait_for_results
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendRequest
+from objstore.proxy.consistency.row_quorum import is_on_majority
 from objstore.proxy.nodes.order import WriteCandidates
 from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.write.replicated_write import ReplicatedWrite
@@ -39,6 +41,11 @@ _NOT_REPEATED = frozenset(
     {"Content-Length", "Transfer-Encoding", "Etag", STAGED_TITLE, *[order.value for order in WriteOrder]}
 )
 
+Channels = list[tuple[ReplicaLocation, WriteChannel]]
+RowChannels = dict[str, Channels]
+RowReplicas = dict[str, list[ReplicaLocation]]
+"""The replicas that have stored a row. Like RowChannels, it has the keys of BatchablePlan.databases."""
+
 
 @dataclass(slots=True)
 class BatchablePlan:
@@ -46,7 +53,7 @@ class BatchablePlan:
 
     headers: The headers that all replicas get, of which X-Timestamp is the first.
     name: The object's name in its container.
-    rows: The location of the container.
+    databases: The locations of the databases that get the row, by account/container. `headers` name the first.
     """
 
     requests: RequestPlan
@@ -54,7 +61,7 @@ class BatchablePlan:
     headers: Headers
     name: str
     policy_index: int
-    rows: RingLocation
+    databases: Mapping[str, RingLocation]
 
     def __call__(self, servers: Servers) -> Sequence[BackendRequest]:
         return self.requests(servers)
@@ -67,13 +74,14 @@ def size_and_crc(body: bytes | StagedBody) -> tuple[int, int]:
 class BatchedWrite:
     """One attempt of a write."""
 
-    __slots__ = ("_services", "_place", "_plan", "_use_replication")
+    __slots__ = ("_services", "_place", "_plan", "_use_replication", "_row_channels")
 
     def __init__(self, services: Services, place: RingLocation, plan: BatchablePlan, use_replication: bool) -> None:
         self._services = services
         self._place = place
         self._plan = plan
         self._use_replication = use_replication
+        self._row_channels: Channels = []
 
     def run(
         self, write: ReplicatedWrite, whom: WriteCandidates, order: WriteOrder, body: bytes | StagedBody | None
@@ -128,12 +136,17 @@ class BatchedWrite:
             return channel.submit(f"{lane}/{body.token[:16]}", fields, is_slow=True)
         return channel.submit(lane, fields, body)
 
-    def row_channels(self) -> list[tuple[ReplicaLocation, WriteChannel]]:
-        """Returns the usable replicas of the container whose servers have an open channel, each with its channel."""
+    def row_channels(self) -> RowChannels:
+        """Returns the usable replicas of each database that have an open channel, or {} if the first one has none."""
         is_limited = self._services.errors.is_limited
-        return self.channels([node for node in self._plan.rows.members if not is_limited(node)])
+        found = {
+            name: self.channels([node for node in rows.members if not is_limited(node)])
+            for name, rows in self._plan.databases.items()
+        }
+        self._row_channels = next(iter(found.values()))
+        return found if self._row_channels else {}
 
-    def channels(self, nodes: Sequence[ReplicaLocation | None]) -> list[tuple[ReplicaLocation, WriteChannel]]:
+    def channels(self, nodes: Sequence[ReplicaLocation | None]) -> Channels:
         """Returns the replicas whose servers have an open channel, each with its channel."""
         channel_to, timeout_s = self._services.caller.pool.write_channel, self._place.settings.conn_timeout
         return [
@@ -147,45 +160,57 @@ class BatchedWrite:
         method = self._plan.method
         return [node for node, call in sent if call.status and is_done(method, call.status)]
 
-    def send_row(self, channels: list[tuple[ReplicaLocation, WriteChannel]], fields: str) -> list[ReplicaLocation]:
-        """Sends the row, and returns the replicas of the container that have stored it in time."""
-        rows = self._plan.rows
-        path = unquote(rows.path, "latin-1")
-        sent = [(node, call) for node, channel in channels if (call := channel.submit(f"/{node.name}{path}", fields))]
-        wait_for_results([call for _, call in sent], rows.settings.lend_timeout)
-        for node, call in sent:
-            if call.status is None:
+    def send_row(self, channels: RowChannels, fields: str) -> RowReplicas:
+        """Sends the row to all databases at once, and returns the replicas that have stored it in time."""
+        sent = []
+        for name, rows in self._plan.databases.items():
+            path = unquote(rows.path, "latin-1")
+            for node, channel in channels[name]:
+                if call := channel.submit(f"/{node.name}{path}", fields):
+                    sent.append((name, node, call))
+        wait_for_results([call for _, _, call in sent], self._services.settings.lend_timeout)
+        found: RowReplicas = {name: [] for name in channels}
+        for name, node, call in sent:
+            if call.status == HTTPStatus.CREATED:
+                found[name].append(node)
+            elif call.status is None:
                 self._services.faults.silent(node)
-        return [node for node, call in sent if call.status == HTTPStatus.CREATED]
+        return found
 
-    def _send_reported_rows(
-        self, channels: list[tuple[ReplicaLocation, WriteChannel]], results: Iterable[Mapping[str, str]]
-    ) -> list[ReplicaLocation]:
+    def _send_reported_rows(self, channels: RowChannels, results: Iterable[Mapping[str, str]]) -> RowReplicas:
         """Works like send_row() for the rows that servers have reported. These differ if a replica is out of date."""
         for row in dict.fromkeys(map(reported_row, results)):
-            with_row = [] if row is None else self.send_row(channels, row)
-            channels = [item for item in channels if item[0] in with_row]
-        return [node for node, _ in channels]
+            found = {} if row is None else self.send_row(channels, row)
+            channels = {
+                name: [item for item in own if item[0] in found.get(name, ())] for name, own in channels.items()
+            }
+        return {name: [node for node, _ in own] for name, own in channels.items()}
 
-    def complete_row(
-        self, with_row: list[ReplicaLocation], stored: list[ReplicaLocation], etag: str, method: str = ""
-    ) -> bool:
-        """Has an object server send the row to the replicas that lack it, and adds those that take it to `with_row`.
+    def complete_row(self, found: RowReplicas, stored: list[ReplicaLocation], etag: str, method: str = "") -> bool:
+        """Has an object server send the row to the first database's replicas that need it, and updates `found`.
 
-        Returns whether the row is safe, because each replica has it or the object server has kept it for its updater.
-        `method` overrides that of the plan.
+        Returns whether the row is safe, because enough replicas have it or the object server has kept it for its
+        updater. `method` overrides that of the plan.
         """
-        plan, members = self._plan, self._plan.rows.members
-        if len(with_row) == len(members):
+        plan, services = self._plan, self._services
+        name, rows = next(iter(plan.databases.items()))
+        with_row = found[name]
+        if len(with_row) == len(rows.members):
+            return True
+        missing = [node for node in rows.members if node not in with_row]
+        if rows.settings.is_strong and all(map(self._has_failed, missing)) and is_on_majority(services, rows, with_row):
             return True
         headers = [item for item in plan.headers if item[0] not in _NOT_REPEATED]
         request = BackendRequest(method or plan.method, self._place.path, headers)
-        missing = [node for node in members if node not in with_row]
         for node in stored:
-            reached = repeat_for_row(
-                self._services, self._place, node, request, etag, plan.rows, missing, self._use_replication
-            )
+            reached = repeat_for_row(services, self._place, node, request, etag, rows, missing, self._use_replication)
             if reached is not None:
                 with_row += reached
                 return True
         return False
+
+    def _has_failed(self, node: ReplicaLocation) -> bool:
+        """Returns whether a replica lacks the row for another reason than that its server needs HTTP."""
+        services, address = self._services, node.replication_address if self._use_replication else node.address
+        was_sent = any(each == node for each, _ in self._row_channels)
+        return was_sent or services.errors.is_limited(node) or services.caller.pool.is_unreachable(address)

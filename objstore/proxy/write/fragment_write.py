@@ -23,7 +23,7 @@ from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.nodes.order import WriteCandidates
 from objstore.proxy.services import RingLocation, Services
-from objstore.proxy.write.batched_write import PROMPT_S, BatchablePlan, BatchedWrite, size_and_crc
+from objstore.proxy.write.batched_write import PROMPT_S, BatchablePlan, BatchedWrite, RowReplicas, size_and_crc
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.staged_upload import StagedObject
 from objstore.proxy.write.update_targets import Headers, RequestPlan, Servers
@@ -156,11 +156,11 @@ class _Records:
         record = commit_fields(self._path, self._timestamp), archives[0] if isinstance(archives[0], StagedBody) else b""
         return self._submit(nodes, lambda _: record)
 
-    def send_row(self) -> list[ReplicaLocation]:
+    def send_row(self) -> RowReplicas:
         fields = row_fields(self._plan.name, self._timestamp, self._plan.policy_index, 0, self._headers)
         return self._batch.send_row(self.row_channels, fields)
 
-    def confirm(self, with_row: list[ReplicaLocation], committed: list[ReplicaLocation], sent: _Sent) -> None:
+    def confirm(self, with_row: RowReplicas, committed: list[ReplicaLocation], sent: _Sent) -> None:
         """Has the row delivered to the replicas that lack it, and then releases the servers that hold it."""
         if self._batch.complete_row(with_row, committed, "", COMMIT):
             for _, call in sent:

@@ -120,8 +120,8 @@ class ReplicatedWrite:
         """The 100 Continue responses."""
         self.stored: dict[int, ReplicaLocation] = {}
         """The replicas that have applied the write, by slot."""
-        self.row_replicas: list[ReplicaLocation] | None = None
-        """The container's replicas that have the row, if the proxy has sent it (batched_write.py)."""
+        self.row_replicas: dict[str, list[ReplicaLocation]] | None = None
+        """The replicas of each database that have the row, if the proxy has sent it (batched_write.py)."""
         self._ready: dict[int, BackendExchange] = {}
         self._in_sync = InSyncReplicas(seats)
         self._counted_slots: dict[int, int] = {}

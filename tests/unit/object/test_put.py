@@ -334,12 +334,12 @@ class TestRows:
         assert node.delivery.rows == []
         assert len(deferred(node)) == 1
 
-    def test_a_shard_gets_the_row_of_its_root_alone(self, tmp_path):
+    def test_a_shard_gets_the_row_of_its_root(self, tmp_path):
         node = ObjectNode(tmp_path, accepts_rows=False)
         headers = {name.replace("-", "_"): value for name, value in CONTAINER.items()}
         node.put(PATH, b"x", x_backend_quoted_container_path=".shards_AUTH_a/c%20x-1", **headers)
         target, row, alone = node.delivery.rows[0]
-        assert (target.path, row.container, alone) == ("/sdc/9/.shards_AUTH_a/c x-1", "c", True)
+        assert (target.path, row.container, alone) == ("/sdc/9/.shards_AUTH_a/c x-1", "c", False)
         ((_, update),) = deferred(node)
         assert (update.container, update.container_path) == ("c", ".shards_AUTH_a/c x-1")
 

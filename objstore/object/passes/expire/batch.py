@@ -2,11 +2,11 @@
 
 Deleting one object through the proxy (object/passes/expire/daemon.py) costs the daemon more than it costs the servers,
 and a separate row for each object costs even more. The daemon therefore bypasses the proxy if the container is not
-sharded or guarded (authz/removal.py) and all primaries of an object respond consistently:
+guarded (authz/removal.py) or sharded by Swift, and all primaries of an object respond consistently:
 
 1. It checks the object on every primary, as the proxy would for X-Newest (object/passes/expire/plan.py).
 2. Every primary deletes the object, if its X-Delete-At still matches the entry or the entry is unconditional.
-3. The rows go to the container's primaries in one UPDATE, which a quorum must accept.
+3. The rows go to the primaries of the container, or of each of its shards, in one UPDATE, which a quorum must accept.
 4. Only then may the caller remove the entries.
 
 Requests about many objects are combined into one if the server supports that (peers/batch_client.py), because the HTTP
@@ -41,6 +41,7 @@ from objstore.wire.expiry_queue import ExpiryTask
 from objstore.wire.object_change import expiration
 from objstore.wire.object_read import OPEN_EXPIRED
 from objstore.wire.request import of_policy
+from objstore.wire.shard_routes import ShardRoutes
 from objstore.wire.write_batches import DECLINED
 
 TASKS_AT_ONCE = 40
@@ -49,6 +50,9 @@ GROUPS_AT_ONCE = 2
 """The number of groups that one process handles concurrently."""
 CONTAINERS_AT_ONCE = 16
 """The number of containers whose rows one call removes concurrently."""
+
+Routes = Mapping[tuple[str, str], ShardRoutes]
+"""Routes by account and container."""
 
 
 class RowRemover(Protocol):
@@ -95,10 +99,13 @@ class BatchExpirer:
         self._reclaim_age_s = reclaim_age_s
         self._slots = green.Semaphore(GROUPS_AT_ONCE)
 
-    def expire(self, tasks: Mapping[ExpiryTask, int], now_s: float) -> dict[ExpiryTask, ExpiryResult]:
+    def expire(
+        self, tasks: Mapping[ExpiryTask, int], now_s: float, routes: Routes | None = None
+    ) -> dict[ExpiryTask, ExpiryResult]:
         """Runs the tasks and returns their results. Tasks without a result must go through the proxy.
 
-        tasks: The tasks, each with its object's policy index. Their containers must not be sharded or guarded.
+        tasks: The tasks, each with its object's policy index. Their containers must not be guarded.
+        routes: The routes of those containers that are sharded.
         """
         located = [
             _Located.of(task, policy_index, ring, self._secrets)
@@ -109,26 +116,28 @@ class BatchExpirer:
         for start in range(0, len(located), TASKS_AT_ONCE):
             with self._slots:
                 results |= self._group(located[start : start + TASKS_AT_ONCE], now_s)
-        unreported = self._unreported([each for each, outcome in results.items() if outcome.has_row])
+        unreported = self._unreported([each for each, outcome in results.items() if outcome.has_row], routes or {})
         return {
             each.task: ExpiryResult.FAILED if each in unreported else outcome.verdict
             for each, outcome in results.items()
         }
 
-    def _unreported(self, gone: Sequence[_Located]) -> set[_Located]:
+    def _unreported(self, gone: Sequence[_Located], routes: Routes) -> set[_Located]:
         """Removes the objects' rows, and returns the objects whose containers did not accept that."""
-        by_container: dict[tuple[str, str, int], list[_Located]] = {}
+        groups: dict[tuple[str, int], list[_Located]] = {}
         for each in gone:
-            by_container.setdefault((each.task.account, each.task.container, each.policy_index), []).append(each)
-        groups = list(by_container.values())
-        are_removed = bounded_map(CONTAINERS_AT_ONCE, self._remove_rows, groups)
-        return {each for some, is_removed in zip(groups, are_removed, strict=True) if not is_removed for each in some}
+            own = routes.get((each.task.account, each.task.container))
+            for database in own.databases_for(each.task.obj) if own else [f"{each.task.account}/{each.task.container}"]:
+                groups.setdefault((database, each.policy_index), []).append(each)
+        are_removed = bounded_map(CONTAINERS_AT_ONCE, lambda key: self._remove_rows(*key, groups[key]), list(groups))
+        outcomes = zip(groups.values(), are_removed, strict=True)
+        return {each for some, is_removed in outcomes if not is_removed for each in some}
 
-    def _remove_rows(self, gone: Sequence[_Located]) -> bool:
-        """Removes the rows of one container."""
-        first, rows = gone[0], [Removal(each.task.obj, each.task.at) for each in gone]
-        names = first.task.account, first.task.container
-        return self._rows.remove(*names, rows, policy_index=first.policy_index, by_quorum=True)
+    def _remove_rows(self, database: str, policy_index: int, gone: Sequence[_Located]) -> bool:
+        """Removes rows from the database account/container."""
+        account, _, container = database.partition("/")
+        rows = [Removal(each.task.obj, each.task.at) for each in gone]
+        return self._rows.remove(account, container, rows, policy_index=policy_index, by_quorum=True)
 
     def _group(self, group: Sequence[_Located], now_s: float) -> dict[_Located, BatchExpiryResult]:
         """Checks a group of objects, deletes those that are due on all primaries, and returns the results."""

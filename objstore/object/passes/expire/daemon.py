@@ -32,7 +32,7 @@ from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
-from objstore.object.passes.expire.batch import BatchExpirer
+from objstore.object.passes.expire.batch import BatchExpirer, Routes
 from objstore.object.passes.expire.events import ExpiryEvents
 from objstore.object.passes.expire.part_holds import HeldUploads
 from objstore.object.passes.expire.plan import (
@@ -58,6 +58,7 @@ from objstore.wire.container_info import decode
 from objstore.wire.expiry_queue import ExpiryTask, task_of
 from objstore.wire.object_change import expiration
 from objstore.wire.object_read import OPEN_EXPIRED
+from objstore.wire.shard_routes import ShardRoutes
 
 SLICES = 100
 """The number of jobs in a pass, which equals the number of queue containers per day."""
@@ -70,12 +71,15 @@ class QueueRemover(Protocol):
     """The part of peers.queue_rows.QueueRows that the expirer uses."""
 
     def remove(self, account: str, container: str, rows: list[Removal], *, one_by_one: bool = False) -> bool: ...
+    def routes(self, account: str, container: str) -> ShardRoutes: ...
 
 
 class BatchExpiry(Protocol):
     """The part of BatchExpirer that the expirer uses."""
 
-    def expire(self, tasks: Mapping[ExpiryTask, int], now_s: float) -> dict[ExpiryTask, ExpiryResult]: ...
+    def expire(
+        self, tasks: Mapping[ExpiryTask, int], now_s: float, routes: Routes
+    ) -> dict[ExpiryTask, ExpiryResult]: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,6 +130,7 @@ class ObjectExpirer:
         self._together = together
         self._containers: list[str] | None = None
         self._policies: dict[tuple[str, str], int | None] = {}
+        self._routes: dict[tuple[str, str], ShardRoutes] = {}
         self._listing = green.Semaphore(1)
         self._held = HeldUploads(
             client, lambda rows: queue.remove(part_holds.ACCOUNT, part_holds.CONTAINER, rows), clock
@@ -133,7 +138,7 @@ class ObjectExpirer:
 
     def jobs(self, scope: PassScope) -> Iterator[ExpireJob]:
         self._containers = None
-        self._policies = {}
+        self._policies, self._routes = {}, {}
         self._held.forget_listing()
         if self._settings.dequeue_from_legacy:
             for number in range(SLICES):
@@ -273,10 +278,10 @@ class ObjectExpirer:
         policies = {names: self._policy_of(names) for names in {(task.account, task.container) for task in tasks}}
         located = {task: policy for task in tasks if (policy := policies[task.account, task.container]) is not None}
         self._pause(len(located))
-        return self._together.expire(located, self._now_s())
+        return self._together.expire(located, self._now_s(), self._routes)
 
     def _policy_of(self, names: tuple[str, str]) -> int | None:
-        """Returns the container's policy, or None if it is unknown or the container may be sharded or guarded.
+        """Returns the container's policy, or None if it is unknown or the container is guarded or sharded by Swift.
 
         The objects of a guarded container must go through the proxy, which runs the removal check (authz/removal.py),
         and so must those of a bucket with snapshots.
@@ -294,6 +299,8 @@ class ObjectExpirer:
             is_special = (
                 is_guarded(*names, info) or NOTIFICATIONS in info.sysmeta or info.is_moving or info.has_snapshots
             )
+            if info.shard_generation and info.exists and not is_special:
+                policy, self._routes[names] = info.policy_index, self._queue.routes(*names)
             is_batched = policy is not None and not is_special
             self._policies[names] = policy if is_batched else None
         return self._policies[names]

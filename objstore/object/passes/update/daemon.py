@@ -25,6 +25,7 @@ from objstore.daemon.interleave import interleaved
 from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.daemon.recon import QUARANTINED_ITEMS
+from objstore.http.status import HTTPStatus
 from objstore.object.passes.local_rings import LocalServer, ObjectRings
 from objstore.object.passes.update.batch import UpdateBatch
 from objstore.object.passes.update.oldest import OldestPending
@@ -353,7 +354,8 @@ class ObjectUpdater:
                 accepted.append(node_id)
             elif response is not None and response.redirect is not None:
                 redirects[node_id] = response.redirect
-        return decide(row.update, ids, accepted, redirects)
+        is_missing = any(each is not None and each.status == HTTPStatus.NOT_FOUND for each in responses)
+        return decide(row.update, ids, accepted, redirects, is_missing=is_missing)
 
     def _partition(self, ring: Ring, path: str) -> int:
         return ring.partition(self.secrets.digest(*path.split("/")))

@@ -38,9 +38,9 @@ def groups(waiting: Iterable[AsyncPending]) -> list[tuple[str, tuple[AsyncPendin
 def row_for_many(update: DeferredUpdate, policy_index: int) -> ContainerUpdate | None:
     """Returns the row for an UPDATE request, or None if it needs its own request.
 
-    That applies to shards and to containers that are being sharded, because UPDATE does not support redirects.
+    That applies to a sharded container whose shard was unknown, because UPDATE does not support redirects.
     """
-    if update.container_path is not None or (update.db_state or "") not in UNSHARDED:
+    if update.container_path is None and (update.db_state or "") not in UNSHARDED:
         return None
     try:
         index = int(update.headers.get(POLICY_INDEX, policy_index))
@@ -65,13 +65,19 @@ _DONE = UpdateDecision(None)
 
 
 def decide(
-    update: DeferredUpdate, nodes: Collection[int], accepted: Collection[int], redirects: Mapping[int, Redirect]
+    update: DeferredUpdate,
+    nodes: Collection[int],
+    accepted: Collection[int],
+    redirects: Mapping[int, Redirect],
+    *,
+    is_missing: bool = False,
 ) -> UpdateDecision:
     """Decides what happens to a pending update after it has been sent.
 
     nodes: The ring IDs of the container's primaries.
     accepted: The IDs of those that have just accepted the row.
     redirects: The redirects, by ID.
+    is_missing: Whether a replica lacks the database. A shard may have been retired, so its root gets the row instead.
 
     A row is done only when all primaries have it, no matter how often it is refused. A redirect to a target that the
     row has already visited is a loop, and restarts the row at the root container. A redirect into an unrelated account
@@ -89,6 +95,10 @@ def decide(
         history = (*update.redirect_history, newest.container_path)
         return UpdateDecision(
             replace(update, container_path=newest.container_path, successes=(), redirect_history=history), True
+        )
+    if is_missing and update.container_path is not None:
+        return UpdateDecision(
+            replace(update, container_path=None, db_state=None, successes=(), redirect_history=()), True
         )
     successes = {*update.successes, *accepted}
     if nodes and successes.issuperset(nodes):

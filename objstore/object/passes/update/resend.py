@@ -10,6 +10,7 @@ The partitions take turns, evenly spread over the interval. A file in the recon 
 from __future__ import annotations
 
 import logging
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -25,14 +26,15 @@ from objstore.object.passes.update.unreported import UnreportedRows
 from objstore.object.updates.delivery import MAX_ROWS
 from objstore.peers.container_rows import ContainerRows
 from objstore.peers.node_client import NodeClient, Reply
-from objstore.ring.model import Ring
+from objstore.peers.shard_routes import read_routes
+from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.reclaim import RECLAIM_AGE_S
 from objstore.wire import container_info
 from objstore.wire.container_change import is_confirmed
-from objstore.wire.container_update import UNSHARDED, ContainerUpdate, update_request
+from objstore.wire.container_update import ContainerUpdate, update_request
 
 TURNS = 24
 """The number of turns in one interval. Each has several partitions, so that the rows of a container share requests."""
@@ -99,9 +101,9 @@ class RowResender:
                     groups.setdefault((f"{row.account}/{row.container}", row.policy_index), []).append(row)
                     held += 1
             if held >= _HELD_ROWS_MAX:
-                self._flush(groups, drive, threads, counts)
+                self._flush(groups, counts)
                 held = 0
-        self._flush(groups, drive, threads, counts)
+        self._flush(groups, counts)
         if not counts[FAILURES]:
             threads.run(job.device, self._record, job.device, job.end_s)
         return counts
@@ -115,34 +117,48 @@ class RowResender:
             found += [(index, each) for each in led if is_due(each, count, job.start_s, job.end_s, self.interval_s)]
         return found
 
-    def _flush(self, groups: _Groups, drive: UnreportedRows, threads: DeviceThreads, counts: dict[str, int]) -> None:
+    def _flush(self, groups: _Groups, counts: dict[str, int]) -> None:
         for (path, policy_index), rows in groups.items():
-            ring = self.container_ring()
-            partition = ring.partition(self.secrets.digest(*path.split("/")))
-            nodes = ring.primaries(partition)
+            partition, nodes = self._place(path)
             responses = self.calls.request_all(nodes, "HEAD", quoted(f"/{partition}/{path}"), [])
             replies = [each for each in responses if isinstance(each, Reply)]
             replies = [each for each in replies if each.is_success or each.status == HTTPStatus.NOT_FOUND]
             is_sent = len(replies) >= majority(len(nodes))
             if is_sent and not _takes_rows(replies, policy_index):
                 continue
-            if is_sent and any(container_info.sharding_state(each.headers) not in UNSHARDED for each in replies):
-                threads.run(drive.device, drive.defer_to_shards, policy_index, rows)
-            elif is_sent:
-                is_sent = self._send(replies, partition, path, rows) >= majority(len(nodes))
+            if is_sent:
+                is_sent = all([self._send(*each) for each in self._by_database(replies, partition, path, rows).items()])
             if not is_sent:
                 _log.warning("container=%r: too few replicas respond, so its rows are resent later", path)
             counts["resent" if is_sent else FAILURES] += len(rows) if is_sent else 1
         groups.clear()
 
-    def _send(self, replies: Sequence[Reply], partition: int, path: str, rows: Sequence[ContainerUpdate]) -> int:
-        """Returns the number of replicas that have accepted all rows."""
-        nodes = [each.node for each in replies]
+    def _by_database(
+        self, replies: Sequence[Reply], partition: int, root: str, rows: list[ContainerUpdate]
+    ) -> dict[str, list[ContainerUpdate]]:
+        """Groups rows by their listed database. A container that Swift has sharded forwards its rows itself."""
+        managing = [each.node for each in replies if container_info.SHARD_GENERATION in each.headers]
+        if not managing:
+            return {root: rows}
+        routes, found = read_routes(self.calls, managing, partition, root), defaultdict(list)
+        for row in rows:
+            found[routes.listed_for(row.obj)].append(row)
+        return found
+
+    def _send(self, path: str, rows: Sequence[ContainerUpdate]) -> bool:
+        """Returns whether a majority of the database's replicas has accepted all rows."""
+        partition, nodes = self._place(path)
+        needed = majority(len(nodes))
         for start in range(0, len(rows), MAX_ROWS):
             request = update_request(rows[start : start + MAX_ROWS])
             responses = [(node, self.peers.send_many(node, partition, path, *request)) for node in nodes]
             nodes = [node for node, response in responses if response is not None and response.is_success]
-        return len(nodes)
+        return len(nodes) >= needed
+
+    def _place(self, path: str) -> tuple[int, Sequence[ReplicaLocation]]:
+        ring = self.container_ring()
+        partition = ring.partition(self.secrets.digest(*path.split("/")))
+        return partition, ring.primaries(partition)
 
     def _file(self, device: str) -> Path:
         return self.recon_directory / f"rows-{device}"

@@ -11,7 +11,7 @@ container already has changes nothing there. The marker is removed after all row
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import dataclass
 from itertools import islice
@@ -67,11 +67,6 @@ class UnreportedRows:
         partition = self.engines[policy_index].partition(self.device, policy_index, name)
         return [row for each in partition.changed_since(since_ns) for row in self._read(policy_index, partition, each)]
 
-    def defer_to_shards(self, policy_index: int, rows: Iterable[ContainerUpdate]) -> None:
-        """Stores the rows of a sharded container, which are sent one by one to follow its redirects."""
-        for row in rows:
-            self._defer(policy_index, row, db_state="sharded")
-
     def _since(self, since_ns: int) -> Iterator[tuple[int, StoredPartition, str]]:
         """Yields the policy index, partition and hash of each object that has changed since the given time."""
         for policy_index, engine in self.engines.items():
@@ -104,13 +99,13 @@ class UnreportedRows:
             rows.append(self.queue.expiry(int(expires), (account, container, obj), found.size, at, written_at))
         return rows
 
-    def _defer(self, policy_index: int, row: ContainerUpdate, db_state: str | None = None) -> bool:
+    def _defer(self, policy_index: int, row: ContainerUpdate) -> bool:
         """Stores a row, unless it is already pending. The existing file may hold more: the replicas that have it, and
         values from the request."""
         digest = self.secrets.hash_path(row.account, row.container, row.obj)
         if os.path.exists(pending.path_of(self.layout, policy_index, digest, row.changed_at)):
             return False
-        update = DeferredUpdate(row.op, row.account, row.container, row.obj, row.headers(), db_state=db_state)
+        update = DeferredUpdate(row.op, row.account, row.container, row.obj, row.headers())
         pending.save_update(self.fs, self.layout, policy_index, digest, row.changed_at, update)
         return True
 

@@ -89,7 +89,7 @@ def test_rows_that_wait_go_together(clock):
     ]  # fmt: skip
 
 
-def test_rows_of_sharded_containers_always_go_alone(clock):
+def test_a_caller_can_keep_rows_out_of_batches(clock):
     peer = ScriptedPeer()
     assert deliver_all(delivery_to(peer, clock, 1.0), [row(1), row(2), row(3)], peer, alone=True) == [True] * 3
     assert [call[0] for call in peer.calls] == ["PUT"] * 3

@@ -96,11 +96,11 @@ def test_the_row_of_an_outdated_replica_does_not_replace_the_current_one(nodes, 
     assert http_changes(nodes) == []
 
 
-def test_a_post_succeeds_without_one_drive_and_its_row_is_kept_for_it(nodes):
+def test_a_post_succeeds_without_one_drive_and_leaves_its_row_to_replication(nodes):
     proxy, etag = stored(nodes)
     nodes.unplug(0)
     assert (proxy.post(PATH, CHANGE).status, listed(proxy)) == (202, [(1, etag, "new/type")])
-    assert len(async_pendings(nodes)) == 1
+    assert async_pendings(nodes) == []
 
 
 def test_object_servers_keep_the_row_of_a_proxy_that_fails(nodes, monkeypatch):

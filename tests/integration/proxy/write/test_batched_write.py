@@ -182,11 +182,17 @@ def test_servers_without_the_protocol_get_http_requests(nodes, old_kind, new_kin
     assert http_writes(nodes).count(("object", "PUT")) == 3
 
 
-def test_a_write_succeeds_without_one_drive_and_its_row_is_kept_for_it(nodes):
+@pytest.mark.parametrize("fault", ["drive", "server"])
+def test_a_write_does_not_wait_for_a_replica_of_the_container_that_has_failed(nodes, fault):
     proxy = connected_proxy(nodes)
-    nodes.unplug(0)
+    if fault == "drive":
+        nodes.unplug(0)
+    else:
+        nodes.cut(0, "container")
+        pool, address = proxy.app._services.caller.pool, ("127.0.0.1", nodes.port(0, "container"))
+        eventually(lambda: not pool.write_channel(address, 1) and pool.is_unreachable(address), "the attempt fails")
     assert (proxy.put(PATH, body=b"a").status, listed(proxy)) == (201, [("o", 1)])
-    assert len(async_pendings(nodes)) == 1
+    assert async_pendings(nodes) == []
 
 
 def test_object_servers_keep_the_row_of_a_proxy_that_fails(nodes, monkeypatch):

@@ -51,6 +51,12 @@ def test_what_becomes_of_a_row(update, accepted, redirects, expected):
     assert decide(update, [1, 2, 3], accepted, redirects) == expected
 
 
+def test_the_root_gets_the_row_of_a_shard_that_is_gone():
+    routed = changed(container_path=SHARD.container_path, db_state="sharded", successes=(1,))
+    assert decide(routed, [1, 2, 3], [2], {}, is_missing=True) == UpdateDecision(UPDATE, True)
+    assert decide(UPDATE, [1, 2, 3], [], {}, is_missing=True) == UpdateDecision(UPDATE)
+
+
 def test_a_container_on_no_node_is_no_reason_to_forget_its_rows():
     assert decide(UPDATE, [], [], {}).update == UPDATE
 
@@ -78,7 +84,7 @@ def test_a_group_has_its_bound():
         (changed(op="DELETE", headers={"x-timestamp": "5.0"}), True),
         (changed(db_state="unsharded"), True),
         (changed(db_state="sharding"), False),
-        (changed(container_path="x/y"), False),
+        (changed(db_state="sharded", container_path="x/y"), True),
         (changed(headers={}), False),
         (changed(headers={**HEADERS, "x-size": "many"}), False),
         (changed(headers={**HEADERS, "x-meta-timestamp": "soon"}), False),
