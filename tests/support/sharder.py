@@ -23,7 +23,6 @@ from objstore.peers.shards import ShardPeers
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
-from objstore.storage.reclaim import no_horizon
 from objstore.wire.consistency.lease import LEASE_S
 from objstore.wire.request import OF_A_DAEMON
 from tests.support.storage_nodes import eventually
@@ -56,7 +55,7 @@ class ShardWorld:
         self.peers = _ForgetfulPeers(self.calls, lambda: self.ring, app.infos.services.cluster.secrets)
         vars(self.peers)["proxies"] = proxies or ()
         self.registers = InternalClient(app, "sharder under test").services()[SHARD_MAPS]
-        self.steps = ShardSteps(self.peers, self.registers, SystemClock(), LEASE_S if proxies is None else 0.0)
+        self._lease_s = LEASE_S if proxies is None else 0.0
         self.restart(**settings)
 
     def close(self):
@@ -67,13 +66,14 @@ class ShardWorld:
         pairs = {name: str(value) for name, value in {"shard_size": self.shard_size, **settings}.items()}
         parsed, problems = ContainerSharderSettings.from_pairs(pairs)
         assert not problems
+        self.steps = ShardSteps(self.peers, self.registers, SystemClock(), lambda: parsed.reclaim_age, self._lease_s)
         self.daemons = [self._daemon(number, parsed) for number in range(self.nodes.node_count)]
 
     def _daemon(self, number, settings):
         devices, port = Devices(self.nodes.device_root(number), False), self.nodes.port(number, "container")
         clock, addresses = SystemClock(), frozenset({"127.0.0.1"})
         discovery = RootDiscovery(devices, lambda: self.ring, addresses, port, settings.shard_size, clock)
-        return ContainerSharder(settings, discovery, self.steps, no_horizon, clock)
+        return ContainerSharder(settings, discovery, self.steps, clock)
 
     def map(self, root):
         return self.steps.load(root).map

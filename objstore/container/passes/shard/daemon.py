@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import logging
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
@@ -66,12 +66,11 @@ class _Work:
 
 @dataclass(slots=True)
 class ContainerSharder:
-    """The Pass of objstore-container-sharder. `horizon` returns the reclaim horizon."""
+    """The Pass of objstore-container-sharder."""
 
     settings: ContainerSharderSettings
     discovery: RootDiscovery
     steps: ShardSteps
-    horizon: Callable[[], float]
     clock: Clock
     name: str = "container-sharder"
     _work: dict[str, _Work] = field(default_factory=dict, init=False)
@@ -126,14 +125,10 @@ class ContainerSharder:
     def _has_work(self, shard_map: ShardMap, deleted_at: Timestamp | None) -> bool:
         if not shard_map.is_settled:
             return True
-        return bool(self._candidates(shard_map)) if deleted_at is None else self._is_reclaimable(deleted_at)
+        return bool(self._candidates(shard_map)) if deleted_at is None else self.steps.is_reclaimable(deleted_at)
 
     def _candidates(self, shard_map: ShardMap) -> list[tuple[ShardRange, ...]]:
         return planning.candidates(shard_map, self.settings.shard_size, self._tombstones)
-
-    def _is_reclaimable(self, deleted_at: Timestamp) -> bool:
-        now = self.clock.now()
-        return now.seconds - deleted_at.seconds > retention_s(self.settings.reclaim_age, now, self.horizon())
 
     def _is_responsible(self, job: ShardJob, work: _Work) -> bool:
         if not job.position or work.has_taken_over:
@@ -188,7 +183,7 @@ class ContainerSharder:
 
     def _plan(self, state: RootState, errors: list[DomainError]) -> RootState:
         if state.deleted_at is not None:
-            is_ready = state.map.shards and state.map.is_settled and self._is_reclaimable(state.deleted_at)
+            is_ready = state.map.shards and state.map.is_settled and self.steps.is_reclaimable(state.deleted_at)
             return self.steps.close(state) if is_ready else state
         for sources in self._candidates(state.map):
             if max(len(state.map.changes), len(errors)) < planning.CHANGES_MAX:
@@ -231,10 +226,11 @@ def factory(context: DaemonContext[ContainerSharderSettings]) -> ContainerSharde
     ring = ReloadingRing(context.cluster.swift_dir / "container.ring.gz")
     calls = NodeClient(context.name, _PEER_TIMEOUTS, headers=OF_A_DAEMON, unresponsive=RecentTimeouts(clock.monotonic))
     registers = InternalClient(context.pipeline(""), "objstore container-sharder").services()[SHARD_MAPS]
+    peers = ShardPeers(calls, lambda: ring.current, context.cluster.secrets)
+    horizon = ReclaimHorizon(settings.recon_directory, "container", clock)
     return ContainerSharder(
         settings,
         RootDiscovery(context.devices, lambda: ring.current, local_addresses(ip), port, settings.shard_size, clock),
-        ShardSteps(ShardPeers(calls, lambda: ring.current, context.cluster.secrets), registers, clock),
-        ReclaimHorizon(settings.recon_directory, "container", clock),
+        ShardSteps(peers, registers, clock, lambda: retention_s(settings.reclaim_age, clock.now(), horizon())),
         clock,
     )

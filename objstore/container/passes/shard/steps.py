@@ -8,13 +8,14 @@ MapChanged.
 from __future__ import annotations
 
 import logging
-from collections.abc import Sequence
+import math
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from objstore.container.passes.shard.shard_map import ShardChange, ShardMap, ShardStep, StepKind
 from objstore.core.errors import DomainError
-from objstore.core.timestamp import ZERO, Timestamp
+from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.shard_maps import ShardMapService
 from objstore.peers.shards import RangeTable, ShardPeers
 from objstore.runtime import green
@@ -50,11 +51,15 @@ class RootState(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ShardSteps:
-    """Every method raises DomainError, and can then be repeated after load()."""
+    """Every method raises DomainError, and can then be repeated after load().
+
+    retention_s: Returns the age at which deletions are reclaimed.
+    """
 
     peers: ShardPeers
     registers: ShardMapService
     clock: Clock
+    retention_s: Callable[[], float] = lambda: math.inf
     lease_s: float = LEASE_S
 
     def load(self, root: str) -> RootState | None:
@@ -110,12 +115,11 @@ class ShardSteps:
             case StepKind.DISSOLVE:
                 # A quorum has closed the root, so a creation that this read misses can no longer succeed.
                 table, now = self.peers.table(shard_map.root), self.clock.now()
-                is_gone = table is None or ZERO < (_deleted_at(table) or ZERO) < Timestamp.parse(
-                    shard_map.own.timestamp
-                )
-                return self._store(
-                    state, shard_map.dissolved(now) if is_gone else shard_map.closed(now, is_closed=False)
-                )
+                is_gone = table is None or self.is_reclaimable(_deleted_at(table))
+                return self._store(state, shard_map.dissolved(now) if is_gone else shard_map.closed(now, is_closed=False))
+
+    def is_reclaimable(self, deleted_at: Timestamp | None) -> bool:
+        return deleted_at is not None and self.clock.now().seconds - deleted_at.seconds > self.retention_s()
 
     def _publish(self, state: RootState) -> RootState:
         shard_map = state.map
