@@ -16,6 +16,7 @@
     python -m tests.sim --mix growth --seeds 1..40     reads stay consistent while the replica count rises (growing.py)
     python -m tests.sim --mix buckets --seeds 1..10    clients notice nothing while buckets change policy (buckets.py)
     python -m tests.sim --mix classes --seeds 1..10    the same while objects change their storage class (classes.py)
+    python -m tests.sim --mix shards --seeds 1..10     the same while listings are split and merged (shards.py)
     python -m tests.sim --mix locks --faults 3         no locked version is lost, although clocks are ahead (locks.py)
     python -m tests.sim --mix events --seeds 1..40     every acknowledged change reaches its target (events.py)
     python -m tests.sim --engine memory --seeds 1..40  any mix, with the objects in the memory engine (stores.py)
@@ -58,6 +59,6 @@ passed, and counts the violations by kind (tally.py):
 
 mutations.py introduces deliberate bugs into objstore, which the checks must detect.
 
-The simulator does not model computation time, memory use, sharding, SQLite's own syncs (a commit that has returned is
-durable), or what happens inside a single native call.
+The simulator does not model computation time, memory use, SQLite's own syncs (a commit that has returned is durable),
+or what happens inside a single native call.
 """

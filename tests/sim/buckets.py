@@ -46,8 +46,8 @@ _BUSY, _QUIET = [f"{STAYS}/o{number}" for number in range(3)], [f"{STAYS}/q{numb
 OBJECTS = [*_BUSY, *_QUIET, f"{CHURNED}/o"]
 _STEPS = 14
 _PAUSES_S = (0.0, 0.0, 0.3, 2.0, 5.0, 9.0)
-_STREAMED = 70_000
-_SIZES = (40, 6000, _STREAMED)
+STREAMED = 70_000
+_SIZES = (40, 6000, STREAMED)
 _UPLOADS_S = (0.0, 3.0, 12.0, 24.0, 30.0)
 _FAULTS_BEGIN_S = 45.0
 _ROUNDS_AT_MOST = 8
@@ -122,8 +122,8 @@ class BucketMoves:
 
     def _with_slow_uploads(self, app: Any) -> Any:
         def slow(environ: dict[str, Any], start_response: Any) -> Any:
-            if environ.get("CONTENT_LENGTH") == str(_STREAMED):
-                environ["wsgi.input"] = _SlowBody(environ["wsgi.input"], self._chance.choice(_UPLOADS_S))
+            if environ.get("CONTENT_LENGTH") == str(STREAMED):
+                environ["wsgi.input"] = SlowBody(environ["wsgi.input"], self._chance.choice(_UPLOADS_S))
             return app(environ, start_response)
 
         return slow
@@ -202,7 +202,7 @@ class BucketMoves:
             yield f"the account has {booked}, and its containers have {totals}"
 
 
-class _SlowBody:
+class SlowBody:
     """A request body that stalls before its end, for at most 15 s at a time."""
 
     def __init__(self, body: Any, stall_s: float) -> None:

@@ -51,7 +51,16 @@ from objstore.storage.packed.recovery import Recovery
 from objstore.storage.promises import WriteAdmission
 from objstore.storage.reclaim import CleaningRules
 from objstore.wire.consistency.times import DatabaseDigest
-from tests.sim import buckets, classes, fragment_mutations, lifecycle, site_mutations, snapshots, version_mutations
+from tests.sim import (
+    buckets,
+    classes,
+    fragment_mutations,
+    lifecycle,
+    shards,
+    site_mutations,
+    snapshots,
+    version_mutations,
+)
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST
 
@@ -312,6 +321,7 @@ MUTATIONS: dict[str, Callable[[], None]] = {
     **fragment_mutations.MUTATIONS,
     **buckets.MUTATIONS,
     **classes.MUTATIONS,
+    **shards.MUTATIONS,
     **version_mutations.MUTATIONS,
     **snapshots.MUTATIONS,
     "one answer": _one_answer,

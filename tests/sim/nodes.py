@@ -59,9 +59,9 @@ DAEMONS = (
 REPLICATORS = ("account-replicator", "container-replicator", "object-replicator")
 _TRANSPORT = ("rsync", "rsyncd")
 """The additional processes that rsync.py uses."""
-RECONCILER, MOVER = "container-reconciler", "container-mover"
+RECONCILER, MOVER, SHARDER = "container-reconciler", "container-mover", "container-sharder"
 RECONSTRUCTOR = "object-reconstructor"
-_PASSES = {name: installed().load(DAEMON_GROUP, name) for name in (*DAEMONS, RECONCILER, MOVER, RECONSTRUCTOR)}
+_PASSES = {name: installed().load(DAEMON_GROUP, name) for name in (*DAEMONS, RECONCILER, MOVER, SHARDER, RECONSTRUCTOR)}
 """The daemons are loaded at import time, so that every run starts with the same modules in memory."""
 PROXY_SETTINGS = {"account_autocreate": "yes", "allow_account_management": "yes", "sorting_method": "shuffle"}
 

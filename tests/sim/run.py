@@ -17,7 +17,7 @@ import eventlet
 
 from objstore.core.policy import ErasureScheme
 from objstore.replication import backfill
-from tests.sim import blackout, buckets, classes, growing, lost_write, moving, rsync
+from tests.sim import blackout, buckets, classes, growing, lost_write, moving, rsync, shards
 from tests.sim.checks import Checks
 from tests.sim.clients import ACCOUNT, Clients
 from tests.sim.conversation import Conversation, Script, churn, race, script
@@ -47,7 +47,7 @@ from tests.support.memory_files import MEMORY, has_attributes
 ROUNDS_AT_LEAST, ROUNDS_AT_MOST = 2, 7
 JUDGED = {
     "reads": script, "churn": churn, "race": race, "moves": moving.script, "growth": growing.script,
-    "buckets": buckets.script, "classes": buckets.script,
+    "buckets": buckets.script, "classes": buckets.script, "shards": shards.script,
 }  # fmt: skip
 """The mixes that check the responses to clients, and the script that the clients follow in each."""
 MIXES = (
@@ -65,6 +65,7 @@ ERASURE_MIXES = (
     *SCENARIOS,
 )
 """The mixes that can run on an erasure-coded policy. The others aim at mechanisms of replication."""
+_SCENARIOS_WITH_HISTORY = {"buckets": buckets.BucketMoves, "classes": classes.ClassChanges, "shards": shards.Sharding}
 _CHANGES = {moving.script: moving.Change, growing.script: growing.Growth}
 """The change of the rings that accompanies a script."""
 _PAUSE_S = 61.0
@@ -135,8 +136,8 @@ def run_seed(
     HOST.trace = lambda text: outcome.trace.append(f"{HOST.now_s:.5f} {text.replace(place, '')}")
     world_with = partial(World, root, engine=engine, scheme=scheme)
     try:
-        if mix in ("buckets", "classes"):
-            _move_buckets(world_with(2, skews_s=(0.0,)), outcome, troubles, mix)
+        if mix in _SCENARIOS_WITH_HISTORY:
+            _run_scenario(world_with(1 if mix == "shards" else 2, skews_s=(0.0,)), outcome, troubles, mix)
         elif mix in JUDGED:
             _converse(world_with(skews_s=(0.0,)), outcome, troubles, JUDGED[mix])
         elif mix == "locks":
@@ -277,10 +278,9 @@ def _write_versions(
     outcome.unanswered = sum(not each.status for each in clients.exchanges)
 
 
-def _move_buckets(world: World, outcome: Outcome, names: Sequence[str], mix: str) -> None:
+def _run_scenario(world: World, outcome: Outcome, names: Sequence[str], mix: str) -> None:
     _start_strong(world, has_moves="moved" in names)
-    scenario = buckets.BucketMoves if mix == "buckets" else classes.ClassChanges
-    operations, problems, outcome.kinds = scenario(world, outcome.seed, names).run()
+    operations, problems, outcome.kinds = _SCENARIOS_WITH_HISTORY[mix](world, outcome.seed, names).run()
     for operation in operations:
         HOST.trace(f"told {operation}")
     outcome.problems += problems

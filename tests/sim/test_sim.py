@@ -453,3 +453,16 @@ def test_clients_notice_nothing_while_objects_change_their_class(faults, options
 @pytest.mark.long
 def test_a_body_that_is_deleted_too_early_is_noticed():
     assert_heard("classes", "bodies released without a check", "none")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("options", [(), ("--engine", "packed"), ("--scheme", "2+2", "--engine", "packed")], ids=str)
+@pytest.mark.parametrize("faults", ["none", "2"])
+def test_listings_stay_consistent_while_shards_are_split_and_merged(faults, options):
+    seeds_pass(1, 10, "--mix", "shards", "--faults", faults, *options)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("mutation", ["lease of shards unchecked", "second shard skipped"])
+def test_mutations_of_the_write_rule_are_noticed(mutation):
+    assert_heard("shards", mutation, "none")
