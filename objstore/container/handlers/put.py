@@ -18,6 +18,7 @@ from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
 from objstore.wire.container_change import CLOSED, POLICY_DEFAULT, is_final, keeps_timestamp
+from objstore.wire.container_info import SHARD_GENERATION
 from objstore.wire.request import POLICY_INDEX
 from objstore.wire.update_targets import listed
 
@@ -70,7 +71,8 @@ def delete_container(service: ContainerService, request: Request, path: BackendP
     nodes = account_nodes(request)
     broker = service.broker(path)
     try:
-        result = broker.delete(timestamp, is_final=is_final(request.header))
+        is_checked = request.header(SHARD_GENERATION) is not None
+        result = broker.delete(timestamp, is_final=is_final(request.header), is_checked=is_checked)
     except NotFound:
         return _reported(request, plain(HTTPStatus.NOT_FOUND, NO_CONTAINER), ())
     if not result.is_empty:

@@ -20,7 +20,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.db import listing_row
 from objstore.db import metadata as meta
 from objstore.db.container import acknowledged, schema, shards, sync_links
-from objstore.db.container.moved import move_in
+from objstore.db.container.moved import move_in, spans_policies
 from objstore.db.database import Database, MissingStat
 from objstore.db.kind import DatabaseKind
 from objstore.db.location import CONTAINERS, epoch_of
@@ -116,7 +116,7 @@ class ContainerState:
 
     sharding: UNSHARDED, SHARDING, SHARDED or COLLAPSED.
     layout: The result of shards.layout().
-    policies: The counts of each policy while the container is being moved to another one, and otherwise None.
+    policies: The counts of each policy in a shard, and in a container that is being moved. Otherwise it is None.
     """
 
     info: ContainerStat
@@ -291,11 +291,6 @@ class ContainerBroker:
                 if before.delete_timestamp >= timestamp.internal:
                     return PutResult(before, False, is_stale=True)
                 index = default_index if policy_index is None else policy_index
-                if shards.layout(connection):
-                    # Its shards outlive the deletion, and they keep the policy that they were created with.
-                    index = before.storage_policy_index
-                    if policy_index not in (None, index):
-                        return PutResult(before, False, is_mismatch=True)
                 set_policy(connection, before, index, timestamp.internal)
                 connection.execute("UPDATE container_info SET status_changed_at = ?", (timestamp.internal,))
             elif policy_index is not None and policy_index != before.storage_policy_index:
@@ -324,13 +319,14 @@ class ContainerBroker:
 
         return self.database.write(change)
 
-    def delete(self, timestamp: Timestamp, *, is_final: bool = False) -> DeleteResult:
+    def delete(self, timestamp: Timestamp, *, is_final: bool = False, is_checked: bool = False) -> DeleteResult:
         """Deletes an empty container. The result shows if it was kept because it has objects or a newer PUT.
 
         A DELETE that confirms an earlier one (wire/container_change.py) ignores the rows that have arrived since.
 
         is_final: A newer PUT counts as having created the container again, so metadata older than the deletion is
         removed.
+        is_checked: The caller has found the listed databases empty, so the counts of the shards are outdated.
         """
         retiring = self.database.files()[:-1]
         is_retiring_empty = all(self.database.read(is_empty, path=path, fresh=False) for path in retiring)
@@ -340,7 +336,7 @@ class ContainerBroker:
             existed = not before.is_deleted
             has_sharded_objects = shards.is_root(before) and shards.any_shard_has_objects(connection)
             has_objects = has_sharded_objects or not (is_retiring_empty and is_empty(connection))
-            if has_objects and not is_confirmed(timestamp.internal):
+            if has_objects and not (is_checked or is_confirmed(timestamp.internal)):
                 return DeleteResult(before, existed, is_empty=False)
             mark_deleted(connection, before, timestamp)
             if is_final and before.put_timestamp > timestamp.internal:
@@ -493,7 +489,7 @@ def read_info(connection: sqlite3.Connection) -> ContainerStat:
     if row is None:
         raise MissingStat
     info = ContainerStat._make(row)
-    if move_in(info.metadata) is None:
+    if not spans_policies(info.account, info.metadata):
         return info
     object_count, bytes_used = connection.execute(_ALL_POLICIES).fetchone()
     return info._replace(object_count=object_count, bytes_used=bytes_used)
@@ -532,7 +528,8 @@ def _read_state(connection: sqlite3.Connection, epoch: str | None) -> ContainerS
     own = None if epoch is None else shards.own_range(connection)
     if own is None or own.epoch != epoch:
         move = move_in(info.metadata)
-        return ContainerState(info, UNSHARDED, layout, read_policies(connection) if move and move.is_running else None)
+        has_policies = move.is_running if move else spans_policies(info.account, info.metadata)
+        return ContainerState(info, UNSHARDED, layout, read_policies(connection) if has_policies else None)
     if not shards.read_ranges(connection):
         return ContainerState(info, COLLAPSED)
     object_count, bytes_used = shards.usage(connection)
@@ -619,5 +616,5 @@ def follow_move(connection: sqlite3.Connection, before: meta.Metadata, after: me
 
 def restart_sync(connection: sqlite3.Connection, before: meta.Metadata, after: meta.Metadata) -> None:
     """Restarts container sync at the first row if the target has changed, whether by a request or by replication."""
-    if after.get(SYNC_TO, [""])[0] != before.get(SYNC_TO, [""])[0]:
+    if any(after.get(name, [""])[0] != before.get(name, [""])[0] for name in (SYNC_TO, sync_links.SYNCED_SHARD)):
         connection.execute("UPDATE container_info SET x_container_sync_point1 = -1, x_container_sync_point2 = -1")

@@ -9,13 +9,15 @@
 
 No PUT into a deleted container is therefore acknowledged, and no object is lost with its container. The proxy that
 closes a container finishes within CLOSED_S. A request that has waited longer assumes that this proxy has failed, and
-reopens the container.
+reopens the container. The rows of shards count as their root's (proxy/shards/deletion.py).
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import replace
 
+from objstore.core.http.headers import title
 from objstore.core.info import ContainerInfo
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
@@ -25,13 +27,13 @@ from objstore.proxy.consistency.container_write import ContainerWrites
 from objstore.proxy.consistency.database_timestamps import DatabaseTimestamp
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.responses import failure, write_response
-from objstore.proxy.shards.deletion import deletion_refusal
+from objstore.proxy.shards.deletion import deletion_refusal, with_shard_rows
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import ATTEMPTS
 from objstore.proxy.write.update_targets import Headers
 from objstore.runtime import green
 from objstore.wire.container_change import CLOSED, OF_METADATA, OPEN, confirmed
-from objstore.wire.container_info import settings
+from objstore.wire.container_info import SHARD_GENERATION, decode, settings, was_deleted
 
 CLOSED_S = 5.0
 """The longest time between closing a container and the request that deletes it."""
@@ -70,6 +72,8 @@ class ContainerDeletions:
             self._open(request, account, container)
             return closed
         before, date = closed
+        if before.shard_generation:
+            headers = [*headers, (title(SHARD_GENERATION), before.shard_generation)]
         is_begun = is_done = False
         for pause_s in _PAUSES_S:
             green.sleep(pause_s)
@@ -161,23 +165,26 @@ class ContainerDeletions:
 
     def _inspect(self, request: Request, account: str, container: str) -> ContainerInfo:
         """Returns the container's info, counting its rows and those of its shards."""
-        info = self._inspect_root(request, account, container)
+        status, headers = self._inspect_root(request, account, container)
+        info, services, root = decode(status, headers), self._infos.services, f"{account}/{container}"
+        if info.shard_generation and info.exists:
+            return decode(*with_shard_rows(services, request, root, status, headers))
         if not info.is_sharded:
             return info
-        status = deletion_refusal(self._infos.services, request, f"{account}/{container}", info)
-        if status is None:
-            return self._inspect_root(request, account, container)
+        refusal = deletion_refusal(services, request, root, info)
+        if refusal is None:
+            return decode(*self._inspect_root(request, account, container))
         # The counts of a root lag behind its shards.
-        return replace(info, object_count=1) if status == HTTPStatus.CONFLICT else ContainerInfo(status)
+        return replace(info, object_count=1) if refusal == HTTPStatus.CONFLICT else ContainerInfo(refusal)
 
-    def _inspect_root(self, request: Request, account: str, container: str) -> ContainerInfo:
-        """Returns the root's info with its rows. Waits if it is deleted and has only rows that are being rolled
-        back."""
-        info = self._infos.container_with_rows(request.environ, account, container)
-        if not (info.exists and info.was_deleted):
-            return info
+    def _inspect_root(self, request: Request, account: str, container: str) -> tuple[int, Mapping[str, str]]:
+        """Returns the root's response to a HEAD with its rows. Waits if it is deleted and has only rows that are being
+        rolled back."""
+        status, headers = self._infos.container_head(request.environ, account, container)
+        if not (is_success(status) and was_deleted(headers)):
+            return status, headers
         info = self._infos.container(request.environ, account, container, fresh=True)
-        return self._infos.container_with_rows(request.environ, account, container) if info.exists else info
+        return self._infos.container_head(request.environ, account, container) if info.exists else (info.status, {})
 
     def _open(self, request: Request, account: str, container: str) -> None:
         """Reopens the container. If this reaches too few replicas, the next request that waits repeats it."""

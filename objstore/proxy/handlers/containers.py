@@ -33,7 +33,7 @@ from objstore.proxy.shards.listing import container_listing
 from objstore.proxy.write.timestamps import timestamp_of
 from objstore.proxy.write.update_targets import Headers
 from objstore.wire import account_info, container_change
-from objstore.wire.container_info import is_sharded, last_modified, was_deleted
+from objstore.wire.container_info import SHARD_GENERATION, is_sharded, last_modified, was_deleted
 from objstore.wire.request import POLICY_INDEX
 
 _ACLS = (("x-container-read", False), ("x-container-write", True))
@@ -194,6 +194,8 @@ class ContainerHandlers:
             return self._deletions.delete(request, account, container, headers)
         info = self._infos.container(request.environ, account, container, fresh=True)
         status = deletion_refusal(self._services, request, f"{account}/{container}", info)
+        if info.is_sharded and info.shard_generation:
+            headers.append((title(SHARD_GENERATION), info.shard_generation))
         return self._write(request, account, container, headers) if status is None else failure(status)
 
     def _write(self, request: Request, account: str, container: str, headers: Headers) -> Response:

@@ -1,10 +1,14 @@
 """Decides whether a sharded container is empty.
 
 The counts in a root are those that its shards last reported, so they can be too low or too high. The proxy lists the
-container instead. If it is empty, the proxy corrects the counts, because the root's servers go by them.
+container instead. With strong consistency, it does so before and after the DELETE, and the root's servers leave the
+decision to it (with_shard_rows()). Otherwise, and for Swift's shards, the servers go by the counts, so the proxy corrects
+them (deletion_refusal()).
 """
 
 from __future__ import annotations
+
+from collections.abc import Mapping
 
 from objstore.core.info import ContainerInfo
 from objstore.http.status import HTTPStatus, is_success
@@ -14,8 +18,31 @@ from objstore.proxy.listings import listing_headers
 from objstore.proxy.services import Services, uses_replication
 from objstore.proxy.shards.listing import has_objects
 from objstore.proxy.shards.reads import ShardReads, ShardUnavailable
+from objstore.proxy.shards.routing import routes_of
 from objstore.proxy.write.update_targets import plan_without_targets
-from objstore.wire import shard_range
+from objstore.wire import container_info, shard_range
+from objstore.wire.container_change import is_confirmed
+
+
+def with_shard_rows(
+    services: Services, request: Request, root: str, status: int, headers: Mapping[str, str]
+) -> tuple[int, Mapping[str, str]]:
+    """Returns the response to a HEAD as if the rows of the shards were in the root, but counts at most one of them.
+
+    As in any container, a row keeps a deletion undecided until that is confirmed. The root must have a generation.
+    """
+    info = container_info.decode(status, headers)
+    if info.was_deleted and is_confirmed(container_info.deleted_at(headers).internal):
+        return status, headers
+    try:
+        if routes_of(services, request, root, info.shard_generation).listed[0].name == root:
+            return status, headers
+        count = int(has_objects(services, request, root, info))
+    except ShardUnavailable as error:
+        services.logger.warning("container=%r %s: it is unknown whether the container is empty", root, error)
+        return HTTPStatus.SERVICE_UNAVAILABLE, {}
+    status = HTTPStatus.NOT_FOUND if info.was_deleted and not count else HTTPStatus.NO_CONTENT
+    return status, {**headers, **container_info.usage(count, info.bytes_used * count)}
 
 
 def deletion_refusal(services: Services, request: Request, root: str, info: ContainerInfo) -> int | None:

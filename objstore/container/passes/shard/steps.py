@@ -116,7 +116,9 @@ class ShardSteps:
                 # A quorum has closed the root, so a creation that this read misses can no longer succeed.
                 table, now = self.peers.table(shard_map.root), self.clock.now()
                 is_gone = table is None or self.is_reclaimable(_deleted_at(table))
-                return self._store(state, shard_map.dissolved(now) if is_gone else shard_map.closed(now, is_closed=False))
+                return self._store(
+                    state, shard_map.dissolved(now) if is_gone else shard_map.closed(now, is_closed=False)
+                )
 
     def is_reclaimable(self, deleted_at: Timestamp | None) -> bool:
         return deleted_at is not None and self.clock.now().seconds - deleted_at.seconds > self.retention_s()

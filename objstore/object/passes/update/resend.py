@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from objstore.consistency.quorum import majority
+from objstore.core.errors import BadRequest
 from objstore.core.hashing import HashSecrets
 from objstore.core.names import quoted
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob
@@ -26,7 +27,7 @@ from objstore.object.passes.update.unreported import UnreportedRows
 from objstore.object.updates.delivery import MAX_ROWS
 from objstore.peers.container_rows import ContainerRows
 from objstore.peers.node_client import NodeClient, Reply
-from objstore.peers.shard_routes import read_routes
+from objstore.peers.shard_lookup import ShardLookup, ShardsUnknown
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
@@ -35,6 +36,7 @@ from objstore.storage.reclaim import RECLAIM_AGE_S
 from objstore.wire import container_info
 from objstore.wire.container_change import is_confirmed
 from objstore.wire.container_update import ContainerUpdate, update_request
+from objstore.wire.shard_routes import ShardRoutes
 
 TURNS = 24
 """The number of turns in one interval. Each has several partitions, so that the rows of a container share requests."""
@@ -127,20 +129,21 @@ class RowResender:
             if is_sent and not _takes_rows(replies, policy_index):
                 continue
             if is_sent:
-                is_sent = all([self._send(*each) for each in self._by_database(replies, partition, path, rows).items()])
+                is_sent = all([self._send(*each) for each in self._by_database(replies, path, rows).items()])
             if not is_sent:
                 _log.warning("container=%r: too few replicas respond, so its rows are resent later", path)
             counts["resent" if is_sent else FAILURES] += len(rows) if is_sent else 1
         groups.clear()
 
     def _by_database(
-        self, replies: Sequence[Reply], partition: int, root: str, rows: list[ContainerUpdate]
+        self, replies: Sequence[Reply], root: str, rows: list[ContainerUpdate]
     ) -> dict[str, list[ContainerUpdate]]:
-        """Groups rows by their listed database. A container that Swift has sharded forwards its rows itself."""
-        managing = [each.node for each in replies if container_info.SHARD_GENERATION in each.headers]
-        if not managing:
-            return {root: rows}
-        routes, found = read_routes(self.calls, managing, partition, root), defaultdict(list)
+        """Groups rows by their listed database. If that is unknown, the root gets them and forwards them."""
+        routes, found = ShardRoutes.of(root, "", ()), defaultdict(list)
+        if any(container_info.SHARD_GENERATION in each.headers for each in replies):
+            with suppress(ShardsUnknown, BadRequest):
+                known = ShardLookup(self.calls, self.container_ring, self.secrets).of(root)
+                routes = ShardRoutes.of(root, "", known.ranges)
         for row in rows:
             found[routes.listed_for(row.obj)].append(row)
         return found
