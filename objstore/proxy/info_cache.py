@@ -38,7 +38,7 @@ from objstore.proxy.moves.forms import Names, object_reader
 from objstore.proxy.object_policy import object_policy
 from objstore.proxy.policy_types.interface import ObjectReader, ObjectReadResult
 from objstore.proxy.services import RingLocation, Services, uses_replication
-from objstore.proxy.shards.deletion import with_shard_rows
+from objstore.proxy.shards.deletion import head_of_deleted_root
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import jittered_timestamp_after
 from objstore.proxy.write.update_targets import plan_without_targets
@@ -365,7 +365,7 @@ class InfoCache:
         place = self._services.container_place(account, container)
         status, headers = self._head(environ, place, "", with_rows=with_rows)
         if container_info.SHARD_GENERATION in headers and container_info.was_deleted(headers) and self.is_strong:
-            return with_shard_rows(self._services, Request(environ), f"{account}/{container}", status, headers)
+            return head_of_deleted_root(self._services, Request(environ), f"{account}/{container}", status, headers)
         return status, headers
 
     def _head(

@@ -1,8 +1,8 @@
 """The mix `shards`: containers are split and merged while clients write, list, delete and recreate them.
 
 A shard holds at most SHARD_SIZE names, and the clients alternately fill and empty their containers. The
-container-sharders run on all nodes, stall after a copy, and are killed now and then. Some uploads outlast a whole change.
-Four properties are checked:
+container-sharders run on all nodes, stall after a copy, and are killed now and then. Some uploads outlast a whole
+change. Four properties are checked:
 
     consistency    judge.py finds an order that explains the responses, including listings and container deletions
     availability   without faults, no request about an object or a listing of the permanent container fails

@@ -14,7 +14,6 @@ reopens the container. The rows of shards count as their root's (proxy/shards/de
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import replace
 
 from objstore.core.http.headers import title
@@ -27,13 +26,13 @@ from objstore.proxy.consistency.container_write import ContainerWrites
 from objstore.proxy.consistency.database_timestamps import DatabaseTimestamp
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.responses import failure, write_response
-from objstore.proxy.shards.deletion import deletion_refusal, with_shard_rows
+from objstore.proxy.shards.deletion import deletion_refusal, shard_refusal
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import ATTEMPTS
 from objstore.proxy.write.update_targets import Headers
 from objstore.runtime import green
 from objstore.wire.container_change import CLOSED, OF_METADATA, OPEN, confirmed
-from objstore.wire.container_info import SHARD_GENERATION, decode, settings, was_deleted
+from objstore.wire.container_info import SHARD_GENERATION, settings
 
 CLOSED_S = 5.0
 """The longest time between closing a container and the request that deletes it."""
@@ -165,26 +164,28 @@ class ContainerDeletions:
 
     def _inspect(self, request: Request, account: str, container: str) -> ContainerInfo:
         """Returns the container's info, counting its rows and those of its shards."""
-        status, headers = self._inspect_root(request, account, container)
-        info, services, root = decode(status, headers), self._infos.services, f"{account}/{container}"
-        if info.shard_generation and info.exists:
-            return decode(*with_shard_rows(services, request, root, status, headers))
+        info = self._inspect_root(request, account, container)
         if not info.is_sharded:
             return info
-        refusal = deletion_refusal(services, request, root, info)
-        if refusal is None:
-            return decode(*self._inspect_root(request, account, container))
+        check = shard_refusal if info.shard_generation else deletion_refusal
+        status = check(self._infos.services, request, f"{account}/{container}", info)
+        if status is None:
+            return (
+                replace(info, object_count=0)
+                if info.shard_generation
+                else self._inspect_root(request, account, container)
+            )
         # The counts of a root lag behind its shards.
-        return replace(info, object_count=1) if refusal == HTTPStatus.CONFLICT else ContainerInfo(refusal)
+        return replace(info, object_count=1) if status == HTTPStatus.CONFLICT else ContainerInfo(status)
 
-    def _inspect_root(self, request: Request, account: str, container: str) -> tuple[int, Mapping[str, str]]:
-        """Returns the root's response to a HEAD with its rows. Waits if it is deleted and has only rows that are being
-        rolled back."""
-        status, headers = self._infos.container_head(request.environ, account, container)
-        if not (is_success(status) and was_deleted(headers)):
-            return status, headers
+    def _inspect_root(self, request: Request, account: str, container: str) -> ContainerInfo:
+        """Returns the root's info with its rows. Waits if it is deleted and has only rows that are being rolled
+        back."""
+        info = self._infos.container_with_rows(request.environ, account, container)
+        if not (info.exists and info.was_deleted):
+            return info
         info = self._infos.container(request.environ, account, container, fresh=True)
-        return self._infos.container_head(request.environ, account, container) if info.exists else (info.status, {})
+        return self._infos.container_with_rows(request.environ, account, container) if info.exists else info
 
     def _open(self, request: Request, account: str, container: str) -> None:
         """Reopens the container. If this reaches too few replicas, the next request that waits repeats it."""

@@ -2,8 +2,7 @@
 
 The counts in a root are those that its shards last reported, so they can be too low or too high. The proxy lists the
 container instead. With strong consistency, it does so before and after the DELETE, and the root's servers leave the
-decision to it (with_shard_rows()). Otherwise, and for Swift's shards, the servers go by the counts, so the proxy corrects
-them (deletion_refusal()).
+decision to it. Otherwise, and for Swift's shards, the servers go by the counts, so the proxy corrects them.
 """
 
 from __future__ import annotations
@@ -24,41 +23,46 @@ from objstore.wire import container_info, shard_range
 from objstore.wire.container_change import is_confirmed
 
 
-def with_shard_rows(
+def shard_refusal(services: Services, request: Request, root: str, info: ContainerInfo) -> int | None:
+    """Returns 409 if the shards of account/container `root` hold objects, 503 if that is unknown, and else None."""
+    try:
+        return HTTPStatus.CONFLICT if has_objects(services, request, root, info) else None
+    except ShardUnavailable as error:
+        return _unknown(services, root, error)
+
+
+def head_of_deleted_root(
     services: Services, request: Request, root: str, status: int, headers: Mapping[str, str]
 ) -> tuple[int, Mapping[str, str]]:
-    """Returns the response to a HEAD as if the rows of the shards were in the root, but counts at most one of them.
+    """Corrects the response to a HEAD of a deleted container that has a generation.
 
-    As in any container, a row keeps a deletion undecided until that is confirmed. The root must have a generation.
+    Until the deletion is confirmed, a row in a shard keeps the container in existence, as a row of its own would.
     """
     info = container_info.decode(status, headers)
-    if info.was_deleted and is_confirmed(container_info.deleted_at(headers).internal):
+    if is_confirmed(container_info.deleted_at(headers).internal):
         return status, headers
     try:
         if routes_of(services, request, root, info.shard_generation).listed[0].name == root:
             return status, headers
-        count = int(has_objects(services, request, root, info))
+        if has_objects(services, request, root, info):
+            return HTTPStatus.NO_CONTENT, {**headers, **container_info.usage(1, 0)}
     except ShardUnavailable as error:
-        services.logger.warning("container=%r %s: it is unknown whether the container is empty", root, error)
-        return HTTPStatus.SERVICE_UNAVAILABLE, {}
-    status = HTTPStatus.NOT_FOUND if info.was_deleted and not count else HTTPStatus.NO_CONTENT
-    return status, {**headers, **container_info.usage(count, info.bytes_used * count)}
+        return _unknown(services, root, error), {}
+    return HTTPStatus.NOT_FOUND, {**headers, **container_info.usage(0, 0)}
 
 
 def deletion_refusal(services: Services, request: Request, root: str, info: ContainerInfo) -> int | None:
-    """Returns 409 if the shards of account/container `root` hold objects, 503 if that is unknown, and else None."""
+    """Works like shard_refusal(), and sets the counts in the root to zero if the shards are empty."""
     if not info.is_sharded:
         return None
-    reads = ShardReads(services, request, root, info.policy_index)
     # The timestamp is taken first, so that a shard's report of an object that the listing misses is newer.
     now = services.clock.now().normal
+    if (refusal := shard_refusal(services, request, root, info)) is not None:
+        return refusal
     try:
-        if has_objects(services, request, root, info):
-            return HTTPStatus.CONFLICT
-        ranges = reads.ranges(root)
+        ranges = ShardReads(services, request, root, info.policy_index).ranges(root)
     except ShardUnavailable as error:
-        services.logger.warning("container=%r %s: the sharded container is not deleted", root, error)
-        return HTTPStatus.SERVICE_UNAVAILABLE
+        return _unknown(services, root, error)
     if not any(item.object_count for item in ranges):
         return None
     body = shard_range.encode(item._replace(object_count=0, bytes_used=0, meta_timestamp=now) for item in ranges)
@@ -81,3 +85,8 @@ def _are_counts_zero(reads: ShardReads, root: str) -> bool:
         return not any(item.object_count for item in reads.ranges(root))
     except ShardUnavailable:
         return False
+
+
+def _unknown(services: Services, root: str, error: ShardUnavailable) -> int:
+    services.logger.warning("container=%r %s: it is unknown whether the sharded container is empty", root, error)
+    return HTTPStatus.SERVICE_UNAVAILABLE

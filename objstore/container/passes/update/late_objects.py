@@ -55,7 +55,7 @@ class LateObjects:
 
     def _in_shards(self, broker: ContainerBroker, info: ContainerStat) -> dict[str, Timestamp]:
         """Returns some objects of the first shard that has any, each with the time of its last change."""
-        ring, found = self.containers.ring.current, {}
+        ring, found = self.containers.ring.current, dict[str, Timestamp]()
         for shard in broker.shard_ranges()[0]:
             if shard.state == ShardState.ACTIVE and shard.object_count and may_hold_rows(shard.name, info.path):
                 partition = ring.partition(self.containers.secrets.digest(*shard.name.split("/")))
