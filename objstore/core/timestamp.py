@@ -112,6 +112,11 @@ class Timestamp:
         """The time rounded up to whole seconds, as in Last-Modified."""
         return -(-self.ticks // TICKS_PER_SECOND)
 
+    @staticmethod
+    def from_isoformat(text: str) -> Timestamp:
+        """Parses the result of isoformat. Raises ValueError or TypeError."""
+        return Timestamp((datetime.fromisoformat(text) - _EPOCH) // timedelta(microseconds=10))
+
     @property
     def isoformat(self) -> str:
         """The time as YYYY-MM-DDTHH:MM:SS.ffffff in UTC without a zone, as in the last_modified of listings."""

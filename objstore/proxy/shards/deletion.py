@@ -1,10 +1,13 @@
 """Decides whether a sharded container is empty.
 
 The counts in a root are those that its shards last reported, so they can be too low or too high. The proxy lists the
-container instead. If it is empty, the proxy corrects the counts, because the root's servers go by them.
+container instead. With strong consistency, it does so before and after the DELETE, and the root's servers leave the
+decision to it. Otherwise, and for Swift's shards, the servers go by the counts, so the proxy corrects them.
 """
 
 from __future__ import annotations
+
+from collections.abc import Mapping
 
 from objstore.core.info import ContainerInfo
 from objstore.http.status import HTTPStatus, is_success
@@ -14,24 +17,52 @@ from objstore.proxy.listings import listing_headers
 from objstore.proxy.services import Services, uses_replication
 from objstore.proxy.shards.listing import has_objects
 from objstore.proxy.shards.reads import ShardReads, ShardUnavailable
+from objstore.proxy.shards.routing import routes_of
 from objstore.proxy.write.update_targets import plan_without_targets
-from objstore.wire import shard_range
+from objstore.wire import container_info, shard_range
+from objstore.wire.container_change import is_confirmed
+
+
+def shard_refusal(services: Services, request: Request, root: str, info: ContainerInfo) -> int | None:
+    """Returns 409 if the shards of account/container `root` hold objects, 503 if that is unknown, and else None."""
+    try:
+        return HTTPStatus.CONFLICT if has_objects(services, request, root, info) else None
+    except ShardUnavailable as error:
+        return _unknown(services, root, error)
+
+
+def head_of_deleted_root(
+    services: Services, request: Request, root: str, status: int, headers: Mapping[str, str]
+) -> tuple[int, Mapping[str, str]]:
+    """Corrects the response to a HEAD of a deleted container that has a generation.
+
+    Until the deletion is confirmed, a row in a shard keeps the container in existence, as a row of its own would.
+    """
+    info = container_info.decode(status, headers)
+    if is_confirmed(container_info.deleted_at(headers).internal):
+        return status, headers
+    try:
+        if routes_of(services, request, root, info.shard_generation).listed[0].name == root:
+            return status, headers
+        if has_objects(services, request, root, info):
+            return HTTPStatus.NO_CONTENT, {**headers, **container_info.usage(1, 0)}
+    except ShardUnavailable as error:
+        return _unknown(services, root, error), {}
+    return HTTPStatus.NOT_FOUND, {**headers, **container_info.usage(0, 0)}
 
 
 def deletion_refusal(services: Services, request: Request, root: str, info: ContainerInfo) -> int | None:
-    """Returns 409 if the shards of account/container `root` hold objects, 503 if that is unknown, and else None."""
+    """Works like shard_refusal(), and sets the counts in the root to zero if the shards are empty."""
     if not info.is_sharded:
         return None
-    reads = ShardReads(services, request, root, info.policy_index)
     # The timestamp is taken first, so that a shard's report of an object that the listing misses is newer.
     now = services.clock.now().normal
+    if (refusal := shard_refusal(services, request, root, info)) is not None:
+        return refusal
     try:
-        if has_objects(services, request, root, info):
-            return HTTPStatus.CONFLICT
-        ranges = reads.ranges(root)
+        ranges = ShardReads(services, request, root, info.policy_index).ranges(root)
     except ShardUnavailable as error:
-        services.logger.warning("container=%r %s: the sharded container is not deleted", root, error)
-        return HTTPStatus.SERVICE_UNAVAILABLE
+        return _unknown(services, root, error)
     if not any(item.object_count for item in ranges):
         return None
     body = shard_range.encode(item._replace(object_count=0, bytes_used=0, meta_timestamp=now) for item in ranges)
@@ -54,3 +85,8 @@ def _are_counts_zero(reads: ShardReads, root: str) -> bool:
         return not any(item.object_count for item in reads.ranges(root))
     except ShardUnavailable:
         return False
+
+
+def _unknown(services: Services, root: str, error: ShardUnavailable) -> int:
+    services.logger.warning("container=%r %s: it is unknown whether the sharded container is empty", root, error)
+    return HTTPStatus.SERVICE_UNAVAILABLE
