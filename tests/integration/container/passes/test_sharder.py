@@ -222,7 +222,7 @@ def test_a_container_of_swifts_sharder_is_adopted_only_when_that_has_finished(bu
     with closing(Replicas(nodes, "container")) as databases:
         swift = Sharding(databases, ROOT, ["o004"]).begin()
         assert not bucket.world.run() and not bucket.has_register()
-        swift.complete()
+        swift.finish()
     bucket.await_counts()
     assert bucket.settled_sizes() == [5, 9, 2]
     assert bucket.world.map(ROOT).listed[0].name == swift.shards[0].name
