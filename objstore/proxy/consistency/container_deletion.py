@@ -9,13 +9,14 @@
 
 No PUT into a deleted container is therefore acknowledged, and no object is lost with its container. The proxy that
 closes a container finishes within CLOSED_S. A request that has waited longer assumes that this proxy has failed, and
-reopens the container.
+reopens the container. The rows of shards count as their root's (proxy/shards/deletion.py).
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
 
+from objstore.core.http.headers import title
 from objstore.core.info import ContainerInfo
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
@@ -25,13 +26,13 @@ from objstore.proxy.consistency.container_write import ContainerWrites
 from objstore.proxy.consistency.database_timestamps import DatabaseTimestamp
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.responses import failure, write_response
-from objstore.proxy.shards.deletion import deletion_refusal
+from objstore.proxy.shards.deletion import deletion_refusal, shard_refusal
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import ATTEMPTS
 from objstore.proxy.write.update_targets import Headers
 from objstore.runtime import green
 from objstore.wire.container_change import CLOSED, OF_METADATA, OPEN, confirmed
-from objstore.wire.container_info import settings
+from objstore.wire.container_info import SHARD_GENERATION, settings
 
 CLOSED_S = 5.0
 """The longest time between closing a container and the request that deletes it."""
@@ -70,6 +71,8 @@ class ContainerDeletions:
             self._open(request, account, container)
             return closed
         before, date = closed
+        if before.shard_generation:
+            headers = [*headers, (title(SHARD_GENERATION), before.shard_generation)]
         is_begun = is_done = False
         for pause_s in _PAUSES_S:
             green.sleep(pause_s)
@@ -164,9 +167,14 @@ class ContainerDeletions:
         info = self._inspect_root(request, account, container)
         if not info.is_sharded:
             return info
-        status = deletion_refusal(self._infos.services, request, f"{account}/{container}", info)
+        check = shard_refusal if info.shard_generation else deletion_refusal
+        status = check(self._infos.services, request, f"{account}/{container}", info)
         if status is None:
-            return self._inspect_root(request, account, container)
+            return (
+                replace(info, object_count=0)
+                if info.shard_generation
+                else self._inspect_root(request, account, container)
+            )
         # The counts of a root lag behind its shards.
         return replace(info, object_count=1) if status == HTTPStatus.CONFLICT else ContainerInfo(status)
 
