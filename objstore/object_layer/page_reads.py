@@ -11,7 +11,7 @@ from objstore.object_layer.subrequests import list_page
 
 _PAGE_COST = 10_000
 """The rows after which a page ends, however few of them it shows."""
-_READ_COST = 100
+_READ_COST = 200
 """What a request costs besides its rows."""
 
 

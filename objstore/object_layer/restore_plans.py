@@ -10,6 +10,7 @@ from objstore.core.undo import ALL, CHANGES, NO_VERSION, SNAPSHOT, TRASH
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_layer.page_reads import PageReads
 from objstore.object_layer.request import ObjectRequest
 from objstore.object_layer.snapshots.reads import SnapshotReader
 from objstore.object_layer.store import ObjectStore
@@ -21,12 +22,12 @@ def list_changes(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     """Executes the GET of a bucket with the parameters AT and CHANGES. Raises what past.listing() does."""
     at, query = past.time_of(store, request), Request(request.environ).query
 
-    def rows_of_keys() -> RowOfKey:
+    def rows_of_keys(reads: PageReads) -> RowOfKey:
         if query[CHANGES] == TRASH:
             return _last_loss
         wanted = past.rows_at(at)
         if SNAPSHOT in query:
-            reader = SnapshotReader(store, request, query[SNAPSHOT])
+            reader = SnapshotReader(store, request, query[SNAPSHOT], reads)
             wanted = _matching(reader.keys(Selection(0, query.get("marker", ""), prefix=query.get("prefix", ""))))
         return wanted if query[CHANGES] == ALL else lambda history: _change(history, wanted(history))
 

@@ -73,14 +73,14 @@ def list_snapshot(store: ObjectStore, request: ObjectRequest) -> SubResponse:
 class SnapshotReader:
     """Reads one snapshot of the request's bucket with the system's permissions."""
 
-    def __init__(self, store: ObjectStore, request: ObjectRequest, name: str) -> None:
+    def __init__(self, store: ObjectStore, request: ObjectRequest, name: str, reads: PageReads | None = None) -> None:
         self._store = store
         self._environ = request.environ
         self._bucket = request.path._replace(obj=None)
         self._versions = self._bucket._replace(container=versions_container(request.path.container or ""))
         self._catalog = catalog_of(request.info.sysmeta)
         self._epoch = self._catalog.readable(name).epoch
-        self._reads = PageReads(store, request.environ)
+        self._reads = reads or PageReads(store, request.environ)
 
     def version_id(self, key: str) -> str | None:
         """Returns the id with which S3 reads the snapshot's version of a key, or None if it has none."""

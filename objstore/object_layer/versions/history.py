@@ -28,11 +28,9 @@ from objstore.core.version_names import (
     version_name,
     versions_container,
 )
-from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.listing_rows import Row
 from objstore.object_layer.listing_rows import pop_parameters
 from objstore.object_layer.page_reads import PageReads
-from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.versions.listing import VERSION_PARAMETERS, version_of_row
 
 _FEW_ROWS, _MANY_ROWS = 50, 1000
@@ -100,10 +98,10 @@ class HistoryPage(NamedTuple):
 
 
 class BucketHistory:
-    """The histories of a bucket's keys, for the request `environ`. Each includes the version at the time `at`."""
+    """The histories of a bucket's keys. Each includes the version at the time `at`."""
 
-    def __init__(self, store: ObjectStore, environ: Environ, bucket: ClientPath, at: Timestamp) -> None:
-        self._reads = PageReads(store, environ)
+    def __init__(self, reads: PageReads, bucket: ClientPath, at: Timestamp) -> None:
+        self._reads = reads
         self._bucket = bucket._replace(obj=None)
         self._hidden = self._bucket._replace(container=versions_container(bucket.container or ""))
         self._at = at

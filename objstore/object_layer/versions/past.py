@@ -26,6 +26,7 @@ from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import SubResponse, call
 from objstore.object_layer.errors import OperationRefused
 from objstore.object_layer.listing_rows import send_listing
+from objstore.object_layer.page_reads import PageReads
 from objstore.object_layer.request import ObjectRequest
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.versions.history import BucketHistory, HistoryEntry, KeyHistory, RowOfKey
@@ -43,7 +44,7 @@ def get(read: Callable[[ObjectRequest], SubResponse], store: ObjectStore, reques
         raise BadRequest("A request cannot name both a version and a time.")
     at = time_of(store, request)
     for _ in range(_READ_ATTEMPTS):
-        history = BucketHistory(store, request.environ, request.path, at)
+        history = BucketHistory(PageReads(store, request.environ), request.path, at)
         version = history.of_key(request.path.obj or "").version_at(at) if request.has_versions else None
         if version is None:
             denied = denial(Request(_of_version(request, NULL, NULL).environ), request.info.read_acl, request.info)
@@ -83,7 +84,7 @@ def _of_version(request: ObjectRequest, version_id: str, shown_id: str) -> Objec
 def list_objects(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     """Executes the GET of a bucket with the parameter AT."""
     at = time_of(store, request)
-    return listing(store, request, at, partial(rows_at, at))
+    return listing(store, request, at, lambda reads: rows_at(at))
 
 
 def rows_at(at: Timestamp) -> RowOfKey:
@@ -97,7 +98,7 @@ def listed_row(history: KeyHistory, version: HistoryEntry) -> Row:
 
 
 def listing(
-    store: ObjectStore, request: ObjectRequest, at: Timestamp, rows_of_keys: Callable[[], RowOfKey]
+    store: ObjectStore, request: ObjectRequest, at: Timestamp, rows_of_keys: Callable[[PageReads], RowOfKey]
 ) -> SubResponse:
     """Responds with the page of BucketHistory that the client selects. rows_of_keys() runs once it is authorized."""
     environ = dict(request.environ)
@@ -114,7 +115,8 @@ def listing(
     selection = selection_of(Request(environ), store.page_rows)
     if selection.reverse or selection.end_marker or selection.path is not None or "versions" in Request(environ).query:
         raise BadRequest("This listing does not accept reverse, end_marker, path or versions.")
-    rows, next_marker = BucketHistory(store, environ, request.path, at).page(selection, rows_of_keys())
+    reads = PageReads(store, environ)
+    rows, next_marker = BucketHistory(reads, request.path, at).page(selection, rows_of_keys(reads))
     response.header_list += [(SHOWN_AT, at.normal), *([(NEXT_MARKER, quoted(next_marker))] if next_marker else [])]
     return call(partial(send_listing, response, rows), request.environ)
 
