@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import itertools
+from contextlib import closing
 from urllib.parse import urlencode
 
 from objstore.core.names import quoted
 from objstore.core.snapshots import KeyPins, alias_of, snapshots_container
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import DELETED_PARAMETER, DELETED_TYPE, version_name, versions_container
+from objstore.db.connection import connect
+from objstore.db.replication.inbound import assign_new_id
 from tests.support.iam import OWNER
 from tests.support.object_lock import versioning
 from tests.support.s3_site import Reply
@@ -22,11 +25,16 @@ _numbers = itertools.count()
 
 
 def insert_rows(databases, names, rows):
-    """Adds (name, timestamp, content type, etag, deleted) rows to each replica of the container with these names."""
-    rows = list(rows)
-    for position in range(3):
-        database = databases.broker(position, names=names).database
-        database.write(lambda connection: connection.executemany(_INSERT, rows).rowcount)
+    """Adds (name, timestamp, content type, etag, deleted) rows to each replica of a new container."""
+    first, *others = (databases.broker(position, names=names).database for position in range(3))
+    first.write(lambda connection: connection.executemany(_INSERT, rows).rowcount)
+    for database in others:
+        with (
+            closing(connect(first.location.current())) as source,
+            closing(connect(database.location.current())) as copy,
+        ):
+            source.backup(copy)
+            assign_new_id(copy, "containers", database.location.device)
 
 
 class LongHistory:
