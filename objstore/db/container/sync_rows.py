@@ -17,7 +17,9 @@ from typing import NamedTuple
 
 from objstore.db import metadata as meta
 from objstore.db.container.broker import ContainerStat, read_info
-from objstore.db.container.moved import read_move
+from objstore.db.container.moved import read_spans_policies
+from objstore.db.container.shards import is_root
+from objstore.db.container.sync_links import SYNCED_SHARD
 
 SYNC_TO = "x-container-sync-to"
 SYNC_KEY = "x-container-sync-key"
@@ -41,7 +43,7 @@ class SyncRow(NamedTuple):
 class ContainerSyncState:
     """The state of a synced container.
 
-    target, key: The values of X-Container-Sync-To and X-Container-Sync-Key.
+    target, key: The values of X-Container-Sync-To and X-Container-Sync-Key. A shard uses those of its root instead.
     since: The timestamp at which the target was set.
     tried, done: Sync points 1 and 2.
     """
@@ -59,23 +61,24 @@ def sync_state(info: ContainerStat) -> ContainerSyncState | None:
     entries = {name.lower(): entry for name, entry in meta.parse(info.metadata).items()}
     target, since = entries.get(SYNC_TO, ("", ""))
     key, _ = entries.get(SYNC_KEY, ("", ""))
-    if not (target and key) or info.is_deleted:
+    mark = "" if is_root(info) else entries.get(SYNCED_SHARD.lower(), ("", ""))[0]
+    if not (mark or (target and key)) or info.is_deleted:
         return None
     tried = info.x_container_sync_point1
-    return ContainerSyncState(info, target, since, key, tried, min(info.x_container_sync_point2, tried))
+    return ContainerSyncState(info, target, mark or since, key, tried, min(info.x_container_sync_point2, tried))
 
 
 def rows_after(connection: sqlite3.Connection, after: int, through: int | None, limit: int) -> list[SyncRow]:
     """Returns up to `limit` rows of the container's policy with after < ROWID <= through. None means no upper bound.
 
     Rows of other policies are left to the reconciler. An object that it moves gets a new row. In a container that
-    has been moved to another policy, all rows count (moved.py).
+    has been moved to another policy, and in a shard, all rows count (moved.py).
     """
     found = connection.execute(
         "SELECT ROWID, name, created_at, deleted, instr(content_type, 'swift_bytes=') FROM object "
         "WHERE ROWID > ? AND ROWID <= ? "
         "AND (? OR storage_policy_index = (SELECT storage_policy_index FROM container_info)) ORDER BY ROWID LIMIT ?",
-        (after, _LAST if through is None else through, read_move(connection) is not None, limit),
+        (after, _LAST if through is None else through, read_spans_policies(connection), limit),
     )
     return [SyncRow(row, name, created_at, bool(deleted), bool(size)) for row, name, created_at, deleted, size in found]
 
