@@ -51,7 +51,16 @@ from objstore.storage.packed.recovery import Recovery
 from objstore.storage.promises import WriteAdmission
 from objstore.storage.reclaim import CleaningRules
 from objstore.wire.consistency.times import DatabaseDigest
-from tests.sim import buckets, classes, fragment_mutations, lifecycle, site_mutations, snapshots, version_mutations
+from tests.sim import (
+    buckets,
+    classes,
+    fragment_mutations,
+    lifecycle,
+    shards,
+    site_mutations,
+    snapshots,
+    version_mutations,
+)
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST
 
@@ -287,7 +296,9 @@ def _lost_records_unnoticed() -> None:
 
 def _rows_confirmed_unsent() -> None:
     """The proxy confirms a row to the object servers although it has not sent it."""
-    BatchedWrite.send_row = lambda self, channels, fields: list(self._plan.rows.members)
+    BatchedWrite.send_row = lambda self, channels, fields: {
+        name: list(rows.members) for name, rows in self._plan.databases.items()
+    }
 
 
 def _compaction_copies_nothing() -> None:
@@ -310,6 +321,7 @@ MUTATIONS: dict[str, Callable[[], None]] = {
     **fragment_mutations.MUTATIONS,
     **buckets.MUTATIONS,
     **classes.MUTATIONS,
+    **shards.MUTATIONS,
     **version_mutations.MUTATIONS,
     **snapshots.MUTATIONS,
     "one answer": _one_answer,

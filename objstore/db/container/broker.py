@@ -375,13 +375,14 @@ class ContainerBroker:
 
         return self.database.write(change)
 
-    def delete(self, timestamp: Timestamp, *, is_final: bool = False) -> DeleteResult:
+    def delete(self, timestamp: Timestamp, *, is_final: bool = False, is_checked: bool = False) -> DeleteResult:
         """Deletes an empty container. The result shows if it was kept because it has objects or a newer PUT.
 
         A DELETE that confirms an earlier one (wire/container_change.py) ignores the rows that have arrived since.
 
         is_final: A newer PUT counts as having created the container again, so metadata older than the deletion is
         removed.
+        is_checked: The caller has found the listed databases empty, so the counts of the shards are outdated.
         """
         retiring = self.database.files()[:-1]
         is_retiring_empty = all(self.database.read(is_empty, path=path, fresh=False) for path in retiring)
@@ -391,7 +392,7 @@ class ContainerBroker:
             existed = not before.is_deleted
             has_sharded_objects = shards.is_root(before) and shards.any_shard_has_objects(connection)
             has_objects = has_sharded_objects or not (is_retiring_empty and is_empty(connection))
-            if has_objects and not is_confirmed(timestamp.internal):
+            if has_objects and not (is_checked or is_confirmed(timestamp.internal)):
                 return DeleteResult(before, existed, is_empty=False)
             mark_deleted(connection, before, timestamp)
             if is_final and before.put_timestamp > timestamp.internal:

@@ -6,19 +6,26 @@ That leaves the objects of proxies that have failed, and the failed PUTs that a 
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 
 from objstore.core.listing import Selection
+from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp, decode
 from objstore.db.container.broker import ContainerBroker, ContainerStat
 from objstore.peers.fragment_calls import NamedObject
+from objstore.peers.node_client import Reply
 from objstore.replication.fragments.containers import ContainerChecks, ContainerFate
 from objstore.ring.model import Ring
 from objstore.wire.object_lock import CHECKED
-from objstore.wire.request import of_policy
+from objstore.wire.request import RESERVED_TOO, of_policy
+from objstore.wire.shard_range import ShardState, may_hold_rows
 
 _PAGE_ROWS = 1000
+_SHARD_PAGE_ROWS = 100
+"""So few that a page of the longest names fits into a response."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,16 +38,34 @@ class LateObjects:
     def roll_back(self, broker: ContainerBroker, info: ContainerStat) -> int:
         """Deletes some of the objects, and returns their number. The object servers then delete their rows."""
         rows = broker.live_rows(Selection(limit=_PAGE_ROWS, allow_reserved=True), info.storage_policy_index)
+        written = {row.name: decode(row.created_at)[0] for row in rows} or self._in_shards(broker, info)
         # This replica may have missed the PUT that created the container again. The check must follow the rows.
-        if not rows or self.containers.fate(NamedObject(0, "", f"/{info.path}")) is not ContainerFate.DELETED:
+        if not written or self.containers.fate(NamedObject(0, "", f"/{info.path}")) is not ContainerFate.DELETED:
             return 0
         ring = self.object_ring(info.storage_policy_index)
-        for row in rows:
-            partition = ring.partition(self.containers.secrets.digest(info.account, info.container, row.name))
-            subject = NamedObject(info.storage_policy_index, str(partition), f"/{info.path}/{row.name}")
+        for name, written_at in written.items():
+            partition = ring.partition(self.containers.secrets.digest(info.account, info.container, name))
+            subject = NamedObject(info.storage_policy_index, str(partition), f"/{info.path}/{name}")
             # This timestamp supersedes the object, and no later write. A write that has failed has no lock.
-            stamp = Timestamp(decode(row.created_at)[0].ticks + 1)
+            stamp = Timestamp(written_at.ticks + 1)
             headers = [("X-Timestamp", stamp.internal), of_policy(subject.policy_index), CHECKED]
             headers += self.containers.targets(subject)
             self.containers.client.request_all(ring.members(partition), "DELETE", subject.path, headers)
-        return len(rows)
+        return len(written)
+
+    def _in_shards(self, broker: ContainerBroker, info: ContainerStat) -> dict[str, Timestamp]:
+        """Returns some objects of the first shard that has any, each with the time of its last change."""
+        ring, found = self.containers.ring.current, dict[str, Timestamp]()
+        for shard in broker.shard_ranges()[0]:
+            if shard.state == ShardState.ACTIVE and shard.object_count and may_hold_rows(shard.name, info.path):
+                partition = ring.partition(self.containers.secrets.digest(*shard.name.split("/")))
+                path = quoted(f"/{partition}/{shard.name}") + f"?format=json&limit={_SHARD_PAGE_ROWS}"
+                headers = [RESERVED_TOO, of_policy(info.storage_policy_index)]
+                for reply in self.containers.client.request_all(ring.members(partition), "GET", path, headers):
+                    if isinstance(reply, Reply) and reply.is_success:
+                        with suppress(ValueError, TypeError, KeyError):
+                            items = json.loads(reply.body)
+                            found |= {each["name"]: Timestamp.from_isoformat(each["last_modified"]) for each in items}
+            if found:
+                break
+        return found
