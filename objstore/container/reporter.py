@@ -140,16 +140,16 @@ class CountReporter:
     def _forward_and_read(self, path: BackendPath, broker: ContainerBroker) -> ContainerStat:
         """Forwards the rows of a retired container. The replicator finishes what fails here."""
         if self._shards is not None:
-            with self._logging_errors(path):
+            with self._logging_errors(path, "rows left to the replicator"):
                 self._shards.forward_rows(broker)
         return broker.info()
 
     @contextmanager
-    def _logging_errors(self, path: BackendPath) -> Iterator[None]:
+    def _logging_errors(self, path: BackendPath, outcome: str = "counts not reported to the account") -> Iterator[None]:
         try:
             yield
         except Exception as error:  # One failure must not prevent the reports of the other containers.
-            self._logger.warning("container=%r error=%r: counts not reported to the account", path.name, error)
+            self._logger.warning("container=%r error=%r: %s", path.name, error, outcome)
 
 
 def pause_s(interval_s: float, round_s: float) -> float:

@@ -49,6 +49,8 @@ from objstore.wire.sharding import CopyStatus
 
 WAIT_S = 1.0
 """How long the request that starts a copy waits for its result."""
+_PACED_BYTES = 128 << 20
+"""A smaller snapshot is removed before the kernel writes it to the drive, as are the files of the destinations."""
 _QUEUED_S = 3600.0
 _RESULT_LIFE_S = 600.0
 _SEND_ATTEMPTS = 2
@@ -143,8 +145,9 @@ class ShardCopier:
 
     def _snapshot(self, database: Database, copy: str) -> None:
         source, device = database.location.current() or database.location.new_path, database.location.device_path
-        self.node.devices.check_reserve(device, os.stat(source).st_size, self.node.settings.fallocate_reserve)
-        snapshot(source, copy)
+        size_bytes = os.stat(source).st_size
+        self.node.devices.check_reserve(device, size_bytes, self.node.settings.fallocate_reserve)
+        snapshot(source, copy, is_paced=size_bytes > _PACED_BYTES)
 
     def _deliver(self, database: Database, copy: str, shard: ShardRange) -> tuple[int, int]:
         """Gives a quorum of a destination its rows, and returns its objects and bytes."""

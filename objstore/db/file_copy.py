@@ -21,9 +21,9 @@ def has_room_for_copy(path: str) -> bool:
     return shutil.disk_usage(path).free >= _FREE_FACTOR * os.stat(path).st_size
 
 
-def run_program(program: str, source: str, target: str, *, expected: int = 0) -> int:
+def run_program(program: str, source: str, target: str, *options: str, expected: int = 0) -> int:
     """Runs a module that copies in a child process, and returns 0 or the expected exit code. Raises OSError."""
-    command = [sys.executable, "-I", "-S", program, source, target]
+    command = [sys.executable, "-I", "-S", program, source, target, *options]
     # A pipe would need select(), which is green in this process and unusable in a native thread.
     with tempfile.TemporaryFile(dir=os.path.dirname(target)) as errors:
         code = subprocess.call(command, stdin=subprocess.DEVNULL, stdout=errors, stderr=errors)
@@ -33,14 +33,15 @@ def run_program(program: str, source: str, target: str, *, expected: int = 0) ->
     return code
 
 
-def snapshot(source: str, target: str) -> None:
+def snapshot(source: str, target: str, *, is_paced: bool = False) -> None:
     """Copies a consistent snapshot of a database, page by page, to an empty file. Blocks, and runs in a native thread.
 
     Writers wait for the copy only if the file is small, or if Swift or an earlier release writes to it too.
-    Raises sqlite3.Error, Busy or OSError.
+    For is_paced, see live_copy.copy(). Raises sqlite3.Error, Busy or OSError.
     """
     if live_copy.is_large(source):
-        if run_program(live_copy.__file__, source, target, expected=live_copy.DISTURBED) == 0:
+        options = [live_copy.PACED] if is_paced else []
+        if run_program(live_copy.__file__, source, target, *options, expected=live_copy.DISTURBED) == 0:
             return
         os.truncate(target, 0)
     # SQLite makes this copy, because closing any other descriptor of the file would release the process's locks on it.

@@ -25,6 +25,7 @@ LARGE_BYTES = 4 << 20
 """The size from which maintenance must not lock a whole database. An audit of a smaller one takes under 0.1 s."""
 DISTURBED = 3
 """The exit code if another program has changed or replaced the file."""
+PACED = "--paced"
 
 _MARKER, _KEPT_SUFFIX = ".copying", ".journal.tmp"
 _LOCK_TIMEOUT_S = 25.0
@@ -62,8 +63,11 @@ def keep_journal(connection: sqlite3.Connection, path: str) -> None:
             _clean_up(Path(marker))  # The copier was killed.
 
 
-def copy(source: Path, target: Path) -> None:
-    """Writes a consistent copy. Raises _Disturbed, OSError or sqlite3.Error."""
+def copy(source: Path, target: Path, is_paced: bool = False) -> None:
+    """Writes a consistent copy. Raises _Disturbed, OSError or sqlite3.Error.
+
+    is_paced: Syncs the copy in pieces. The kernel would write a long-lived one at once, and delay every other sync.
+    """
     uri = f"{source.absolute().as_uri()}?mode=rw"
     with (
         _announced(source.with_name(_MARKER)),
@@ -86,9 +90,11 @@ def copy(source: Path, target: Path) -> None:
                 connection.execute("ROLLBACK")
 
         first, size, earlier = state()
-        done = 0
-        while done < size and (count := os.sendfile(copied.fileno(), original.fileno(), done, size - done)):
+        done, step = 0, LARGE_BYTES if is_paced else size
+        while done < size and (count := os.sendfile(copied.fileno(), original.fileno(), done, min(step, size - done))):
             done += count
+            if is_paced:
+                os.fdatasync(copied.fileno())
         last, _, journals = state()
         counters = set()
         for journal in sorted(journals - earlier, reverse=True):
@@ -136,7 +142,7 @@ def _clean_up(marker: Path) -> None:
 
 if __name__ == "__main__":
     try:
-        copy(*map(Path, sys.argv[1:]))
+        copy(Path(sys.argv[1]), Path(sys.argv[2]), PACED in sys.argv[3:])
     except _Disturbed:
         sys.exit(DISTURBED)
     except (OSError, sqlite3.Error) as error:

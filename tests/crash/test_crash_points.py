@@ -20,7 +20,9 @@ from objstore.cluster.trust.cluster_key import KEY_FILE, ClusterKey, ClusterKeyS
 from objstore.cluster.trust.token_store import TokenRefused, TokenStore
 from objstore.consistency.sync_state import SyncState, SyncStateStore
 from objstore.container.template import ContainerTemplate
+from objstore.core.listing import Selection
 from objstore.core.object_lock import LOCK
+from objstore.db.container import generations, retired
 from objstore.db.container.broker import KIND, ContainerBroker
 from objstore.db.database import Databases
 from objstore.db.file_copy import snapshot
@@ -38,6 +40,7 @@ from objstore.storage.engine import Absent
 from objstore.storage.files.removal import remove_confirmed, remove_partition
 from objstore.storage.files.replica import inventory
 from objstore.storage.outbox.pending import DeferredUpdate
+from objstore.wire.shard_range import ShardState
 from tests.crash.power_cuts import Operation, before_and_after, every_power_cut
 from tests.support.bit_rot import as_released
 from tests.support.clock import SimClock
@@ -305,6 +308,27 @@ def forgotten(committed):
     )
 
 
+def retired_root(place):
+    """Prepares a retired root whose shards have its rows, apart from a late one and a pending one."""
+    made("a", "b", "late")(place)
+    broker = broker_at(place)
+    own = generations.note("AUTH_v/c", NOW.normal, 0)._replace(deleted=0, state=ShardState.SHARDED, epoch=NOW.normal)
+    assert broker.publish(NOW, [own, generations.note(generations.COPIED + broker.info().id, NOW.normal, 2)])
+    broker.add(row("pending"))
+    broker.database.shared.handles.close()
+
+
+def rows_of_retired(place):
+    """Returns the names in the current file. Repeating the operation must then leave only the file of the epoch."""
+    broker = broker_at(place)
+    assert broker.state().is_retired
+    found = [each.name for each in broker.live_rows(Selection(9), 0)]
+    retired.drop_rows(broker.database)
+    assert [Path(path).name for path in broker.database.files()] == [f"{HASH}_{NOW.normal}.db"]
+    broker.database.shared.handles.close()
+    return found
+
+
 def where_databases_are(place):
     found = Path(place / "sda1").rglob("*.db")
     return sorted(str(path.relative_to(place).parts[1]) for path in found)
@@ -345,6 +369,9 @@ DATABASES = {
     # The primaries have confirmed the database, so its removal need not be durable.
     "handoff removal": Operation(
         removed_database, names_in, made("a"), fits=lambda found, old, new, is_done: found in (old, None)
+    ),
+    "dropping of a retired root's rows": Operation(
+        lambda place, fs: retired.drop_rows(broker_at(place, fs).database), rows_of_retired, retired_root
     ),
     "quarantine": Operation(
         lambda place, fs: quarantine(fs, broker_at(place, fs).database.location), where_databases_are, made("a")

@@ -105,8 +105,8 @@ def _copy_tables(old: sqlite3.Connection, new: sqlite3.Connection) -> None:
     for table, statement in old.execute(f"SELECT name, sql FROM sqlite_master WHERE {others}").fetchall():
         if not columns(new, table):
             new.execute(statement)
-        names = sorted(set(columns(old, table)).intersection(columns(new, table)))
-        _insert(new, table, ", ".join(names), old.execute(f"SELECT {', '.join(names)} FROM {table}").fetchall())
+        names = ", ".join(f'"{name}"' for name in columns(old, table) & columns(new, table))
+        _insert(new, table, names, old.execute(f"SELECT {names} FROM {table}").fetchall())
     new.execute("UPDATE container_info SET hash = ?", (NO_HASH,))
     new.execute("INSERT INTO policy_stat (storage_policy_index) SELECT storage_policy_index FROM container_info")
     _insert(new, "object", _COLUMNS, [(row_id, *row) for row_id, row in unforwarded(old, KEPT_MAX)[1]])

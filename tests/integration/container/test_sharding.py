@@ -6,6 +6,7 @@ from itertools import pairwise
 
 import pytest
 
+from objstore.container import shard_copy
 from objstore.container.passes.replicate import ContainerReplicationHooks
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.listing import Selection
@@ -171,6 +172,7 @@ def test_a_split_copies_what_a_quorum_has_and_leaves_a_root_as_swift_does(site):
 @pytest.mark.parametrize("large_bytes", [0, live_copy.LARGE_BYTES], ids=["child process", "thread"])
 def test_the_files_of_new_shards_pass_the_audit(site, monkeypatch, large_bytes):
     monkeypatch.setattr(live_copy, "LARGE_BYTES", large_bytes)
+    monkeypatch.setattr(shard_copy, "_PACED_BYTES", large_bytes)
     site.add(ROOT, [site.row("b", deleted=1), site.row("cold", policy=2)])
     shards = site.change([ROOT], ["\x00versions", "c"])
     assert [site.live(name) for name in shards] == [["\x00versions"], ["a", "c"], ["cold", *"defgh", "é"]]
@@ -320,7 +322,8 @@ def test_a_replica_that_was_away_brings_no_name_back(site, is_root):
     with site.down(away):
         first, second = site.change([source], ["f"])
         eventually(lambda: site.is_empty(source, (1, 2)), "the others are empty")
-        site.add(first, [site.row("e", deleted=1)])
+        reachable = [position for position in ALL if site.node(first, position) != away]
+        site.send(first, [site.row("e", deleted=1)], reachable)
     site.nodes.refuses = lambda kind, node, environ: environ["REQUEST_METHOD"] == "UPDATE"
     assert site.replicate(away)[DEFERRED]
     assert site.is_empty(source, (1, 2)) and not site.is_empty(source, (0,))

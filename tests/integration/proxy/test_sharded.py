@@ -4,7 +4,6 @@ import json
 import random
 import shutil
 from contextlib import closing
-from functools import partial
 from urllib.parse import quote, urlencode
 
 import pytest
@@ -12,10 +11,8 @@ import pytest
 from objstore.container.passes.replicate import ContainerReplicationHooks
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.timestamp import Timestamp
-from objstore.db.location import CONTAINERS
 from objstore.db.maintenance.reclaim import reclaim
 from objstore.db.merge import ObjectRow
-from objstore.db.replication.outbound import local_state
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.proxy.shards import swift_listing
 from objstore.wire import shard_range
@@ -274,7 +271,7 @@ def test_rows_in_the_root_are_listed_and_leave_it_once_a_majority_of_the_shard_h
     site.nodes.refuses = lambda kind, node, environ: False
     kindred = ContainerReplicationHooks(upkeep.secrets, upkeep.ring, upkeep.clock, upkeep)
     for root in sharding.brokers(ROOT):
-        kindred.prepare(root.database, root.database.read(partial(local_state, datadir=CONTAINERS)))
+        kindred.after_exchange(root.database)
     assert [sharding.rows(ROOT, replica) for replica in range(3)] == [[], [], []]
     assert site.names() == expected
 
