@@ -159,6 +159,7 @@ def test_a_change_that_cannot_advance_does_not_hold_up_another(bucket, nodes):
     stuck, _ = bucket.world.map(ROOT).listed
     bucket.world.begin(ROOT, ["o004"])
     bucket.world.begin(ROOT, ["o014"])
+    bucket.world.step(ROOT)
     nodes.refuses = lambda kind, node, environ: environ["PATH_INFO"].endswith(stuck.name)
     counts = bucket.world.run()
     assert (counts["splits"], counts["failures"]) == (1, 1)
