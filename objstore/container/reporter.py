@@ -127,8 +127,9 @@ class CountReporter:
                 if not self._is_closed and not self._is_handoff(path.device, int(path.partition)):
                     if needs_report(info := summarized_stat(broker) or self._forward_and_read(path, broker)):
                         due[broker] = path, info
-        for send in (self._shards and self._shards.report_many, self._batches and self._batches.send):
-            if send is not None and due and not self._is_closed:
+        senders = [self._shards.report_many] if self._shards else []
+        for send in [*senders, self._batches.send] if self._batches else senders:
+            if due and not self._is_closed:
                 with self._logging_errors(changed[0][0]):
                     for broker in send([(broker, info) for broker, (_, info) in due.items()]):
                         del due[broker]

@@ -6,25 +6,20 @@
 3. The source's table records the ROWIDs that the snapshot covers, so that only later rows are forwarded at retirement.
 
 Merging is idempotent, and neither a missing nor a retired shard accepts a file, so a second or a late copy is harmless.
-A copy works in a directory in the drive's tmp/. Its file `status` is locked while it runs, and holds the result
-afterwards, so every worker of the server can answer a poll.
+An attempt that resumes a copy takes a new snapshot, which has all rows of the first one.
 """
 
 from __future__ import annotations
 
-import glob
-import hashlib
-import json
 import logging
 import os
-import shutil
 import sqlite3
-import time
 from collections.abc import Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
 from functools import partial
 
+from objstore.container.copy_directory import CopyDirectory, remove_ended_copies
 from objstore.core.errors import DomainError
 from objstore.db.connection import Busy
 from objstore.db.container import generations, shard_files
@@ -41,7 +36,6 @@ from objstore.replication.databases.file_transfer import DatabaseFileSender
 from objstore.runtime import green
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
 from objstore.runtime.disk.errors import disk_errors
-from objstore.runtime.disk.fs import Fs
 from objstore.wire import sharding
 from objstore.wire.consistency.times import DIGEST, NO_DATABASE, SPREAD, TIMES, TO, devices_in
 from objstore.wire.shard_range import ShardRange
@@ -52,10 +46,8 @@ WAIT_S = 1.0
 _PACED_BYTES = 128 << 20
 """A smaller snapshot is removed before the kernel writes it to the drive, as are the files of the destinations."""
 _QUEUED_S = 3600.0
-_RESULT_LIFE_S = 600.0
 _SEND_ATTEMPTS = 2
 """A replica refuses a file if replication replaces its database at the same time."""
-_PREFIX = "shard-copy-"
 _log = logging.getLogger("objstore.container")
 
 
@@ -73,41 +65,53 @@ class ShardCopier:
         state, location = broker.state(fresh=False), broker.database.location
         if state.is_retired:
             return CopyStatus(sharding.RETIRED)
-        key = hashlib.md5(repr([each.name for each in destinations]).encode(), usedforsecurity=False).hexdigest()
-        directory = f"{location.device_path}/tmp/{_PREFIX}{location.hash}-{key}"
-        threads, fs = self.node.databases.threads, self.node.databases.fs
+        threads, device = self.node.databases.threads, location.device_path
+        directory = CopyDirectory.of(self.node.databases.fs, location, (each.name for each in destinations))
         with disk_errors(location.device):
-            status = threads.read_short(location.device_path, _status, fs, directory)
+            status = threads.run_short(device, directory.status)
             if own_id is None or status.state in (sharding.RUNNING, sharding.DONE):
                 return status
-            fd = threads.run(location.device_path, _claim, fs, directory)
-        result = green.Future()
+            fd = threads.run_short(device, directory.lock)
+        status, result = status._replace(state=sharding.RUNNING), green.Future()
         if fd is not None:
             green.spawn(lambda: result.set(self._run(broker, state.info.path, destinations, own_id, directory, fd)))
             with suppress(green.TimedOut):
                 status = result.wait(WAIT_S)
-                return status
-        return CopyStatus(sharding.RUNNING)
+        return status
 
     def _run(
-        self, broker: ContainerBroker, path: str, ranges: Sequence[ShardRange], own_id: int, directory: str, fd: int
+        self,
+        broker: ContainerBroker,
+        path: str,
+        ranges: Sequence[ShardRange],
+        own_id: int,
+        directory: CopyDirectory,
+        fd: int,
     ) -> CopyStatus:
+        """Makes one attempt, and releases the directory's lock."""
         database, device = broker.database, broker.database.location.device_path
-        status = CopyStatus(sharding.FAILED, problem="it was interrupted")
+        run = partial(database.shared.threads.run, device)
         try:
+            status, covered = run(directory.load)
+            run(directory.save, status._replace(state=sharding.RUNNING, attempts=status.attempts + 1), covered)
+            run(directory.remove_databases)
+            run(remove_ended_copies, directory.fs, device)
             is_long = any(database.read_in_thread(is_large, each) for each in database.files())
             with self._drives.held(device, _QUEUED_S) if is_long else nullcontext():
                 self._complete(path, own_id)
-                status = self._copy(broker, path, ranges, directory)
+                state, problem = self._copy(broker, path, ranges, directory), ""
         except (DomainError, OSError, sqlite3.Error, Busy) as error:
             _log.warning("container=%r problem=%s: its rows were not copied to its new shards", path, error)
-            status = CopyStatus(sharding.FAILED, problem=str(error))
+            state, problem = sharding.FAILED, str(error)
+        except BaseException:
+            os.close(fd)
+            raise
+        try:
+            return run(_finish, directory, state, problem)
+        except (DomainError, OSError) as error:
+            return CopyStatus(sharding.FAILED, problem=str(error))
         finally:
-            threads, fs = database.shared.threads, database.shared.fs
-            with suppress(DomainError, OSError):
-                threads.run(device, _finish, fs, directory, fd, status)
-            threads.release(device, partial(os.close, fd))
-        return status
+            database.shared.threads.release(device, partial(os.close, fd))
 
     def _complete(self, path: str, own_id: int) -> None:
         """Gives this replica the rows of a quorum. A replica that is in sync before its push has pushed them all."""
@@ -125,23 +129,29 @@ class ShardCopier:
             missing = [each for each in results if not isinstance(each, Reply) or each.status != HTTPStatus.NOT_FOUND]
             raise ShardingFailed(path, "too few replicas have pushed their rows", missing)
 
-    def _copy(self, broker: ContainerBroker, path: str, ranges: Sequence[ShardRange], directory: str) -> CopyStatus:
-        database, copy = broker.database, f"{directory}/source"
+    def _copy(self, broker: ContainerBroker, path: str, ranges: Sequence[ShardRange], directory: CopyDirectory) -> str:
+        database, copy = broker.database, f"{directory.path}/source"
         run, device = database.shared.threads.run, database.location.device_path
         database.flush()
         run(device, self._snapshot, database, copy)
         # A file that has lost its rows to retirement is never copied, because this check follows the snapshot.
         if broker.state(fresh=False).is_retired:
-            return CopyStatus(sharding.RETIRED)
-        counts = {each.name: self._deliver(database, copy, each) for each in ranges}
+            return sharding.RETIRED
+        status, covered = run(device, directory.load)
+        if not status.counts:
+            covered = run(device, shard_files.covered_rows, copy, ranges)
+        for shard in ranges:
+            if shard.name not in status.counts:
+                counts = {**status.counts, shard.name: self._deliver(database, copy, shard)}
+                status = CopyStatus(sharding.RUNNING, counts)
+                run(device, directory.save, status, covered)
         now = self.node.clock.now().normal
-        covered = run(device, shard_files.covered_rows, copy, ranges)
         notes = [generations.note(generations.COPIED + name, now, row_id) for name, row_id in covered.items()]
         broker.merge_shard_ranges(notes)
         # A replica that misses the notes gets them by replication, or forwards all its rows.
         for place in self._places(path):
             self.files.peers.merge_shard_ranges(place, notes, database.location.hash)
-        return CopyStatus(sharding.DONE, counts)
+        return sharding.DONE
 
     def _snapshot(self, database: Database, copy: str) -> None:
         source, device = database.location.current() or database.location.new_path, database.location.device_path
@@ -178,50 +188,8 @@ class ShardCopier:
         return [DatabaseLocation(node, partition, self.node.secrets.hash_path(*path.split("/"))) for node in members]
 
 
-def remove_old_copies(fs: Fs, device_path: str, retired_hash: str = "") -> None:
-    """Removes the directories of copies that ended long ago, and of those whose source is retired. Blocks."""
-    for directory in glob.glob(f"{glob.escape(device_path)}/tmp/{_PREFIX}*"):
-        with suppress(FileNotFoundError):
-            is_old = abs(time.time() - os.stat(directory).st_mtime) > _RESULT_LIFE_S
-            if (is_old or f"{_PREFIX}{retired_hash}-" in directory) and (fd := _lock(fs, directory)) is not None:
-                shutil.rmtree(directory, ignore_errors=True)
-                os.close(fd)
-
-
-def _status(fs: Fs, directory: str) -> CopyStatus:
-    try:
-        with open(f"{directory}/status", "rb") as file:
-            if text := file.read():
-                return CopyStatus(*json.loads(text))
-            return CopyStatus(sharding.FAILED if fs.hold(file.fileno()) else sharding.RUNNING)
-    except (FileNotFoundError, ValueError):
-        return CopyStatus(sharding.IDLE)
-
-
-def _lock(fs: Fs, directory: str) -> int | None:
-    """Returns the locked descriptor of a copy's status, or None if another descriptor holds the lock."""
-    fd = os.open(f"{directory}/status", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-    if fs.hold(fd) and os.fstat(fd).st_nlink:
-        return fd
-    os.close(fd)
-    return None
-
-
-def _claim(fs: Fs, directory: str) -> int | None:
-    """Works like _lock(), and discards what an earlier attempt has left."""
-    remove_old_copies(fs, os.path.dirname(os.path.dirname(directory)))
-    fs.make_directories(directory)
-    if (fd := _lock(fs, directory)) is not None:
-        fs.truncate(fd, 0)
-        _remove_files(fs, directory)
-    return fd
-
-
-def _finish(fs: Fs, directory: str, fd: int, status: CopyStatus) -> None:
-    _remove_files(fs, directory)
-    fs.write_at(fd, sharding.encode(*status), 0)
-
-
-def _remove_files(fs: Fs, directory: str) -> None:
-    for name in set(os.listdir(directory)) - {"status"}:
-        fs.unlink(f"{directory}/{name}")
+def _finish(directory: CopyDirectory, state: str, problem: str) -> CopyStatus:
+    directory.remove_databases()
+    status, covered = directory.load()
+    directory.save(status := status._replace(state=state, problem=problem), covered)
+    return status

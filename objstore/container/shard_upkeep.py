@@ -20,7 +20,7 @@ from functools import partial
 from typing import Any
 
 from objstore.container.batch_reports import Report
-from objstore.container.shard_copy import remove_old_copies
+from objstore.container.copy_directory import remove_ended_copies
 from objstore.core.errors import BadRequest, DomainError
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import LATER
@@ -129,7 +129,7 @@ class ShardUpkeep:
             is_done = False
         retired.drop_rows(database)
         device, hash_hex = database.location.device_path, database.location.hash
-        database.shared.threads.run(device, remove_old_copies, database.shared.fs, device, hash_hex)
+        database.shared.threads.run(device, remove_ended_copies, database.shared.fs, device, hash_hex)
         return is_done
 
     def _forward_uncovered(self, broker: ContainerBroker, state: ContainerState) -> bool:

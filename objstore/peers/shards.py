@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import random
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeVar
@@ -28,6 +27,7 @@ from objstore.wire.sharding import SHARD, CopyReceipt, CopyStatus, Survey
 
 LONG_TIMEOUT_S = 300.0
 """The timeout for a server that reads a whole index, or sends a whole database."""
+_ATTEMPTS_PER_REPLICA = 2
 _HEADERS = ((title(WANTS_DIGEST), "no"), RESERVED_TOO, ("Content-Type", "application/json"))
 _ALL_RANGES = (shard_range.OF_RANGES, ("X-Backend-Override-Deleted", "true"))
 _EVERY_STATE = "?format=json&states=auditing,found"
@@ -108,7 +108,7 @@ class ShardPeers:
     def copy(self, source: str, destinations: Sequence[ShardRange]) -> CopyStatus:
         """Starts or polls the copy of a source's rows to all its destinations. Returns RUNNING, DONE or RETIRED.
 
-        Every writer must know the destinations before the first call. After a failure, another replica takes over.
+        Every writer must know the destinations before the first call. After a failure, a call resumes the copy.
         """
         results = self._call(source, "copy", _items(destinations), None)
         replies = [each for each in results if isinstance(each, Reply) and each.is_success]
@@ -118,8 +118,7 @@ class ShardPeers:
                 return status
         if not found:
             raise ShardingFailed(source, "no replica can copy it", results)
-        idle = sorted((each for each, status in found if status.state == sharding.IDLE), key=_is_stale)
-        node = (idle[0] if idle else random.choice(replies)).node
+        node = min(found, key=lambda each: _rank(*each))[0].node
         (reply,) = results = self._call(source, "copy", _items(destinations), node.id, nodes=[node])
         if not isinstance(reply, Reply) or not reply.is_success:
             raise ShardingFailed(source, "starting its copy", results)
@@ -185,8 +184,9 @@ def _items(ranges: Sequence[ShardRange]) -> list[dict[str, Any]]:
     return [each._asdict() for each in ranges]
 
 
-def _is_stale(reply: Reply) -> bool:
-    return STALE in reply.headers
+def _rank(reply: Reply, status: CopyStatus) -> tuple[int, bool, int]:
+    """Prefers the replica that has come farthest, until it has failed several times without any progress."""
+    return status.attempts // _ATTEMPTS_PER_REPLICA, STALE in reply.headers, -len(status.counts)
 
 
 def _parsed(path: str, reply: Reply, build: Callable[..., T]) -> T:

@@ -40,13 +40,15 @@ class Survey(NamedTuple):
 class CopyStatus(NamedTuple):
     """The state of one copy on one replica of its source.
 
-    counts: If it is DONE, the objects and bytes that each destination has.
+    counts: The objects and bytes of each destination that has been delivered.
     problem: The reason if it has FAILED.
+    attempts: The attempts that have begun since the last delivery.
     """
 
     state: str
     counts: Mapping[str, Sequence[int]] = {}
     problem: str = ""
+    attempts: int = 0
 
 
 class CopyReceipt(NamedTuple):

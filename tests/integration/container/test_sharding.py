@@ -263,6 +263,19 @@ def test_no_copy_is_made_without_a_quorum_of_the_source_or_of_a_destination(site
         assert site.copy(ROOT, found).counts == {found[0].name: [5, 15], found[1].name: [5, 15]}
 
 
+def test_a_copy_resumes_at_the_destination_that_has_failed_and_forwards_what_it_has_missed(site):
+    left, right = found = site.begin([ROOT], ["d"])
+    hashes = [site.brokers(each.name)[0].database.location.hash for each in found]
+    site.nodes.refuses = lambda kind, node, environ: environ["PATH_INFO"].endswith(hashes[1])
+    with pytest.raises(ShardingFailed):
+        site.copy(ROOT, found)
+    site.nodes.refuses = lambda kind, node, environ: environ["PATH_INFO"].endswith(hashes[0])
+    site.add(ROOT, [site.row("a-late")])
+    assert site.copy(ROOT, found).counts == {left.name: [5, 15], right.name: [5, 15]}
+    site.activate([ROOT], found)
+    eventually(lambda: "a-late" in site.live(left.name), "the row has been forwarded")
+
+
 def test_two_copies_at_once_and_a_late_one_change_nothing(site):
     found = site.begin([ROOT], ["d"])
     members = site.peers.place(ROOT)[1]
