@@ -8,6 +8,7 @@ import pytest
 
 from objstore.container import shard_copy
 from objstore.container.passes.replicate import ContainerReplicationHooks
+from objstore.container.report_state import needs_report
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.listing import Selection
 from objstore.core.timestamp import Timestamp
@@ -21,6 +22,7 @@ from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.shards import ShardingFailed
 from objstore.runtime import green
 from objstore.wire import container_info, shard_range, sharding
+from objstore.wire.consistency import backfill
 from objstore.wire.consistency.times import DIGEST, TIMES
 from objstore.wire.shard_range import ShardRange, ShardState
 from tests.support.database_replicas import Replicas, run_pass
@@ -276,6 +278,7 @@ def test_a_copy_resumes_at_the_destination_that_has_failed_and_forwards_what_it_
     eventually(lambda: "a-late" in site.live(left.name), "the row has been forwarded")
 
 
+@pytest.mark.long
 def test_two_copies_at_once_and_a_late_one_change_nothing(site):
     found = site.begin([ROOT], ["d"])
     members = site.peers.place(ROOT)[1]
@@ -320,6 +323,7 @@ def test_a_merge_joins_the_rows_of_its_sources(site):
     assert site.counts() == {(10, 30)}
 
 
+@pytest.mark.long
 def test_a_row_outside_the_bounds_of_a_source_is_forwarded_when_it_retires(site):
     left, right = site.change([ROOT], ["d"])
     site.add(left, [site.row("x")])
@@ -327,7 +331,7 @@ def test_a_row_outside_the_bounds_of_a_source_is_forwarded_when_it_retires(site)
     eventually(lambda: "x" in site.live(right), "the row has arrived")
 
 
-@pytest.mark.parametrize("is_root", [True, False], ids=["root", "shard"])
+@pytest.mark.parametrize("is_root", [True, pytest.param(False, marks=pytest.mark.long)], ids=["root", "shard"])
 def test_a_replica_that_was_away_brings_no_name_back(site, is_root):
     source = ROOT if is_root else site.change([ROOT], ["d"])[1]
     away = site.node(source, 0)
@@ -357,11 +361,32 @@ def test_a_retired_root_with_rows_is_restored_without_them(site, monkeypatch):
     assert (lost.state().generation, lost.info().object_count) == (site.generation, 10)
 
 
+@pytest.mark.parametrize("drops_rows", [True, False])
+def test_a_new_drive_is_backfilled_with_a_retired_root_and_a_handoff_is_removed(site, monkeypatch, drops_rows):
+    if not drops_rows:
+        monkeypatch.setattr(retired, "drop_rows", lambda database: None)
+    site.change([ROOT], ["d"])
+    eventually(lambda: site.is_empty(ROOT) == drops_rows, "the root has settled")
+    partition, (first, lost, _) = site.peers.place(ROOT)
+    directories = [each.database.location.directory for each in site.brokers(ROOT, (1, 3))]
+    os.makedirs(os.path.dirname(directories[1]), exist_ok=True)
+    os.rename(*directories)
+    headers, body = backfill_request(lost.id, partition)
+    reply = site.calls.request(first, "REPLICATE", f"/{partition}", headers, body)
+    assert reply.body == backfill.encode([partition])
+    assert site.brokers(ROOT)[1].state().generation == site.generation
+    site.replicate(site.node(ROOT, 3))
+    assert site.brokers(ROOT, (3,))[0].exists != drops_rows
+
+
+@pytest.mark.long
 def test_a_retired_shard_is_reclaimed_and_a_late_creation_leaves_no_orphan(site):
     _, right = site.change([ROOT], ["d"])
     created = site.table[right]
     site.change([right], ["f"])
     site.peers.create(created, ROOT, 0)
+    reports = lambda: [(info.is_deleted, needs_report(info)) for info in (each.info() for each in site.brokers(right))]  # noqa: E731
+    eventually(lambda: reports() == [(True, False)] * 3, "its account knows of its deletion")
 
     def is_removed():
         site.replicate_all(reclaim_age_s=0)
