@@ -19,6 +19,7 @@ from objstore.proxy.write.update_targets import plan_without_targets
 from objstore.runtime.clock import SystemClock
 from objstore.wire.container_change import ABANDONED_S
 from tests.support.reconstruction import CodedDrives, daemon_context
+from tests.support.sharder import ShardWorld
 from tests.support.storage_nodes import FILES, PACKED, StorageNodes, eventually
 
 CONTAINER = "/v1/AUTH_a/c"
@@ -130,6 +131,27 @@ def test_a_late_object_is_rolled_back_and_never_revives_its_container(world):
     world.roll_back()
     assert json.loads(world.proxy.get("/v1/AUTH_a").body) == []
     assert (world.proxy.put(CONTAINER).status, world.listed()) == (201, [])
+
+
+def test_the_rows_of_a_sharded_container_are_resent_to_its_shards_in_batches(world):
+    with closing(ShardWorld(world.nodes, proxies=[world.proxy])) as sharders:
+        sharders.split("AUTH_a/c", ["m"])
+    for name in "abcxyz":
+        world.change_without_row("PUT", name)
+    world.nodes.seen.clear()
+    assert (world.resend(), world.listed()) == (6, [(name, 4) for name in "abcxyz"])
+    assert all("/.shards_AUTH_a/" in each["PATH_INFO"] for each in world.nodes.asked("container", "UPDATE"))
+
+
+def test_a_late_object_in_a_shard_is_rolled_back(world):
+    with closing(ShardWorld(world.nodes, proxies=[world.proxy])) as sharders:
+        sharders.split("AUTH_a/c", ["m"])
+    world.change_without_row("PUT", "o")
+    assert world.proxy.delete(CONTAINER).status == 204
+    assert world.resend() == 1
+    eventually(lambda: world.roll_back() and world.object_status("o") == 404, "the object is rolled back")
+    assert (world.proxy.head(CONTAINER).status, world.proxy.put(CONTAINER).status) == (404, 201)
+    eventually(lambda: world.listed() == [], "the root has forwarded the tombstone")
 
 
 def test_a_replica_that_has_missed_the_new_container_rolls_nothing_back(world):
