@@ -37,7 +37,7 @@ from objstore.proxy.headers import trace_headers
 from objstore.proxy.moves.forms import Names, object_reader
 from objstore.proxy.object_policy import object_policy
 from objstore.proxy.policy_types.interface import ObjectReader, ObjectReadResult
-from objstore.proxy.services import RingLocation, Services, uses_replication
+from objstore.proxy.services import REPLICATION_FLAG, RingLocation, Services, uses_replication
 from objstore.proxy.shards.deletion import head_of_deleted_root
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import jittered_timestamp_after
@@ -365,7 +365,10 @@ class InfoCache:
         place = self._services.container_place(account, container)
         status, headers = self._head(environ, place, "", with_rows=with_rows)
         if container_info.SHARD_GENERATION in headers and container_info.was_deleted(headers) and self.is_strong:
-            return head_of_deleted_root(self._services, Request(environ), f"{account}/{container}", status, headers)
+            # The headers of a listing must not apply to the listing of the shards.
+            kept = {key: environ[key] for key in (TRANSACTION_ID, REPLICATION_FLAG) if key in environ}
+            request = Request({**kept, "REQUEST_METHOD": "HEAD", "PATH_INFO": ""})
+            return head_of_deleted_root(self._services, request, f"{account}/{container}", status, headers)
         return status, headers
 
     def _head(

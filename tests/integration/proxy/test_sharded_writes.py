@@ -91,7 +91,7 @@ def test_a_write_during_a_split_needs_only_records_and_no_map(site, monkeypatch)
     site.world.split(ROOT, ["n"])
     first, _ = site.copy(["f"])
     site.put("b")
-    monkeypatch.setattr(routing, "_fetch", None)
+    monkeypatch.setattr(routing, "_fetch", lambda *_: pytest.fail("the routes are fetched again"))
     pool = connect(site.nodes, site.proxy).app._services.caller.pool
     for kind in ("object", "container"):
         eventually(partial(pool.write_channel, ("127.0.0.1", site.nodes.port(3, kind)), 10), "the channel is open")
@@ -107,13 +107,14 @@ def test_a_write_that_outlasts_whole_splits_is_listed_when_it_is_acknowledged(si
     connect(site.nodes, site.proxy)
 
     def split_instead(self, channels, fields):
+        monkeypatch.undo()
         for bounds in splits:
             site.world.split(ROOT, bounds)
         return {name: list(place.members) for name, place in self._plan.databases.items()}
 
     monkeypatch.setattr(BatchedWrite, "send_row", split_instead)
     site.put("b")
-    assert site.names() == ["a", "b", "m", "z"]
+    assert (site.names(), len(site.world.map(ROOT).listed)) == (["a", "b", "m", "z"], len(splits) + 1)
 
 
 def test_a_write_fails_if_the_second_database_has_no_quorum(site):

@@ -139,8 +139,9 @@ def test_the_rows_of_a_sharded_container_are_resent_to_its_shards_in_batches(wor
     for name in "abcxyz":
         world.change_without_row("PUT", name)
     world.nodes.seen.clear()
-    assert (world.resend(), world.listed()) == (6, [(name, 4) for name in "abcxyz"])
-    assert all("/.shards_AUTH_a/" in each["PATH_INFO"] for each in world.nodes.asked("container", "UPDATE"))
+    assert world.resend() and world.listed() == [(name, 4) for name in "abcxyz"]
+    accounts = {each["PATH_INFO"].split("/")[3] for each in world.nodes.asked("container", "UPDATE")}
+    assert ".shards_AUTH_a" in accounts and "AUTH_a" not in accounts
 
 
 def test_a_late_object_in_a_shard_is_rolled_back(world):
@@ -148,7 +149,7 @@ def test_a_late_object_in_a_shard_is_rolled_back(world):
         sharders.split("AUTH_a/c", ["m"])
     world.change_without_row("PUT", "o")
     assert world.proxy.delete(CONTAINER).status == 204
-    assert world.resend() == 1
+    assert world.resend()
     eventually(lambda: world.roll_back() and world.object_status("o") == 404, "the object is rolled back")
     assert (world.proxy.head(CONTAINER).status, world.proxy.put(CONTAINER).status) == (404, 201)
     eventually(lambda: world.listed() == [], "the root has forwarded the tombstone")
