@@ -44,6 +44,8 @@ def read_feed(connection: sqlite3.Connection, query: RowQuery) -> RowReply:
         destinations=[each.name for each in ranges if each.state == ShardState.FOUND],
         origins=sorted({each.id for each in origins}),
     )
+    if shards.map_state(connection).is_retired:
+        return reply  # Its successors have its rows, and get any later ones.
     if query.names:
         select = f"SELECT {_COLUMNS} FROM object WHERE deleted IN (0, 1) AND name = ?"
         rows = (FeedRow(*row) for name in query.names for row in connection.execute(select, (name,)))
