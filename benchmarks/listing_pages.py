@@ -22,13 +22,12 @@ from itertools import pairwise, product
 from pathlib import Path
 from typing import TextIO
 
-from tests.support.sharder import ShardWorld
-
 from objstore.runtime.clock import SystemClock
 from tests.support.both_apis import Site
 from tests.support.database_replicas import Replicas
 from tests.support.iam import OWNER
 from tests.support.long_history import ACCOUNT, LongHistory, insert_rows
+from tests.support.sharder import ShardWorld
 from tests.support.storage_nodes import StorageNodes
 
 _BUDGET_S, _BUDGET_RATIO = 1.0, 1.5

@@ -26,6 +26,7 @@ from tests.support.storage_nodes import StorageNodes, eventually
 
 pytestmark = pytest.mark.long
 
+_SECRET = "long-enough-for-mc"
 _BOTO3 = """import boto3, sys
 for operation in ("list_objects", "list_objects_v2", "list_object_versions"):
     for delimiter in ("", "/"):
@@ -48,13 +49,13 @@ def store(tmp_path_factory):
     """The history's bucket, and what the drivers of the clients need of a cluster."""
     with StorageNodes(tmp_path_factory.mktemp("nodes")) as nodes, socket.create_server(("127.0.0.1", 0)) as listener:
         proxy = nodes.proxy()
-        site = Site(proxy, USERS | {"user_admin_admin": f"secret .admin {ACCOUNT}"})
+        site = Site(proxy, USERS | {"user_admin_admin": f"{_SECRET} .admin {ACCOUNT}"})
         with closing(ShardWorld(nodes, proxies=[proxy])) as world, closing(Replicas(nodes, "container")) as databases:
             bucket = LongHistory(site, databases, 12, 1, 6)
             world.split(f"{ACCOUNT}/{bucket.name}", bucket.keys[:-1])
         server = Server(listener, site.app, logger=logging.getLogger("test"))
         task, endpoint = green.spawn(server.serve), f"http://127.0.0.1:{listener.getsockname()[1]}"
-        yield bucket, SimpleNamespace(endpoint=endpoint, auth_url=f"{endpoint}/auth/v1.0", key=lambda user: "secret")
+        yield bucket, SimpleNamespace(endpoint=endpoint, auth_url=f"{endpoint}/auth/v1.0", key=lambda user: _SECRET)
         server.drain(0)
         task.kill()
 
@@ -78,6 +79,6 @@ def test_every_client_lists_all_keys(store, tmp_path, monkeypatch, of_snapshot):
         assert output(rclone, "lsf", option, "--recursive", "--files-only", f"here:{name}") == keys
     environ = {"MC_CONFIG_DIR": str(tmp_path / "mc"), "MC_UPDATE": "off", "NO_PROXY": "*"}
     mc = Command(from_conda_forge("mc", MC), environ)
-    output(mc, "alias", "set", "store", cluster.endpoint, ADMIN, "secret", "--api", "S3v4")
+    output(mc, "alias", "set", "store", cluster.endpoint, ADMIN, _SECRET, "--api", "S3v4")
     for options, expected in (([], ["old/"]), (["--versions"], ["old/"]), (["--recursive"], keys)):
         assert [json.loads(line)["key"] for line in output(mc, "ls", "--json", *options, f"store/{name}")] == expected

@@ -89,7 +89,8 @@ def random_selection(rng, bounds):
     return Selection(rng.choice([0, 1, 2, 3, 7, 1000]), **chosen, allow_reserved=True, is_of_versions=is_of_versions)
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.long_except("0", "1")
+@pytest.mark.parametrize("seed", range(20))
 def test_every_page_equals_that_of_one_database(seed, monkeypatch):
     monkeypatch.setattr(listing, "_SPARSE_SHARDS_MAX", 2)
     rng = random.Random(seed)

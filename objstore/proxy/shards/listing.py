@@ -13,7 +13,7 @@ from dataclasses import replace
 from itertools import islice
 
 from objstore.core.info import ContainerInfo
-from objstore.core.listing import Selection
+from objstore.core.listing import OverLimit, Selection
 from objstore.core.names import quoted
 from objstore.core.undo import NEXT_MARKER
 from objstore.http.status import HTTPStatus, is_success
@@ -61,6 +61,8 @@ def container_listing(services: Services, request: Request, root: str, info: Con
                 swift = SwiftShardedListing(_reads(services, request, root, info), _selection(request, limit))
                 return _response(swift.run(), response)
         raise ShardUnavailable(root, "it is sharded, but its generation lists no shards")
+    except OverLimit:
+        return listing(services, request, place, limit)  # It refuses the limit as it does for any container.
     except ShardUnavailable as error:
         services.logger.warning("container=%r %s: the sharded container cannot be listed", root, error)
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)

@@ -20,7 +20,7 @@ from tests.support.object_lock import versioning
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import Upload, behind
 from tests.support.sharder import ShardWorld
-from tests.support.storage_nodes import StorageNodes
+from tests.support.storage_nodes import StorageNodes, eventually
 
 ROOT = "AUTH_a/c"
 
@@ -63,7 +63,7 @@ def sharded(site):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("site", "seed"), [("strong", 0), ("available", 1), ("strong", 2)], indirect=["site"])
+@pytest.mark.parametrize("seed", range(2))
 def test_every_listing_equals_that_of_one_database_after_each_step(site, seed):
     rng, bounds = random.Random(seed), ["a/", "a/a", "b", "b/a"]
     assert site.proxy.put("/v1/AUTH_a/plain").status == 201
@@ -102,6 +102,23 @@ def test_a_page_of_one_shard_needs_one_quorum_read_of_it_and_one_of_the_root(sha
     assert sharded.proxy.get(f"/v1/{ROOT}", query="marker=%ff").status == 400
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("site", ["available"], indirect=True)
+def test_shards_are_listed_without_strong_consistency(sharded):
+    sharded.world.merge(ROOT, 0, 2)
+    eventually(lambda: b'"z"' in (body := sharded.proxy.get(f"/v1/{ROOT}").body) and b'"a"' in body, "all are listed")
+
+
+@pytest.mark.long
+def test_rows_of_two_policies_are_listed_in_one_order_while_a_drive_is_missing(sharded):
+    """The rows of a bucket that is being moved name either policy."""
+    for broker in sharded.brokers(1):
+        broker.add_many([row._replace(storage_policy_index=2) for row in rows("c", "d/1")])
+    sharded.nodes.unplug(0)
+    assert [item.get("name") or item["subdir"] for item in sharded.items(delimiter="/")] == [*"abc", "d/", *"mz"]
+    assert [row["storage_policy_index"] for row in sharded.items(ROOT, dict([WANTS_ROWS]))] == [0, 0, 2, 2, 0, 0]
+
+
 def test_a_listing_follows_a_split_that_ends_while_it_runs(sharded, monkeypatch):
     original, splits = ShardReads.listing, [["c"]]
 
@@ -115,6 +132,7 @@ def test_a_listing_follows_a_split_that_ends_while_it_runs(sharded, monkeypatch)
     assert sharded.names() == list("abcmz")
 
 
+@pytest.mark.long
 def test_a_listing_that_needs_a_lost_shard_is_503(sharded):
     for broker in sharded.brokers(0):
         shutil.rmtree(broker.database.location.directory)
@@ -130,6 +148,7 @@ def test_the_replicas_of_a_shard_that_cannot_be_repaired_are_listed_by_majority(
     assert sharded.names() == list("abcdemz")
 
 
+@pytest.mark.long
 def test_a_root_that_is_created_again_with_another_policy_lists_its_new_objects(sharded):
     sharded.change("DELETE", "abmz")
     assert sharded.proxy.delete(f"/v1/{ROOT}").status == 204
@@ -139,6 +158,7 @@ def test_a_root_that_is_created_again_with_another_policy_lists_its_new_objects(
     assert sharded.names() == ["a", "z"]
 
 
+@pytest.mark.long
 def test_uploads_and_parts_are_listed_across_shards(site):
     s3 = S3Site(site.proxy)
     bucket = s3.bucket()
