@@ -371,9 +371,9 @@ def test_a_new_drive_is_backfilled_with_a_retired_root_and_a_handoff_is_removed(
     directories = [each.database.location.directory for each in site.brokers(ROOT, (1, 3))]
     os.makedirs(os.path.dirname(directories[1]), exist_ok=True)
     os.rename(*directories)
-    headers, body = backfill_request(lost.id, partition)
+    headers, body = backfill.headers_of(lost.id), backfill.encode([partition])
     reply = site.calls.request(first, "REPLICATE", f"/{partition}", headers, body)
-    assert reply.body == backfill.encode([partition])
+    assert reply.body == body
     assert site.brokers(ROOT)[1].state().generation == site.generation
     site.replicate(site.node(ROOT, 3))
     assert site.brokers(ROOT, (3,))[0].exists != drops_rows
