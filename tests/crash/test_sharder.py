@@ -18,13 +18,13 @@ from tests.support.storage_nodes import StorageNodes, eventually
 ROOT = "AUTH_a/c"
 PATH = f"/v1/{ROOT}"
 CHANGES = {
-    "root": (None, 12),
-    "split": (["00"], 13),
-    "merge": (["00", "01", "05"], 12),
+    "root": (None, 12, 11),
+    "split": (["00"], 13, 14),
+    "merge": (["00", "01", "05"], 12, 15),
 }
-"""The bounds from which each change starts, and the number of names. One of the changes is then due."""
+"""The bounds from which each change starts, the number of names that makes it due, and its requests with an effect."""
+CASES = [(change, count) for change, (*_, total) in CHANGES.items() for count in range(1, total + 1)]
 EFFECTS = ("replace", "create", "publish", "copy", "retire")
-EFFECTS_MAX = 16
 
 
 class Interrupted:
@@ -79,17 +79,15 @@ def writing(proxy, fixed):
 
 
 @pytest.mark.long_except("split-5")
-@pytest.mark.parametrize("effect_count", range(1, EFFECTS_MAX))
-@pytest.mark.parametrize("change", CHANGES)
+@pytest.mark.parametrize(("change", "effect_count"), CASES)
 def test_another_node_finishes_the_change_and_the_stalled_one_does_no_harm(tmp_path, change, effect_count):
-    bounds, name_count = CHANGES[change]
+    bounds, name_count, _ = CHANGES[change]
     fixed = [f"{number:02}" for number in range(name_count)]
     with StorageNodes(tmp_path) as nodes:
         proxy = nodes.proxy()
         with closing(ShardWorld(nodes, proxies=[proxy], takeover_time=0)) as world:
             assert proxy.put(PATH).status == 201
             assert {proxy.put(f"{PATH}/{name}").status for name in fixed} == {201}
-            proxy.get(PATH)
             if bounds:
                 world.split(ROOT, bounds)
             before = {each.name for each in world.map(ROOT).listed}
@@ -101,14 +99,23 @@ def test_another_node_finishes_the_change_and_the_stalled_one_does_no_harm(tmp_p
                     has_stalled.append(True)
                     eventually(lambda: may_continue, "the other nodes have finished", 120)
 
+            def run_first():
+                while not has_stalled:
+                    world.run(without=set(range(nodes.node_count)) - {primaries[0]})
+                    green.sleep(0.01)
+
+            def is_changed():
+                world.settle(without=primaries[:1])
+                return {each.name for each in world.map(ROOT).listed} != before
+
             wrapped = {name: Interrupted(getattr(world, name), stall) for name in ("peers", "registers")}
             daemon.steps = replace(world.steps, **wrapped)
             with writing(proxy, fixed):
-                first = green.spawn(world.settle, set(range(nodes.node_count)) - {primaries[0]})
-                eventually(lambda: has_stalled or first.is_done, "the first node has stalled")
+                first = green.spawn(run_first)
+                eventually(lambda: has_stalled, "the first node has stalled", 120)
                 nodes.unplug(effect_count % nodes.node_count)
-                world.settle(without=primaries[:1])
-                assert {each.name for each in world.map(ROOT).listed} != before
+                eventually(is_changed, "another node has finished the change", 120)
+                world.finish(ROOT)
                 world.merge(ROOT, 0, None)
                 may_continue.append(True)
                 first.join()

@@ -14,6 +14,7 @@ from collections import Counter
 from objstore.container.passes.shard.daemon import ContainerSharder
 from objstore.container.passes.shard.discovery import RootDiscovery
 from objstore.container.passes.shard.settings import ContainerSharderSettings
+from objstore.container.passes.shard.shard_map import StepKind
 from objstore.container.passes.shard.steps import ShardSteps
 from objstore.daemon.pass_ import EVERYTHING, PassReport
 from objstore.http.wsgi.internal_client import InternalClient
@@ -91,8 +92,14 @@ class ShardWorld:
         """Performs the next step and returns its StepKind, or None if there is none."""
         state = self.steps.load(root)
         step = next(state.map.steps(), None)
+
+        def has_ended():
+            nonlocal state
+            state = self.steps.perform(state, step)
+            return step.kind is not StepKind.COPY or step.change.destinations[-1].name in state.map.copied
+
         if step is not None:
-            eventually(lambda: self.steps.perform(state, step) is not state, "the copy has ended")
+            eventually(has_ended, "the copy has ended", 120)
         return step and step.kind
 
     def finish(self, root):
@@ -127,5 +134,5 @@ class ShardWorld:
             total.update(counts := self.run(without))
             return not counts
 
-        eventually(is_idle, "the sharders are idle")
+        eventually(is_idle, "the sharders are idle", 120)
         return total

@@ -20,6 +20,7 @@ from objstore.config.errors import ConfigError
 from objstore.core.hashing import partition_of
 from objstore.core.policy import Policies
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
+from objstore.db.container.generations import COPIED, MARKER
 from objstore.db.location import epoch_of
 from objstore.db.maintenance.snapshot import NotADatabase, Row, Snapshot, read_snapshot
 from objstore.ring.formats.ring_file import RingFileError, load
@@ -250,8 +251,14 @@ def _sync_lines(direction: str, rows: tuple[Row, ...]) -> list[str]:
 
 
 def _shard_lines(found: DatabaseFileInfo, is_verbose: bool) -> Iterator[str]:
-    ranges = list(found.snapshot.shard_ranges) if is_verbose else found.live_ranges
+    stored = found.snapshot.shard_ranges
+    ranges = (
+        [row for row in stored if not str(row["name"]).startswith((MARKER, COPIED))]
+        if is_verbose
+        else found.live_ranges
+    )
     yield f"Sharding State: {found.state}"
+    yield from (f"Shard Generation: {_time(row['timestamp'])}" for row in stored if row["name"] == MARKER)
     if not ranges:
         return
     yield f"Shard Ranges ({len(ranges)}):"

@@ -38,10 +38,10 @@ from objstore.daemon import recon
 from objstore.daemon.event_backlogs import EventBacklog, event_backlogs
 from objstore.daemon.move_reports import MoveReport, move_reports
 from objstore.daemon.replication_lags import ReplicationLag, replication_lags
-from objstore.daemon.sharding_reports import sharding_reports
+from objstore.daemon.sharding_reports import ShardingReport, sharding_reports
 from objstore.runtime.process import control
 
-_R = TypeVar("_R", EventBacklog, ReplicationLag)
+_R = TypeVar("_R", EventBacklog, ReplicationLag, ShardingReport)
 
 
 @dataclass(frozen=True, slots=True)

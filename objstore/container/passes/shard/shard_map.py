@@ -142,7 +142,7 @@ class ShardMap:
         for change in self.changes:
             if change.destinations[0].timestamp <= self.published.normal:
                 yield ShardStep(
-                    StepKind.ACTIVATE if change.destinations[0].name in self.copied else StepKind.COPY, change
+                    StepKind.ACTIVATE if change.destinations[-1].name in self.copied else StepKind.COPY, change
                 )
         if self.published < self.generation:
             yield ShardStep(StepKind.PUBLISH)
@@ -150,6 +150,16 @@ class ShardMap:
             yield ShardStep(StepKind.RETIRE)
         elif self.own.deleted:
             yield ShardStep(StepKind.DISSOLVE)
+
+    def reconciled(self, shown: ShardMap) -> ShardMap:
+        """Returns the map to continue with, given that of the root's table, whose generation is not later.
+
+        A table without a generation has not been published yet, or Swift's sharder has changed it since.
+        """
+        is_other = [each.name for each in shown.listed] != [each.name for each in self.listed]
+        if not shown.generation.is_set() and (not self.generation.is_set() or (shown.shards and is_other)):
+            return replace(shown, generation=self.generation, published=self.generation)
+        return replace(self, published=min(self.published, shown.generation))
 
     def counted(self, counts: Mapping[str, int]) -> ShardMap:
         """Returns the map with these numbers of objects, by the name of the range."""
@@ -169,7 +179,7 @@ class ShardMap:
         return self._with(own, [*self.shards, *added], stamp)
 
     def with_copy(self, counts: Mapping[str, Sequence[int]]) -> ShardMap:
-        """Records the copy of one change. `counts` has the objects and the bytes of each destination."""
+        """Records that destinations have their rows. `counts` has the objects and the bytes of each."""
         shards = tuple(
             each._replace(object_count=found[0], bytes_used=found[1]) if (found := counts.get(each.name)) else each
             for each in self.shards

@@ -76,10 +76,8 @@ class ShardSteps:
             stored = ShardMap.parse(data) if etag else None
             if stored is not None and stored.generation >= shown.generation:
                 info = container_info.decode(0, table.headers)
-                current = replace(stored, published=min(stored.published, shown.generation))
-                current = current if current.generation.is_set() else shown
                 counts = {each.name: each.object_count for each in shown.listed} | {root: info.object_count}
-                return RootState(current.counted(counts), etag, info.policy_index, _deleted_at(table))
+                return RootState(stored.reconciled(shown).counted(counts), etag, info.policy_index, _deleted_at(table))
             if may_rebuild:
                 self._require_support([root])
                 data, etag = shown.dump(), self._stored(shown, etag)
@@ -98,14 +96,14 @@ class ShardSteps:
         return self._store(state, state.map.closed(self.clock.now()))
 
     def perform(self, state: RootState, step: ShardStep) -> RootState:
-        """Returns the new state, or `state` itself while a copy is running."""
+        """Returns the new state, or `state` itself while a copy has made no progress."""
         shard_map = state.map
         match step.kind:
             case StepKind.PUBLISH:
                 return self._publish(state)
             case StepKind.COPY:
                 counts = self._copy(step.change)
-                return state if counts is None else self._store(state, shard_map.with_copy(counts))
+                return state if shard_map.copied.issuperset(counts) else self._store(state, shard_map.with_copy(counts))
             case StepKind.ACTIVATE:
                 return self._store(state, shard_map.activated(step.change, self.clock.now()))
             case StepKind.RETIRE:
@@ -133,19 +131,25 @@ class ShardSteps:
         self.peers.publish(shard_map.root, shard_map.generation.normal, shard_map.ranges)
         if shard_map.unannounced or shard_map.retired:
             green.sleep(self.lease_s)
+            # Servers ignore a generation if they have a later one, which a register that was lost may have issued.
+            if (table := self.peers.table(shard_map.root)) is None or table.generation != shard_map.generation.normal:
+                raise MapChanged
         published = replace(shard_map, published=shard_map.generation)
         return self._store(state, published) if shard_map.shards else state._replace(map=published, etag="")
 
-    def _copy(self, change: ShardChange) -> dict[str, Sequence[int]] | None:
-        """Returns the counts of the destinations once all sources are copied, one after the other."""
+    def _copy(self, change: ShardChange) -> dict[str, Sequence[int]]:
+        """Returns the counts of the destinations that are complete. The last one is so only when all copies have ended.
+
+        The sources of a merge are copied one after the other.
+        """
         counts: dict[str, Sequence[int]] = {each.name: (0, 0) for each in change.destinations}
         for source in change.sources:
             status = self.peers.copy(source.name, change.destinations)
             if status.state == sharding.RETIRED:
                 raise MapChanged
             if status.state != sharding.DONE:
-                return None
-            counts = {name: status.counts.get(name, known) for name, known in counts.items()}
+                return {name: found for name, found in status.counts.items() if name != change.destinations[-1].name}
+            counts.update(status.counts)
         return counts
 
     def _map_in(self, root: str, table: RangeTable) -> ShardMap | None:

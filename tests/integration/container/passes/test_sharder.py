@@ -99,6 +99,7 @@ def test_a_bucket_splits_as_it_grows_and_merges_as_it_empties_and_costs_nothing_
     assert list(bucket.world.reports.values()) == [{}] * 4
 
 
+@pytest.mark.long_except("queue")
 @pytest.mark.parametrize(
     ("root", "prefix", "expected"),
     [
@@ -137,6 +138,7 @@ def test_an_old_server_prevents_sharding_and_status_says_so(bucket, nodes):
     assert not sharding_reports(bucket.world.reports[bucket.primaries()[0]], 0)
 
 
+@pytest.mark.long
 def test_a_full_map_is_reported_and_its_shards_grow(bucket, monkeypatch):
     monkeypatch.setattr(planning, "RANGES_MAX", 3)
     bucket.put(numbered(30))
@@ -153,6 +155,7 @@ def test_a_later_primary_takes_over_only_after_a_time_without_progress(bucket):
     assert bucket.world.run(without=first)["splits"] == 1
 
 
+@pytest.mark.long
 def test_a_change_that_cannot_advance_does_not_hold_up_another(bucket, nodes):
     bucket.put(numbered(20))
     bucket.world.split(ROOT, ["o009"])
@@ -198,6 +201,7 @@ def test_the_shards_of_a_deleted_bucket_stay_until_its_deletion_may_be_reclaimed
     assert bucket.settled_sizes() == [9, 2]
 
 
+@pytest.mark.long
 def test_a_bucket_that_is_created_again_before_its_root_is_closed_keeps_its_shards(bucket):
     bucket.world.split(ROOT, ["o004"])
     assert bucket.request("DELETE").status == 204

@@ -208,3 +208,12 @@ def test_only_a_table_that_swift_has_finished_is_adopted():
         [own, first, second._replace(lower="k")],
     ):
         assert ShardMap.of_table(ROOT, ranges) is None
+
+
+def test_a_map_gives_way_to_later_changes_of_swifts_sharder_but_not_to_an_empty_table():
+    ours, swifts = split_at("m"), ShardMap.of_table(ROOT, split_at("f", "m").ranges)
+    found = ours.reconciled(swifts)
+    assert found.listed == swifts.listed and not any(found.steps())
+    pending = found.begun(found.listed[:1], ["c"], ZERO)
+    assert pending.generation > ours.generation and pending.reconciled(swifts).changes == pending.changes
+    assert [step.kind for step in ours.reconciled(UNSHARDED).steps()] == [StepKind.PUBLISH]
