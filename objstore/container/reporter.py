@@ -127,8 +127,9 @@ class CountReporter:
                 if not self._is_closed and not self._is_handoff(path.device, int(path.partition)):
                     if needs_report(info := summarized_stat(broker) or self._forward_and_read(path, broker)):
                         due[broker] = path, info
-        for send in (self._shards and self._shards.report_many, self._batches and self._batches.send):
-            if send is not None and due and not self._is_closed:
+        senders = [self._shards.report_many] if self._shards else []
+        for send in [*senders, self._batches.send] if self._batches else senders:
+            if due and not self._is_closed:
                 with self._logging_errors(changed[0][0]):
                     for broker in send([(broker, info) for broker, (_, info) in due.items()]):
                         del due[broker]
@@ -140,16 +141,16 @@ class CountReporter:
     def _forward_and_read(self, path: BackendPath, broker: ContainerBroker) -> ContainerStat:
         """Forwards the rows of a retired container. The replicator finishes what fails here."""
         if self._shards is not None:
-            with self._logging_errors(path):
+            with self._logging_errors(path, "rows left to the replicator"):
                 self._shards.forward_rows(broker)
         return broker.info()
 
     @contextmanager
-    def _logging_errors(self, path: BackendPath) -> Iterator[None]:
+    def _logging_errors(self, path: BackendPath, outcome: str = "counts not reported to the account") -> Iterator[None]:
         try:
             yield
         except Exception as error:  # One failure must not prevent the reports of the other containers.
-            self._logger.warning("container=%r error=%r: counts not reported to the account", path.name, error)
+            self._logger.warning("container=%r error=%r: %s", path.name, error, outcome)
 
 
 def pause_s(interval_s: float, round_s: float) -> float:

@@ -44,7 +44,7 @@ def build_shard(snapshot: str, path: str, shard: ShardRange) -> tuple[str, int]:
         connection.execute("PRAGMA synchronous = OFF")
         connection.execute("BEGIN")
         initialize_shard(connection, shard, shards.root_of(info), info.storage_policy_index, new_id)
-        origins.inherit(source, connection, 0)
+        origins.inherit(source, connection)
         connection.execute("COMMIT")
     if is_large(snapshot):
         run_program(range_copy.__file__, snapshot, path)
