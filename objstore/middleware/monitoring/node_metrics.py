@@ -248,9 +248,9 @@ def _storage_families(storage: StorageMetricSources) -> Iterator[MetricFamily]:
         yield _one(OLDEST_PENDING, stats.get("failures_oldest_timestamp") if isinstance(stats, dict) else None)
     yield from _event_families(known)
     yield from _bucket_replication_families(known)
-    if sharding := sharding_reports(known, time.time()):
-        yield _one(SHARD_CHANGES, sum(each.change_count for each in sharding))
-        yield _one(SHARDING_STALLED, max(each.stalled_s for each in sharding))
+    sharding = sharding_reports(known, time.time())
+    yield _one(SHARD_CHANGES, sum(each.change_count for each in sharding) if sharding else None)
+    yield _one(SHARDING_STALLED, max((each.stalled_s for each in sharding), default=None))
     yield from _daemon_families(storage.kind, _recon(storage, recon.DAEMONS))
 
 

@@ -17,7 +17,7 @@ from objstore.container.passes.shard import planning
 from objstore.container.passes.shard.discovery import RootDiscovery, ShardJob
 from objstore.container.passes.shard.settings import ContainerSharderSettings
 from objstore.container.passes.shard.shard_map import RANGES_MAX, ShardMap, StepKind
-from objstore.container.passes.shard.steps import ChangeRefused, MapChanged, RootState, ShardSteps
+from objstore.container.passes.shard.steps import ShardingRefused, MapChanged, RootState, ShardSteps
 from objstore.core.errors import DomainError
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.context import DaemonContext
@@ -96,8 +96,8 @@ class ContainerSharder:
                 del self._work[job.key]
                 return counts + Counter({"success": 1})
             counts[DEFERRED] += 1
-        except (MapChanged, ChangeRefused) as error:
-            work.has_taken_over, problem = work.has_taken_over and isinstance(error, ChangeRefused), str(error)
+        except (MapChanged, ShardingRefused) as error:
+            work.has_taken_over, problem = work.has_taken_over and isinstance(error, ShardingRefused), str(error)
             counts[DEFERRED] += 1
         except DomainError as error:
             _log.warning("container=%r problem=%r: sharding has not advanced; will retry", work.map.root, str(error))
@@ -195,7 +195,7 @@ class ContainerSharder:
         """Begins a change if the sources themselves confirm the counts that they have reported."""
         size, count_max, bounds = self.settings.shard_size, planning.pieces_max(state.map), []
         if count_max < (2 if len(sources) == 1 else 0):
-            raise ChangeRefused(f"it has reached the limit of {RANGES_MAX} shards; raise shard_size")
+            raise ShardingRefused(f"it has reached the limit of {RANGES_MAX} shards; raise shard_size")
         surveyed = []
         for source in sources:
             survey = self.steps.peers.survey(source.name, planning.survey_step(size))

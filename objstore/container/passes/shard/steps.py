@@ -33,7 +33,7 @@ class MapChanged(DomainError):
         super().__init__("another node has changed the map")
 
 
-class ChangeRefused(DomainError):
+class ShardingRefused(DomainError):
     """A change that is due cannot begin. The message is the reason."""
 
 
@@ -84,7 +84,7 @@ class ShardSteps:
         raise MapChanged
 
     def begin(self, state: RootState, sources: Sequence[ShardRange], bounds: Sequence[str]) -> RootState:
-        """Records a new change. Raises ChangeRefused."""
+        """Records a new change. Raises ShardingRefused."""
         begun = state.map.begun(sources, bounds, self.clock.now())
         self._require_support([begun.root, *(each.name for each in (*sources, *begun.unannounced))])
         state = self._store(state, begun)
@@ -171,7 +171,7 @@ class ShardSteps:
     def _require_support(self, paths: Sequence[str]) -> None:
         for path in {self.peers.place(path)[0]: path for path in paths}.values():
             if not self.peers.are_supported(path):
-                raise ChangeRefused("a container server runs Swift or an earlier release")
+                raise ShardingRefused("a container server runs Swift or an earlier release")
 
     def _store(self, state: RootState, changed: ShardMap) -> RootState:
         return state._replace(map=changed, etag=self._stored(changed, state.etag))

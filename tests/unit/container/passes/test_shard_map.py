@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from objstore.container.passes.shard import planning
+from objstore.container.passes.shard.settings import ContainerSharderSettings
 from objstore.container.passes.shard.shard_map import RANGES_MAX, ShardMap, StepKind, is_cover
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.wire.shard_range import ShardState
@@ -217,3 +218,8 @@ def test_a_map_gives_way_to_later_changes_of_swifts_sharder_but_not_to_an_empty_
     pending = found.begun(found.listed[:1], ["c"], ZERO)
     assert pending.generation > ours.generation and pending.reconciled(swifts).changes == pending.changes
     assert [step.kind for step in ours.reconciled(UNSHARDED).steps()] == [StepKind.PUBLISH]
+
+
+def test_the_section_accepts_the_keys_of_swifts_sharder_and_no_misspelt_one():
+    pairs = {"auto_shard": "true", "shard_container_threshold": "100", "cleave_batch_size": "2", "shard_sise": "9"}
+    assert [problem.key for problem in ContainerSharderSettings.from_pairs(pairs)[1]] == ["shard_sise"]

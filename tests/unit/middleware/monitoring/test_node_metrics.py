@@ -3,10 +3,12 @@
 import datetime
 import json
 import os
+import time
 
 import pytest
 
 from objstore import __version__
+from objstore.daemon.sharding_reports import ShardingReport
 from objstore.middleware.monitoring.node_metrics import DEFINITIONS, NodeMetrics, StorageMetricSources
 from objstore.middleware.monitoring.recon_drives import ReconDrives
 from objstore.ring.formats.ring_file import save
@@ -63,6 +65,13 @@ def test_the_findings_of_the_reconstructor(node):
     assert [found[f"objstore_erasure_{name}"] for name in names] == [{("cold",): 1}, {("cold",): 40}, {("cold",): 2}]
     assert found["objstore_reconstruction_fragments"] == {("restored",): 12, ("waiting",): 40}
     assert storage(node, "container")["objstore_erasure_spare_fragments"] == {}
+
+
+def test_the_recent_reports_of_the_sharder(node):
+    reports = [("a/b", 9, 1, 5.0, "", time.time()), ("a/c", 1, 2, 70.0, "", time.time()), ("a/d", 1, 4, 999.0, "", 0)]
+    tell(node, "container", shard_changes=[ShardingReport(*each)._asdict() for each in reports])
+    found = storage(node, "container")
+    assert (found["objstore_sharding_changes"], found["objstore_sharding_stalled_seconds"]) == ({(): 3}, {(): 70})
 
 
 def test_the_end_of_the_certificate(node):
