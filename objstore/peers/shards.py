@@ -23,7 +23,7 @@ from objstore.wire.consistency.times import STALE, WANTS_DIGEST
 from objstore.wire.header_values import count
 from objstore.wire.request import RESERVED_TOO
 from objstore.wire.shard_range import ShardRange
-from objstore.wire.sharding import SHARD, CopyReceipt, CopyStatus, Survey
+from objstore.wire.sharding import SHARD, CopyReceipt, CopyStatus, NameSurvey
 
 LONG_TIMEOUT_S = 300.0
 """The timeout for a server that reads a whole index, or sends a whole database."""
@@ -95,14 +95,14 @@ class ShardPeers:
         results = self._call(shard.name, "publish", generation, _items([shard._replace(state=state, deleted=1)]))
         self._require(shard.name, "retiring", results, may_be_missing=True)
 
-    def survey(self, path: str, step: int) -> Survey:
+    def survey(self, path: str, step: int) -> NameSurvey:
         """Surveys the replica that has the most names."""
         heads = [each for each in self.request(path, "HEAD") if isinstance(each, Reply) and each.is_success]
         results: list[Reply | NodeFailure] = []
         for head in sorted(heads, key=lambda each: -count(each.headers, "x-container-object-count")):
             results += self._call(path, "survey", step, nodes=[head.node], answer_s=LONG_TIMEOUT_S)
             if isinstance(reply := results[-1], Reply) and reply.is_success:
-                return _parsed(path, reply, Survey)
+                return _parsed(path, reply, NameSurvey)
         raise ShardingFailed(path, "no replica was surveyed", results)
 
     def copy(self, source: str, destinations: Sequence[ShardRange]) -> CopyStatus:

@@ -5,7 +5,7 @@
     ping                                204; a server without automatic sharding responds with 405
     publish  generation, ranges         204; 409 if the ranges contradict those of Swift's sharder
     create   range, policy index, root  204
-    survey   step                       200 with a Survey
+    survey   step                       200 with a NameSurvey
     copy     destinations, drive ID     200 with a CopyStatus; without the server's own drive ID, no copy is started
     confirm  ID of a copied file        200 with a CopyReceipt
 
@@ -24,7 +24,7 @@ NEWEST_MAX = 32
 IDLE, RUNNING, DONE, FAILED, RETIRED = "idle", "running", "done", "failed", "retired"
 
 
-class Survey(NamedTuple):
+class NameSurvey(NamedTuple):
     """The names in one replica. It is read in steps, so concurrent writes make it approximate.
 
     points: Every step-th live name in order, up to POINTS_MAX. The greatest name is never one of them.

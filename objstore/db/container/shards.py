@@ -207,7 +207,7 @@ def range_changes(
     Without a generation, the container's own range is never replaced by one without an epoch if it has an epoch,
     because that would undo a sharding that has begun.
 
-    reclaimed_before: Older deletions are not brought back, or replicas would return them to each other for ever.
+    reclaimed_before: Older deletions are not brought back, or replicas would keep returning them to each other.
     """
     stored, own_name, incoming = _table(connection), _own_name(connection), list(incoming)
     generation = max((item.timestamp for item in (*stored.values(), *incoming) if item.name == MARKER), default="")

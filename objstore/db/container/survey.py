@@ -6,7 +6,7 @@ import sqlite3
 from functools import partial
 
 from objstore.db.database import Database
-from objstore.wire.sharding import NEWEST_MAX, POINTS_MAX, Survey
+from objstore.wire.sharding import NEWEST_MAX, POINTS_MAX, NameSurvey
 
 READ_ROWS = 10_000
 """The number of index entries that one read passes, which takes about a millisecond."""
@@ -14,12 +14,12 @@ _NEWEST_ROWS = 1000
 _NAMES = "SELECT name FROM object WHERE deleted = ? AND name > ? ORDER BY name LIMIT ?"
 
 
-def survey(database: Database, step: int) -> Survey:
+def survey(database: Database, step: int) -> NameSurvey:
     """Raises NotFound, Corrupt or LockTimeout."""
     newest = database.query(_newest)
     name_count, points = _walk(database, 0, step)
     tombstone_count, _ = _walk(database, 1, 1 << 62)
-    return Survey(name_count, tombstone_count, points[: min(max(name_count - 1, 0) // step, POINTS_MAX)], newest)
+    return NameSurvey(name_count, tombstone_count, points[: min(max(name_count - 1, 0) // step, POINTS_MAX)], newest)
 
 
 def _newest(connection: sqlite3.Connection) -> list[str]:

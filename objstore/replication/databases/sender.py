@@ -25,6 +25,7 @@ from objstore.core.timestamp import ZERO, Timestamp
 from objstore.db import metadata as meta
 from objstore.db.container import shards
 from objstore.db.container.broker import ContainerBroker
+from objstore.db.container.generations import MARKER
 from objstore.db.database import Database
 from objstore.db.location import CONTAINERS
 from objstore.db.replication import inbound, outbound
@@ -254,7 +255,11 @@ class _Exchange:
             theirs = peers.shard_ranges(place)
             if not isinstance(theirs, list):
                 return theirs.reason if isinstance(theirs, NodeFailure) else "the peer no longer has shard ranges"
-            if theirs:
+            # The counts of a busy root change all the time. A handoff that took them would never be unchanged.
+            generation = next((each.timestamp for each in theirs if each.name == MARKER), None)
+            if theirs and not (
+                self.is_handoff and generation == self.state.managed.generation and not self._has_rows()
+            ):
                 ContainerBroker(self.database).merge_shard_ranges(theirs, self.reclaimed_before)
         ours = self.database.read(
             lambda connection: shards.read_ranges(connection, with_deleted=True, with_own=True), fresh=False

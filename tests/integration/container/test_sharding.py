@@ -367,6 +367,7 @@ def test_a_new_drive_is_backfilled_with_a_retired_root_and_a_handoff_is_removed(
         monkeypatch.setattr(retired, "drop_rows", lambda database: None)
     site.change([ROOT], ["d"])
     eventually(lambda: site.is_empty(ROOT) == drops_rows, "the root has settled")
+    eventually(lambda: not any(needs_report(each.info()) for each in site.brokers(ROOT)), "it has been reported")
     partition, (first, lost, _) = site.peers.place(ROOT)
     directories = [each.database.location.directory for each in site.brokers(ROOT, (1, 3))]
     os.makedirs(os.path.dirname(directories[1]), exist_ok=True)
@@ -375,6 +376,8 @@ def test_a_new_drive_is_backfilled_with_a_retired_root_and_a_handoff_is_removed(
     reply = site.calls.request(first, "REPLICATE", f"/{partition}", headers, body)
     assert reply.body == body
     assert site.brokers(ROOT)[1].state().generation == site.generation
+    root = site.brokers(ROOT)[0]
+    root.merge_shard_counts([root.shard_ranges()[0][0]._replace(object_count=9, meta_timestamp=site.now())])
     site.replicate(site.node(ROOT, 3))
     assert site.brokers(ROOT, (3,))[0].exists != drops_rows
 
