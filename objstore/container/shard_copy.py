@@ -90,12 +90,12 @@ class ShardCopier:
     ) -> CopyStatus:
         """Makes one attempt, and releases the directory's lock."""
         database, device = broker.database, broker.database.location.device_path
-        run = partial(database.shared.threads.run, device)
+        run = database.shared.threads.run
         try:
-            status, covered = run(directory.load)
-            run(directory.save, status._replace(state=sharding.RUNNING, attempts=status.attempts + 1), covered)
-            run(directory.remove_databases)
-            run(remove_ended_copies, directory.fs, device)
+            status, covered = run(device, directory.load)
+            run(device, directory.save, status._replace(state=sharding.RUNNING, attempts=status.attempts + 1), covered)
+            run(device, directory.remove_databases)
+            run(device, remove_ended_copies, directory.fs, device)
             is_long = any(database.read_in_thread(is_large, each) for each in database.files())
             with self._drives.held(device, _QUEUED_S) if is_long else nullcontext():
                 self._complete(path, own_id)
@@ -107,7 +107,7 @@ class ShardCopier:
             os.close(fd)
             raise
         try:
-            return run(_finish, directory, state, problem)
+            return run(device, _finish, directory, state, problem)
         except (DomainError, OSError) as error:
             return CopyStatus(sharding.FAILED, problem=str(error))
         finally:
