@@ -28,10 +28,10 @@ VERSIONED = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfi
 PATIENCE_S = 180
 _SHARDS = "SELECT container, count(*) FROM container_info, shard_range WHERE state = ? AND NOT deleted"
 SETTINGS = {
-    "container-mover": {"interval": 0.5, "grace_seconds": 2},
-    "container-lifecycle": {"interval": 1, "day_seconds": 1},
-    "container-notifier": {"interval": 1},
-    "container-copier": {"interval": 1, "poll_interval": 2},
+    "container-mover": {"interval": 2, "grace_seconds": 2},
+    "container-lifecycle": {"interval": 3, "day_seconds": 1},
+    "container-notifier": {"interval": 3},
+    "container-copier": {"interval": 3, "poll_interval": 3},
 }
 
 
@@ -47,6 +47,7 @@ def shard_counts(cluster):
 def test_a_bucket_keeps_every_feature_through_splits_and_merges(tmp_path):
     cluster = Cluster(tmp_path / "cluster", nodes=3, part_power=4, policies=("hot:3", "cold:2"), combines_daemons=True)
     small_shards.configure(cluster, 10)
+    cluster.wait_for_slow_nodes()
     for section, settings in SETTINGS.items():
         for name, value in settings.items():
             cluster.configure(section, name, value, kind="container")
@@ -62,7 +63,7 @@ def test_a_bucket_keeps_every_feature_through_splits_and_merges(tmp_path):
         return output
 
     def wait(condition, what):
-        until(condition, what, PATIENCE_S, 0.5)
+        until(condition, what, PATIENCE_S, 2)
 
     def has_exact_counts():
         headers = cluster.request("HEAD", "/photos")[1]

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-INTERVAL_S = 0.3
+INTERVAL_S = 1
 size: int | None = None
 """The value of the option."""
 _split: set[str] = set()
