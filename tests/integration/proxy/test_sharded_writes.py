@@ -72,6 +72,7 @@ def site(request, tmp_path):
             yield site
 
 
+@pytest.mark.long_except("packed")
 @POLICIES
 def test_every_kind_of_write_reaches_the_second_database(site):
     site.world.split(ROOT, ["n"])
@@ -101,6 +102,7 @@ def test_a_write_during_a_split_needs_only_records_and_no_map(site, monkeypatch)
     assert [*site.rows(first)] == ["a", "c"]
 
 
+@pytest.mark.long_except("root")
 @pytest.mark.parametrize("splits", [[["f"]], [["f"], ["c"]]], ids=["root", "root and shard"])
 def test_a_write_that_outlasts_whole_splits_is_listed_when_it_is_acknowledged(site, monkeypatch, splits):
     """The row is withheld from the sources, because they would otherwise forward it."""
@@ -117,6 +119,7 @@ def test_a_write_that_outlasts_whole_splits_is_listed_when_it_is_acknowledged(si
     assert (site.names(), len(site.world.map(ROOT).listed)) == (["a", "b", "m", "z"], len(splits) + 1)
 
 
+@pytest.mark.long
 def test_a_write_fails_if_the_second_database_has_no_quorum(site):
     first, _ = site.copy(["f"])
     for number in range(site.nodes.node_count):
@@ -147,6 +150,7 @@ def test_routes_are_used_only_when_a_quorum_has_their_generation(site):
     assert generations().count(newest) >= 2
 
 
+@pytest.mark.long_except("2-shard")
 @pytest.mark.parametrize("is_sharded", [False, True], ids=["root", "shard"])
 @pytest.mark.parametrize("steps", range(1, 5))
 def test_a_container_is_deleted_and_recreated_at_once_at_any_step_of_a_split(site, is_sharded, steps):

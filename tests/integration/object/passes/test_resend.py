@@ -144,6 +144,7 @@ def test_the_rows_of_a_sharded_container_are_resent_to_its_shards_in_batches(wor
     assert ".shards_AUTH_a" in accounts and "AUTH_a" not in accounts
 
 
+@pytest.mark.long
 def test_a_late_object_in_a_shard_is_rolled_back(world):
     with closing(ShardWorld(world.nodes, proxies=[world.proxy])) as sharders:
         sharders.split("AUTH_a/c", ["m"])
