@@ -17,7 +17,7 @@ from objstore.container.passes.shard import planning
 from objstore.container.passes.shard.discovery import RootDiscovery, ShardJob
 from objstore.container.passes.shard.settings import ContainerSharderSettings
 from objstore.container.passes.shard.shard_map import RANGES_MAX, ShardMap, StepKind
-from objstore.container.passes.shard.steps import ShardingRefused, MapChanged, RootState, ShardSteps
+from objstore.container.passes.shard.steps import MapChanged, RootState, ShardingRefused, ShardSteps
 from objstore.core.errors import DomainError
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.context import DaemonContext
