@@ -36,11 +36,10 @@ _HINT = "x-container-sync-"
 
 def is_synced(metadata_text: str | None) -> bool:
     """Returns whether a container needs a link, given the text of its metadata column."""
-    if metadata_text and SYNCED_SHARD in metadata_text:
-        return SYNCED_SHARD in dict(meta.live(meta.parse(metadata_text)))
-    if not metadata_text or _HINT not in metadata_text.lower():
+    if not metadata_text or not (_HINT in metadata_text.lower() or SYNCED_SHARD in metadata_text):
         return False
-    return _NAMES <= {name.lower() for name, _ in meta.live(meta.parse(metadata_text))}
+    names = {name.lower() for name, _ in meta.live(meta.parse(metadata_text))}
+    return _NAMES <= names or SYNCED_SHARD.lower() in names
 
 
 def link_path(location: Location, directory: str = SYNC_CONTAINERS) -> str:

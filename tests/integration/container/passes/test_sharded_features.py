@@ -101,7 +101,7 @@ def test_a_sharded_bucket_is_moved_and_reports_what_is_left(mover, split):
     await_count(mover.proxy, 4)
 
 
-@pytest.mark.long_except("2")
+@pytest.mark.long
 @pytest.mark.parametrize("step_count", range(5))
 def test_a_bucket_is_split_and_merged_during_its_move(mover, sharder, step_count):
     fill(mover.proxy, "abnz")
@@ -126,6 +126,7 @@ def test_a_bucket_is_split_and_merged_during_its_move(mover, sharder, step_count
     await_count(mover.proxy, 4)
 
 
+@pytest.mark.long
 def test_a_move_waits_for_the_sharder_of_swift(mover, databases):
     fill(mover.proxy, "a")
     Sharding(databases, ROOT, ["m"]).begin()
@@ -135,6 +136,7 @@ def test_a_move_waits_for_the_sharder_of_swift(mover, databases):
 
 
 @BY_BOTH
+@pytest.mark.long
 def test_a_misplaced_row_in_a_shard_is_reconciled_under_the_name_of_the_root(nodes, databases, split):
     world = Misplacement(nodes)
     fill(world.proxy, "az")
@@ -178,6 +180,7 @@ def test_the_reaper_empties_and_deletes_a_sharded_container(nodes, split):
 
 
 @BY_BOTH
+@pytest.mark.long
 def test_only_an_object_without_a_row_in_its_shard_is_dark(nodes, databases, sharder, split, tmp_path):
     fill(nodes.proxy(), "az")
     split(ROOT, ["m"])
@@ -199,6 +202,7 @@ def test_only_an_object_without_a_row_in_its_shard_is_dark(nodes, databases, sha
         assert verdicts("byz") == [DELETE, KEEP, KEEP]
 
 
+@pytest.mark.long
 def test_objects_expire_in_batches_and_leave_the_listed_shard_and_its_successor(nodes, sharder):
     world = Expiry(nodes)
     paths = world.paths_of_one_queue(4)
@@ -217,6 +221,7 @@ def test_objects_expire_in_batches_and_leave_the_listed_shard_and_its_successor(
 
 
 @BY_BOTH
+@pytest.mark.long
 def test_the_audit_of_an_account_finds_the_objects_of_shards(nodes, split):
     fill(nodes.proxy(), "anz")
     split(ROOT, ["m"])

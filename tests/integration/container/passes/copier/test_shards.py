@@ -53,6 +53,7 @@ def test_splits_and_merges_offer_no_row_again_and_none_that_precedes_the_rule(wo
         assert world.copy() == objects(*keys) and world.copy(after_s=61) == []
 
 
+@pytest.mark.long
 def test_a_deletion_survives_several_changes_while_the_destination_is_down(world, sharder):
     root = f"{ACCOUNT}/{world.name}"
     world.replicate(world.rule())
@@ -84,6 +85,7 @@ def test_every_write_is_offered_at_each_step_of_a_change(world, sharder):
             assert set(world.copy()) >= set(objects(*written)) and world.status().recovery_point_s > started_s
 
 
+@pytest.mark.long
 def test_a_shard_that_is_retired_while_it_is_read_is_followed_by_its_successors(world, sharder):
     root = f"{ACCOUNT}/{world.name}"
     world.replicate(world.rule())
