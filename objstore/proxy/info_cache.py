@@ -23,7 +23,7 @@ from urllib.parse import unquote
 from objstore.core.events.watchers import WATCHED, marks_in
 from objstore.core.http.headers import is_true
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
-from objstore.core.names import text_of
+from objstore.core.names import SHARDS_PREFIX, text_of
 from objstore.core.policy import Policy
 from objstore.core.stubs import without_stub
 from objstore.core.version_names import LINK_TARGET
@@ -364,7 +364,8 @@ class InfoCache:
         """Works like _head(). Whether a deleted root still exists depends on its shards."""
         place = self._services.container_place(account, container)
         status, headers = self._head(environ, place, "", with_rows=with_rows)
-        if container_info.SHARD_GENERATION in headers and container_info.was_deleted(headers) and self.is_strong:
+        is_root = container_info.SHARD_GENERATION in headers and not account.startswith(SHARDS_PREFIX)
+        if is_root and container_info.was_deleted(headers) and self.is_strong:
             # The headers of a listing must not apply to the listing of the shards.
             kept = {key: environ[key] for key in (TRANSACTION_ID, REPLICATION_FLAG) if key in environ}
             request = Request({**kept, "REQUEST_METHOD": "HEAD", "PATH_INFO": ""})

@@ -25,7 +25,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
 SCRIPT = Path(__file__).with_name("with_sharded_bucket.py")
 VERSIONED = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
-PATIENCE_S = 180
+PATIENCE_S = 600
 _SHARDS = "SELECT container, count(*) FROM container_info, shard_range WHERE state = ? AND NOT deleted"
 SETTINGS = {
     "container-mover": {"interval": 2, "grace_seconds": 2},

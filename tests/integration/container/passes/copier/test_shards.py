@@ -92,6 +92,7 @@ def test_a_shard_that_is_retired_while_it_is_read_is_followed_by_its_successors(
     sharder.split(root, ["m"])
     world.write("a", "z")
     replies = world.replication.feed.ask([root], RowQuery(limit=10))
-    next(replies)
+    retired = next(replies).replies[0].shards[-1]
     sharder.split(root, ["x"])
+    assert world.client.request("HEAD", f"/v1/{retired}").status == 404
     assert {row.name for each in replies for reply in each.replies for row in reply.rows} == {"a", "z"}
