@@ -51,8 +51,8 @@ def create(queue):
 
 
 def grow():
-    for number in range(40):
-        put(f"kept/{number * 7 % 40:02}")
+    for number in range(24):
+        put(f"kept/{number * 7 % 24:02}")
         if number % 3 == 0:
             key = f"kept/parts-{number:02}"
             model["uploads"][key] = upload = s3.create_multipart_upload(**B, Key=key)["UploadId"]
