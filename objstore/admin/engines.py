@@ -14,6 +14,7 @@ from objstore.admin.reloads import ENGINES_PATH, POLL_S, ClusterEngines, Cluster
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.engine_settings import EngineStage, stages_to
 from objstore.cluster.local.engine_state import EngineChangeRefused, encode_stages, enter_stages
+from objstore.ring.formats.ring_file import load
 from objstore.runtime.disk.fs import Fs
 
 POLL_MAX_S = 2.0
@@ -48,6 +49,7 @@ class EngineAdmin:
         *converting, last = stages_to(target)
         # The loop repeats for a node that has joined meanwhile, with a copy of an earlier stage.
         while behind := self._behind(found := self._machines.settled(), policies, last):
+            self._check_powers()
             for position, stage in enumerate(converting):
                 stages = {
                     name: {
@@ -65,6 +67,13 @@ class EngineAdmin:
                 last, {name: dict.fromkeys(own, last) for name, own in behind.items() if name in members}, on_stage
             )
         return True
+
+    def _check_powers(self) -> None:
+        """Raises EngineChangeRefused while a partition power is being raised, which would renumber the converter's
+        work."""
+        for ring in map(load, self._directory.etc.glob("object*.ring.gz")):
+            if ring.next_part_power is not None or ring.wanted_part_power is not None:
+                raise EngineChangeRefused("the partition power is being raised; wait until that has finished")
 
     def _behind(self, found: ClusterEngines, policies: Collection[int], last: EngineStage) -> dict[str, list[int]]:
         """Returns the policies that have not reached the last stage, for each machine that has any."""
