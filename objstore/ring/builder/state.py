@@ -16,6 +16,7 @@ from random import Random
 from typing import Any
 
 from objstore.core.errors import DomainError
+from objstore.core.part_power import PowerState
 from objstore.ring.builder.dispersion import device_balance, dispersion_graph, dispersion_percent
 from objstore.ring.builder.new_device import NewDevice, check_device
 from objstore.ring.builder.plan import TierPlan
@@ -80,6 +81,7 @@ class RingBuilder:
     graph: dict[Any, list[int]] = field(default_factory=dict)  # Any, because tiers are tuples of int and str.
     id: str | None = None
     gather_start: int = 0  # Used only by Swift's tools, and preserved for them.
+    wanted_part_power: int | None = None
 
     @classmethod
     def create(cls, part_power: int, replicas: float, min_part_hours: int) -> RingBuilder:
@@ -103,6 +105,7 @@ class RingBuilder:
             version=ring.version or 0,
             rows=[row[:] for row in ring.rows],
             next_part_power=ring.next_part_power,
+            wanted_part_power=ring.wanted_part_power,
         )
         builder.set_min_part_hours(min_part_hours)
         builder.version, builder.is_changed = ring.version or 0, False
@@ -115,6 +118,10 @@ class RingBuilder:
     @property
     def partition_count(self) -> int:
         return 1 << self.part_power
+
+    @property
+    def power_state(self) -> PowerState:
+        return PowerState(self.part_power, self.next_part_power)
 
     @property
     def id_bytes(self) -> int:
@@ -260,6 +267,45 @@ class RingBuilder:
         self.min_part_hours = hours
         self._change(for_rebalance=False)
 
+    def advance_part_power(self, expected: str) -> None:
+        """Enters the next state of an increase of the partition power (core/part_power.py). Raises BuilderError.
+
+        expected: The name of the state that the ring must be in.
+        """
+        self._check_power_state(expected)
+        if self.rows is None:
+            raise BuilderError("the ring has no assignments yet: rebalance it first")
+        if expected == "settled":
+            self.check_part_power(self.part_power + 1)
+        state = self.power_state.following
+        if state.power > self.part_power:
+            self.rows = [_doubled(row) for row in self.rows]
+            self.last_moves = None if self.last_moves is None else _doubled(self.last_moves)
+            self.graph = {tier: [2 * count for count in counts] for tier, counts in self.graph.items()}
+        self.part_power, self.next_part_power = state
+        self.want_part_power(self.wanted_part_power)
+
+    def want_part_power(self, power: int | None) -> None:
+        """Records the power to which the ring coordinator raises the ring, unless the ring has reached it."""
+        is_reached = power is None or (self.next_part_power is None and self.part_power >= power)
+        self.wanted_part_power = None if is_reached else power
+        self._change(for_rebalance=False)
+
+    def cancel_part_power(self) -> None:
+        """Abandons a prepared increase, which must then be finished like a completed one. Raises BuilderError."""
+        self._check_power_state("prepared")
+        self.next_part_power = self.part_power
+        self.want_part_power(self.wanted_part_power and self.part_power)
+
+    def check_part_power(self, power: int) -> None:
+        """Raises BuilderError if servers could not read this ring with that partition power."""
+        if power > HASH_BITS or self.replicas * self.id_bytes * 2**power > MAX_TABLE_BYTES:
+            raise BuilderError(f"with partition power {power}, the table would take more than {MAX_TABLE_BYTES} bytes")
+
+    def _check_power_state(self, expected: str) -> None:
+        if (found := self.power_state.name) != expected:
+            raise BuilderError(f"the partition power is {found}, but this step needs it to be {expected}")
+
     def pretend_min_part_hours_passed(self) -> None:
         """Allows every partition to move at the next rebalance. This can lose replicas that are still being moved."""
         if self.last_moves is not None:
@@ -270,6 +316,11 @@ class RingBuilder:
     def note_all_moved(self, now_s: int) -> None:
         """Counts every partition as just moved, for a caller that does not know the real move times."""
         self._note_moves(b"\x01" * self.partition_count, now_s)
+
+    def hold_all(self, now_s: int) -> None:
+        """Limits the next rebalance to the replicas that have no drive, or that share a host with another."""
+        self.min_part_hours = max(1, self.min_part_hours)
+        self.note_all_moved(now_s)
 
     def hold(self, partitions: Collection[int], now_s: int) -> None:
         """Counts these partitions as just moved, so that min_part_hours keeps their other replicas in place."""
@@ -332,7 +383,7 @@ class RingBuilder:
         """Returns the ring that servers use. Raises BuilderError before the first rebalance."""
         if self.rows is None:
             raise BuilderError("the ring has no assignments yet: rebalance it first")
-        header = RingHeader(HASH_BITS - self.part_power, self.version, self.next_part_power)
+        header = RingHeader(HASH_BITS - self.part_power, self.version, self.next_part_power, self.wanted_part_power)
         return Ring(header, [row[:] for row in self.rows], self.devices)
 
     def row_lengths(self) -> list[int]:
@@ -381,3 +432,10 @@ class RingBuilder:
     def _change(self, *, for_rebalance: bool = True) -> None:
         self.version += 1
         self.is_changed = self.is_changed or for_rebalance
+
+
+def _doubled(values: array[int]) -> array[int]:
+    """Returns an array with each value twice in succession."""
+    doubled = values * 2
+    doubled[0::2] = doubled[1::2] = values
+    return doubled
