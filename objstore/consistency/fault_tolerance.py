@@ -15,15 +15,17 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence, Set
+from itertools import filterfalse
 from typing import NamedTuple
 
 from objstore.consistency.quorum import fragment_read_quorum, fragment_write_quorum, quorum_size, required_replicas
 from objstore.core.policy import ErasureScheme
-from objstore.ring.lookup import primary_ids
+from objstore.ring.lookup import placements, primary_ids
 from objstore.ring.model import Device, Ring, Row
 
 _PARTITIONS_EXAMINED = 1 << 16
-"""In a ring with more partitions, only every n-th is examined, so that the result takes well under a second."""
+"""In a ring with more partitions, only every n-th is examined for the layout, so that the result takes well under a
+second."""
 
 
 class FailureCounts(NamedTuple):
@@ -76,9 +78,9 @@ def database_replicas_for(schemes: Iterable[ErasureScheme | None]) -> int:
 def slots_per_node(rows: Sequence[Row[int]], devices: Sequence[Device | None]) -> int:
     """Returns the largest number of replica slots of one partition that are on one node."""
     nodes: dict[object, int] = {}
-    node_of = [-1 if device is None else nodes.setdefault(device.machine, len(nodes)) for device in devices]
+    node_of = {device.id: nodes.setdefault(device.machine, len(nodes)) for device in filter(None, devices)}
     most = 1
-    for placement in _placements(rows, node_of):
+    for placement in set(placements(_sample(rows), node_of)):
         if len(set(placement)) < len(placement):
             most = max(most, *Counter(placement).values())
     return most
@@ -91,7 +93,10 @@ def fewest_available(ring: Ring, unavailable: Collection[int], stale: Mapping[in
     The slot of a moving replica needs both its source and its destination (joint_quorum.py).
     """
     gone, stale = frozenset(unavailable), stale or {}
-    fewest = min(len(set(drives) - gone) for drives in _placements(ring.rows, range(len(ring.devices))))
+    fewest = min(map(len, map(set, placements(_sample(ring.rows)))))
+    # A sample would miss the few partitions of a large ring that several unavailable drives have in common.
+    for ids in set(filterfalse(gone.isdisjoint, placements(ring.rows))) if gone else ():
+        fewest = min(fewest, len(set(ids) - gone))
     for partition in {*stale, *(each for each, move in ring.moves.items() if move.source in gone)}:
         if 0 <= partition < ring.partition_count:
             drives = set(primary_ids(ring.rows, partition)) - gone - stale.get(partition, frozenset())
@@ -101,9 +106,6 @@ def fewest_available(ring: Ring, unavailable: Collection[int], stale: Mapping[in
     return fewest
 
 
-def _placements(rows: Sequence[Row[int]], label_of: Sequence[int]) -> set[tuple[int, ...]]:
-    """Returns the distinct placements of the partitions, with the label of each drive in place of its ID."""
+def _sample(rows: Sequence[Row[int]]) -> list[Row[int]]:
     step = max(1, len(rows[0]) // _PARTITIONS_EXAMINED)
-    labels = [list(map(label_of.__getitem__, row[::step])) for row in rows]
-    last = len(labels[-1])  # The last row may be shorter than the others.
-    return {*zip(*labels, strict=False), *zip(*(row[last:] for row in labels[:-1]), strict=True)}
+    return [row[::step] for row in rows]

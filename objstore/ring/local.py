@@ -8,8 +8,13 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Collection, Mapping
+from functools import cache
+from weakref import WeakKeyDictionary
 
 from objstore.ring.model import Device, Ring
+
+_by_host: WeakKeyDictionary[Ring, dict[str, list[Device]]] = WeakKeyDictionary()
+"""Each ring's drives by their addresses. The daemons look up their drives for every database that they visit."""
 
 
 def local_devices(ring: Ring, addresses: Collection[str], port: int) -> dict[str, Device]:
@@ -19,8 +24,8 @@ def local_devices(ring: Ring, addresses: Collection[str], port: int) -> dict[str
     """
     return {
         device.device: device
-        for device in ring.devices
-        if device is not None and device.replication_port == port and _short(device.replication_ip) in addresses
+        for device in devices_at(ring, addresses)
+        if device.replication_port == port and _short(device.replication_ip) in addresses
     }
 
 
@@ -28,12 +33,9 @@ def served_devices(ring: Ring, addresses: Collection[str], port: int) -> dict[st
     """Returns a server's drives like local_devices(), matching either the client or the replication address."""
     return {
         device.device: device
-        for device in ring.devices
-        if device is not None
-        and (
-            (device.port == port and _short(device.ip) in addresses)
-            or (device.replication_port == port and _short(device.replication_ip) in addresses)
-        )
+        for device in devices_at(ring, addresses)
+        if (device.port == port and _short(device.ip) in addresses)
+        or (device.replication_port == port and _short(device.replication_ip) in addresses)
     }
 
 
@@ -42,11 +44,20 @@ def has_local_device_named(ring: Ring, addresses: Collection[str], device: str) 
 
     A server with another port may share the directory of drives, and the data on such a drive belongs to that server.
     """
-    mine = set(addresses)
-    return any(
-        known is not None and known.device == device and {_short(known.ip), _short(known.replication_ip)} & mine
-        for known in ring.devices
-    )
+    return any(known.device == device for known in devices_at(ring, addresses))
+
+
+def devices_at(ring: Ring, addresses: Collection[str]) -> list[Device]:
+    """Returns the drives whose client or replication address is among these, with any port, ordered by id."""
+    index = _by_host.get(ring)
+    if index is None:
+        index, short = {}, cache(_short)
+        for device in filter(None, ring.devices):
+            for ip in {device.ip, device.replication_ip}:
+                index.setdefault(short(ip), []).append(device)
+        _by_host[ring] = index
+    found = {device.id: device for address in addresses for device in index.get(address, ())}
+    return [found[each] for each in sorted(found)]
 
 
 def belongs_elsewhere(ring: Ring, addresses: Collection[str], port: int, device: str, partition: int) -> bool:

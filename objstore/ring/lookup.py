@@ -12,10 +12,9 @@ from __future__ import annotations
 
 import hashlib
 from array import array
-from collections.abc import Hashable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Hashable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
-from itertools import chain
+from itertools import chain, islice
 
 TIERS = 4
 _SPREAD_PARTITIONS = 65536  # A walk visits at most about this many partitions.
@@ -50,11 +49,26 @@ def primary_ids(rows: Sequence[Sequence[int]], partition: int) -> list[int]:
 def partitions_of(rows: Sequence[array[int]], device: int) -> Iterator[int]:
     """Yields the partitions that are assigned to a drive, in row order and with duplicates."""
     for row in rows:
-        partition = -1
-        with suppress(ValueError):  # The row has no further match.
-            while True:
-                partition = row.index(device, partition + 1)
-                yield partition
+        # A search for bytes is many times faster than row.index(). It also finds matches that straddle two entries.
+        data, size = row.tobytes(), row.itemsize
+        if device >> 8 * size:
+            continue
+        wanted, position = array(row.typecode, [device]).tobytes(), -1
+        while (position := data.find(wanted, position + 1)) >= 0:
+            if not position % size:
+                yield position // size
+
+
+def partitions_on(rows: Sequence[Sequence[int]], devices: Set[int]) -> Iterator[int]:
+    """Yields the partitions that have a replica on any of these drives, in order."""
+    return (partition for partition, ids in enumerate(placements(rows)) if not devices.isdisjoint(ids))
+
+
+def placements(rows: Sequence[Sequence[int]], labels: Mapping[int, int] | None = None) -> Iterator[tuple[int, ...]]:
+    """Yields the drive ids of each partition in order, or their labels. It is the fastest way to walk a table."""
+    entries = [iter(row) if labels is None else map(labels.__getitem__, row) for row in rows]
+    whole = zip(*(islice(each, len(rows[-1])) for each in entries), strict=True)  # The last row may be short.
+    return chain(whole, zip(*entries[:-1], strict=True))
 
 
 def handoff_ids(rows: Sequence[Sequence[int]], part_shift: int, partition: int, tiers: TierIndex) -> Iterator[int]:

@@ -19,6 +19,7 @@ import math
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import chain, repeat
 
 from objstore.cluster.rebalance import device_changes
 from objstore.cluster.rebalance.changes import AddDrives, Continue, DriveChange
@@ -240,13 +241,12 @@ def _drive_moves(before: RingBuilder, after: RingBuilder) -> tuple[DriveMoves, .
     old_places, new_places = _places(before), _places(after)
     for row_number, row in enumerate(after.rows or ()):
         old_row = before.rows[row_number] if before.rows and row_number < len(before.rows) else ()
-        for partition, device in enumerate(row):
-            new = new_places[device]
-            old = old_places.get(old_row[partition]) if partition < len(old_row) else None
+        for (was, device), count in Counter(zip(chain(old_row, repeat(-1)), row, strict=False)).items():
+            old, new = old_places.get(was), new_places[device]
             if old != new:
-                gains[new] += 1
+                gains[new] += count
                 if old is not None:
-                    gives[old] += 1
+                    gives[old] += count
     return tuple(DriveMoves(*place, gains[place], gives[place]) for place in sorted({*gains, *gives}))
 
 

@@ -68,8 +68,7 @@ def devices_of(nodes: Sequence[NewNode], kind: str) -> list[Device]:
 def first_builder(name: str, plan: RingPlan, devices: Sequence[Device]) -> RingBuilder:
     """Returns the rebalanced builder of a ring that holds no data yet. Raises BuilderError."""
     builder = RingBuilder.create(plan.part_power, plan.replicas, _MIN_PART_HOURS)
-    for device in devices:
-        builder.add_device(NewDevice(**asdict(device)))
+    builder.add_devices(NewDevice(**asdict(device)) for device in devices)
     if len({device.machine for device in devices}) > 1:
         # Replicas stay on different nodes even if the nodes differ in size.
         builder.set_overload(spreading_overload(devices, plan.replicas))

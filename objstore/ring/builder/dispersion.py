@@ -6,10 +6,13 @@ that tier. A tier's name is (region,), (region, zone), (region, zone, ip) or (re
 
 from __future__ import annotations
 
+from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass
+from itertools import chain
 
-from objstore.ring.builder.plan import DEVICE_LEVEL, TierPlan
+from objstore.ring.builder.plan import DEVICE_LEVEL, ROOT, TierPlan
+from objstore.ring.lookup import placements
 from objstore.ring.model import Row
 
 Tier = tuple[Hashable, ...]
@@ -37,14 +40,20 @@ def dispersion_graph(rows: Sequence[Row[int]], plan: TierPlan) -> Graph:
     """Computes the dispersion graph, without the replicas that are not assigned to a drive."""
     partition_count = len(rows[0])
     histograms = [[0] * (len(rows) + 1) for _ in plan.parents]
-    for partition in range(partition_count):
-        counts: dict[int, int] = {}
-        for row in rows:
-            if partition < len(row):
-                for number in plan.paths.get(row[partition], ()):
-                    counts[number] = counts.get(number, 0) + 1
-        for number, count in counts.items():
-            histograms[number][count] += 1
+    for device, count in Counter(chain(*rows)).items():
+        for number in plan.paths.get(device, ()):
+            histograms[number][1] += count
+    # Every replica is counted as alone in its tiers so far. Those that share a tier are corrected level by level.
+    for level in range(DEVICE_LEVEL):
+        tiers = defaultdict(lambda: ROOT, {device: path[level] for device, path in plan.paths.items()})
+        shared = Counter(each for each in placements(rows, tiers) if len(set(each)) < len(each))
+        if not shared:
+            break
+        for placement, partitions in shared.items():
+            for number in set(placement) - {ROOT}:
+                count = placement.count(number)
+                histograms[number][1] -= count * partitions
+                histograms[number][count] += partitions
     for histogram in histograms:
         histogram[0] = partition_count - sum(histogram)
     return {

@@ -23,6 +23,8 @@ from __future__ import annotations
 from array import array
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from itertools import compress
+from operator import ne
 from random import Random
 
 from objstore.ring.builder.chains import move_along_chains
@@ -124,7 +126,7 @@ def _best_place(space: Workspace, counts: dict[int, int]) -> int | None:
 
 
 def _disperse(space: Workspace, is_strict: bool) -> None:
-    faulty = [p for p in range(space.partition_count) if space.faults(space.counts(p)) != NO_FAULTS]
+    faulty = space.faulty()
     space.random.shuffle(faulty)
     for partition in faulty:
         best = space.faults(space.counts(partition))
@@ -166,14 +168,13 @@ def _outcome(before: Sequence[Row[int]], space: Workspace) -> RebalanceOutcome:
     changed = bytearray(space.partition_count)
     moved = placed = 0
     for old, new in zip(before, space.rows, strict=True):
-        for partition, (was, now) in enumerate(zip(old, new, strict=True)):
-            if was != now:
-                changed[partition] = 1
-                if was == space.unassigned:
-                    placed += 1
-                else:
-                    moved += 1
-    misplaced = sum(space.faults(space.counts(p)) != NO_FAULTS for p in range(space.partition_count))
+        for partition in compress(range(len(new)), map(ne, old, new)):
+            changed[partition] = 1
+            if old[partition] == space.unassigned:
+                placed += 1
+            else:
+                moved += 1
+    misplaced = len(space.faulty())
     return RebalanceOutcome(
         [array(row.typecode, row) for row in space.rows], bytes(changed), moved, placed, misplaced, space.want[0]
     )

@@ -10,7 +10,7 @@ from __future__ import annotations
 import math
 from array import array
 from collections import Counter
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from random import Random
 from typing import Any
@@ -176,15 +176,28 @@ class RingBuilder:
 
     # Changes
 
+    def add_devices(self, drives: Iterable[NewDevice]) -> None:
+        """Works like add_device() for each drive, without comparing every pair of them. Raises BuilderError."""
+        by_name: dict[tuple[str, str], list[Device]] = {}
+        for device in self.live_devices():
+            by_name.setdefault((device.ip, device.device), []).append(device)
+        for new in drives:
+            device = new.with_id(0)
+            similar = by_name.setdefault((device.ip, device.device), [])
+            similar.append(self._add(new, similar))
+
     def add_device(self, new: NewDevice) -> Device:
         """Adds a drive with the requested id, or else with the first free one. Raises BuilderError."""
+        return self._add(new, self.live_devices())
+
+    def _add(self, new: NewDevice, others: Iterable[Device]) -> Device:
         device_id = new.id
         if device_id is None:
             device_id = next((i for i, device in enumerate(self.devices) if device is None), len(self.devices))
         elif device_id < len(self.devices) and self.devices[device_id] is not None:
             raise BuilderError(f"there is a device with id {device_id} already")
         device = new.with_id(device_id)
-        self._check(device)
+        self._check(device, others)
         self.devices.extend([None] * (device_id + 1 - len(self.devices)))
         self.devices[device_id] = device
         self._change()
@@ -196,7 +209,7 @@ class RingBuilder:
         if device_id in self.removed:
             raise BuilderError(f"device {device_id} is marked for removal: it can no longer be changed")
         changed = replace(device, **changes)
-        self._check(changed)
+        self._check(changed, self.live_devices())
         self.devices[device_id] = changed
         # Only tiers and weight affect the assignment. A new name or port needs no rebalance.
         self._change(for_rebalance=(changed.tiers, changed.weight) != (device.tiers, device.weight))
@@ -232,7 +245,7 @@ class RingBuilder:
         old = self.device(device_id)
         new_id = next((i for i, device in enumerate(self.devices) if device is None), len(self.devices))
         new = replace(old, id=new_id, device=name)
-        self._check(new)
+        self._check(new, self.live_devices())
         self.change_device(device_id, weight=0.0)
         self.devices[new_id : new_id + 1] = [new]
         if self.rows is not None:
@@ -368,12 +381,12 @@ class RingBuilder:
             rows.append(row)
         return rows
 
-    def _check(self, device: Device) -> None:
+    def _check(self, device: Device, others: Iterable[Device]) -> None:
         try:
             check_device(device)
         except ValueError as error:
             raise BuilderError(str(error)) from None
-        for other in self.live_devices():
+        for other in others:
             same = (other.ip, other.port, other.device) == (device.ip, device.port, device.device)
             if same and other.id != device.id and other.id not in self.removed:
                 raise BuilderError(f"device {other.id} is at {other.ip}:{other.port}/{other.device} already")

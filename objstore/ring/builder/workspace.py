@@ -7,10 +7,13 @@ It uses no clock and no files.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
+from itertools import chain
 from random import Random
 
 from objstore.ring.builder.plan import ROOT, TierPlan, integer_targets
+from objstore.ring.lookup import placements
 from objstore.ring.model import Row
 
 Counts = dict[int, int]  # The replicas of one partition, by tier number.
@@ -46,13 +49,13 @@ class Workspace:
         self._musts = [[child for child in children if self.least[child]] for children in plan.children]
         self._all_musts = [child for children in self._musts for child in children]
         self.want = self._wants()
+        self._wanting: dict[int, list[int]] = {}
 
     def _holdings(self) -> list[int]:
         have = [0] * len(self.plan.parents)
-        for row in self.rows:
-            for device in row:
-                if device != self.unassigned:
-                    have[self.plan.paths[device][-1]] += 1
+        for device, count in Counter(chain(*self.rows)).items():
+            if device != self.unassigned:
+                have[self.plan.paths[device][-1]] = count
         return self._added_up(have)
 
     def _wants(self) -> list[int]:
@@ -155,6 +158,9 @@ class Workspace:
         for number in (ROOT, *path[:-1]):
             self.have[number] += change
             self.want[number] += lack
+        if lack and not (lacked and self.want[leaf]):
+            for number in (ROOT, *path[:-1]):
+                self._wanting.pop(number, None)
 
     # Rules
 
@@ -173,6 +179,29 @@ class Workspace:
                 if counts.get(must, 0) < least[must]:
                     faults[levels[must] - 1] += least[must] - counts.get(must, 0)
         return tuple(faults)
+
+    def faulty(self) -> list[int]:
+        """Returns the partitions that violate the limits of a tier. All replicas must be assigned.
+
+        A drive's *unit* is its widest tier that may hold at most one replica of a partition. Units with the same parent
+        and no minimum are interchangeable, so one verdict serves all partitions whose distinct units have the same
+        parents. A large ring has few such combinations.
+        """
+        units, kinds = {}, {}
+        for device, path in self.plan.paths.items():
+            leaf = path[-1]
+            unit = units[device] = next((each for each in path if self.most[leaf] and self.most[each] == 1), leaf)
+            kinds[device] = unit if self.least[unit] or not self.most[unit] else self.plan.parents[unit]
+        verdicts: dict[object, bool] = {}
+        found = []
+        pairs = zip(placements(self.rows, units), placements(self.rows, kinds), strict=True)
+        for partition, (own, kind) in enumerate(pairs):
+            key = kind if len(set(own)) == len(own) else (own,)
+            if (is_faulty := verdicts.get(key)) is None:
+                is_faulty = verdicts[key] = any(self.faults(self.counts(partition)))
+            if is_faulty:
+                found.append(partition)
+        return found
 
     def place_for(self, counts: Counts, wanting: bool) -> int | None:
         """Chooses a drive for one more replica of a partition with these counts, or returns None.
@@ -199,7 +228,7 @@ class Workspace:
                 continue
             if not self.plan.children[number]:
                 yield self.plan.devices[number]
-            pending += self._options(number, counts, lacking)
+            pending += self._options(number, counts, lacking, self.plan.children[number])
 
     def _lacking(self, counts: Counts) -> frozenset[int]:
         """Returns the tiers that are below their minimum, together with their ancestors."""
@@ -214,10 +243,10 @@ class Workspace:
             number = self.plan.parents[number]
             yield number
 
-    def _options(self, number: int, counts: Counts, lacking: frozenset[int]) -> list[int]:
-        """Returns the children that may take another replica.
+    def _options(self, number: int, counts: Counts, lacking: frozenset[int], children: list[int]) -> list[int]:
+        """Returns those of a tier's `children` that may take another replica.
 
-        Children below their minimum are preferred, and then those that contain such a tier.
+        Any children below their minimum are returned instead, or else those that contain such a tier.
         """
         most = self.most
         if number in lacking:
@@ -226,12 +255,13 @@ class Workspace:
                 musts = [c for c in self._musts[number] if c in lacking and counts.get(c, 0) < most[c]]
             if musts:
                 return musts
-        return [child for child in self.plan.children[number] if counts.get(child, 0) < most[child]]
+        return [child for child in children if counts.get(child, 0) < most[child]]
 
     def _descend(self, number: int, counts: Counts, lacking: frozenset[int], wanting: bool) -> int | None:
         if not self.plan.children[number]:
             return number
-        options = self._options(number, counts, lacking)
+        children = self._wanting_children(number) if wanting else self.plan.children[number]
+        options = self._options(number, counts, lacking, children)
         if not wanting:
             if not options:
                 return None
@@ -246,6 +276,13 @@ class Workspace:
                 return found
             options.remove(choice)
         return None
+
+    def _wanting_children(self, number: int) -> list[int]:
+        """Returns the children that have an underfull drive. A tier may have hundreds of others."""
+        found = self._wanting.get(number)
+        if found is None:
+            found = self._wanting[number] = [child for child in self.plan.children[number] if self.want[child]]
+        return found
 
     def _weighted_choice(self, options: list[int]) -> int:
         if len(options) == 1:

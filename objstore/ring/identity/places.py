@@ -11,7 +11,7 @@ from functools import lru_cache
 from pathlib import Path
 
 from objstore.ring.formats.ring_file import RingFileError, load
-from objstore.ring.local import has_local_device_named, served_devices
+from objstore.ring.local import devices_at, served_devices
 from objstore.ring.model import HASH_BITS, Device, Ring
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import Address, format_address
@@ -41,9 +41,7 @@ class RingPlaces:
         devices = [device for device in ring.devices if device is not None]
         return cls(
             served_devices(ring, ips, port),
-            frozenset(
-                name for name in {device.device for device in devices} if has_local_device_named(ring, ips, name)
-            ),
+            frozenset(device.device for device in devices_at(ring, ips)),
             frozenset((address, device.device) for device in devices for address in addresses_of(device)),
             frozenset({ring.part_shift, HASH_BITS - (ring.next_part_power or ring.part_power)}),
         )
