@@ -79,6 +79,7 @@ ROUTES = {
     ("POST", "/v1/handover"): _Route(Agent.hand_over, _SMALL),
     ("POST", "/v1/holder"): _Route(Agent.take_over, _SMALL),
     ("GET", "/v1/facts"): _Route(Agent.facts, 0),
+    ("GET", "/v1/state"): _Route(Agent.state, 0),
     ("GET", "/v1/version"): _Route(Agent.version, 0),
     ("GET", "/v1/members"): _Route(Agent.members, 0),
     ("PUT", "/v1/members"): _Route(Agent.adopt_members, _MEMBERS),

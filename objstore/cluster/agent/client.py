@@ -112,6 +112,10 @@ class CoordinatorClient:
         """Returns the view that this node's agent last received from the coordinator."""
         return self._calls.facts(peer_of(self.me), timeout_s)
 
+    def most_recent(self) -> list[ClusterMember]:
+        """Returns some of the other nodes, among which the newest rings are."""
+        return self._calls.most_recent([node for node in self.members.nodes if node.id != self.me.id])
+
     def rings_of(self, node: ClusterMember) -> RingSet:
         """Returns the rings that any node has installed."""
         return self._calls.rings(peer_of(node))

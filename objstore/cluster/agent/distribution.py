@@ -3,6 +3,9 @@
 A round runs every few seconds, and immediately after each change. A node that is down does not affect the others, and
 catches up in the first round after it returns. Ring files that were copied to a node by hand are reported, but not
 replaced.
+
+In a small cluster each poll carries the view of all nodes. In a large one it carries only a summary, and a node fetches
+the view when a command needs it.
 """
 
 from __future__ import annotations
@@ -10,12 +13,12 @@ from __future__ import annotations
 import logging
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import cached_property
 
 from objstore.cluster.agent.rpc import PUSH_S, AgentRpc, peer_of
-from objstore.cluster.fan_out import AT_ONCE, ParallelCaller
+from objstore.cluster.fan_out import AT_ONCE, SMALL_CLUSTER_NODES, ParallelCaller, call_each
 from objstore.cluster.rebalance.coordinator import ForeignRing, RingCoordinator
 from objstore.cluster.state.config_summary import ConfigSummary
 from objstore.cluster.state.members import ClusterMember, Members
@@ -69,6 +72,15 @@ class _RoundData:
     @cached_property
     def facts_body(self) -> bytes:
         return encode_cluster_view(self.facts)
+
+    @cached_property
+    def summary_body(self) -> bytes:
+        return encode_cluster_view(replace(self.facts, nodes=(), is_summary=True))
+
+    def body_for(self, state: NodeState | None) -> bytes:
+        """Returns the body of a poll, given the node's last response."""
+        is_large = len(self.members.nodes) > SMALL_CLUSTER_NODES
+        return self.summary_body if is_large and (state is None or state.fetches_view) else self.facts_body
 
     @cached_property
     def members_body(self) -> bytes:
@@ -138,10 +150,7 @@ class Distribution:
             key = None if self._key is None else self._key()
             sent = _RoundData(self.facts(), self._membership.members, self._own, is_forced, key)
             others = [node for node in sent.members.nodes if node.id != self._membership.node_id]
-            replies: dict[str, _NodeReply] = {}
-            groups = [others[start::AT_ONCE] for start in range(min(AT_ONCE, len(others)))]
-            visits = {group[0].id: self._visits(group, sent, replies) for group in groups}
-            self._at_once(visits, 3 * self._calls.round_s + PUSH_S)
+            replies = self._visit_all(others, sent)
             self._replies = {node.id: self._replies.get(node.id, _NodeReply()) for node in others}
             for node in others:
                 reply = replies.get(node.id) or _NodeReply(problem=f"{node.name} did not respond in time")
@@ -204,17 +213,18 @@ class Distribution:
             reply.is_silent,
         )
 
-    def _visits(
-        self, group: Sequence[ClusterMember], sent: _RoundData, replies: dict[str, _NodeReply]
-    ) -> Callable[[], None]:
-        """Returns a function for one thread, which contacts a group of nodes in sequence and stores their replies in
-        `replies`. The function raises nothing."""
-
-        def visit() -> None:
-            for node in group:
-                replies[node.id] = self._visit(node, sent)
-
-        return visit
+    def _visit_all(self, nodes: list[ClusterMember], sent: _RoundData) -> dict[str, _NodeReply]:
+        """Returns the replies by node id. Each node that was silent gets a thread of its own, so that the timeouts of a
+        whole zone pass together and the other nodes' responses stay recent."""
+        silent = {node.id for node in nodes if self._replies.get(node.id, _NodeReply()).is_silent}
+        by_id = {node.id: node for node in sorted(nodes, key=lambda node: node.id not in silent)}
+        return call_each(
+            lambda node_id: self._visit(by_id[node_id], sent),
+            by_id,
+            3 * self._calls.round_s + PUSH_S,
+            threads=AT_ONCE + len(silent),
+            at_once=self._at_once,
+        )
 
     def _visit(self, node: ClusterMember, sent: _RoundData) -> _NodeReply:
         try:
@@ -226,7 +236,7 @@ class Distribution:
 
     def _synchronize(self, node: ClusterMember, sent: _RoundData) -> _NodeReply:
         peer, members = peer_of(node), sent.members
-        state = self._calls.round(peer, sent.facts_body)
+        state = self._calls.round(peer, sent.body_for(self._replies.get(node.id, _NodeReply()).state))
         if state.members > members.term_and_version or (
             state.members[0] == members.term and state.holder != members.holder
         ):
@@ -246,7 +256,7 @@ class Distribution:
             if lacks_key and sent.key is not None:
                 self._calls.push_key(peer, key_body(sent.key, members.term))
             if push.members or push.rings or lacks_key:
-                state = self._calls.round(peer, sent.facts_body)
+                state = self._calls.round(peer, sent.body_for(state))
         except DomainError as error:
             problem = f"{node.name}: {error}"
         return _NodeReply(self._monotonic(), state, problem)

@@ -10,8 +10,10 @@ import json
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from heapq import nlargest
 
 from objstore.client.exchange import BoundedResponse
+from objstore.cluster.fan_out import AT_ONCE, call_each
 from objstore.cluster.rebalance.local_drives import DriveInspection, inspection_of
 from objstore.cluster.rebalance.messages import decode_refusal
 from objstore.cluster.state import members as members_file
@@ -22,6 +24,7 @@ from objstore.cluster.state.ring_pack import BYTES_MAX, unpacked
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.trust.channel import AgentPeer, ChannelError, exchange
 from objstore.cluster.trust.signature import signed
+from objstore.core.errors import DomainError
 from objstore.http.status import HTTPStatus, is_success
 
 ROUND_S = 5.0
@@ -38,8 +41,11 @@ ACCESS_KEYS_MAX = 100
 """Maximum number of access keys in one request. Each takes at most 4 KiB."""
 CONFIG_MAX = 8 << 20
 _USER_MAX = 4096
+_RECENT_NODES = 8
 _ROUND_RESPONSE_MAX = 1 << 18
 _REPORT_MAX = 1 << 22
+_VIEW_MAX = 32 << 20
+"""A view has about 100 bytes for each ring of each node."""
 
 Exchange = Callable[..., BoundedResponse]
 """A function with the signature of channel.exchange()."""
@@ -186,6 +192,31 @@ class AgentRpc:
 
     # Other requests
 
+    def state(self, peer: AgentPeer) -> NodeState:
+        """Raises ChannelError, BadFields."""
+        body = self.body_of(peer, "GET", "/v1/state", timeout_s=self.round_s, answer_max=_ROUND_RESPONSE_MAX)
+        return node_state_of(Fields.parse(body, f"{peer}: state"))
+
+    def most_recent(self, nodes: Sequence[ClusterMember]) -> list[ClusterMember]:
+        """Returns some nodes among which the newest members file and the newest rings are, so that these need not be
+        fetched from all. Nodes of earlier releases do not report their versions, and are always included."""
+        if len(nodes) <= _RECENT_NODES:
+            return list(nodes)
+
+        def state_of(position: int) -> NodeState | DomainError:
+            try:
+                return self.state(peer_of(nodes[position]))
+            except DomainError as error:
+                return error
+
+        found = call_each(state_of, range(len(nodes)), PUSH_S, threads=4 * AT_ONCE)
+        states = {position: each for position, each in found.items() if isinstance(each, NodeState)}
+        by_members = nlargest(_RECENT_NODES, states, key=lambda each: states[each].members)
+        with_own_rings = (position for position, each in states.items() if not each.rings.foreign)
+        by_rings = nlargest(_RECENT_NODES, with_own_rings, key=lambda each: states[each].rings.version)
+        refusing = (position for position, each in found.items() if isinstance(each, AgentRefused))
+        return [nodes[position] for position in sorted({*by_members, *by_rings, *refusing})]
+
     def members(self, peer: AgentPeer) -> Members:
         """Raises ChannelError, MembersError."""
         return members_file.parse(self.body_of(peer, "GET", "/v1/members", timeout_s=self.round_s), f"{peer}: members")
@@ -196,13 +227,13 @@ class AgentRpc:
 
     def facts(self, peer: AgentPeer, timeout_s: float = REQUEST_TIMEOUT_S) -> ClusterView:
         """Raises ChannelError, BadFields."""
-        return parse_cluster_view(self.body_of(peer, "GET", "/v1/facts", timeout_s=timeout_s))
+        return parse_cluster_view(self.body_of(peer, "GET", "/v1/facts", timeout_s=timeout_s, answer_max=_VIEW_MAX))
 
     def push_all(self, peer: AgentPeer, *, is_forced: bool) -> ClusterView:
         """Makes the coordinator push its rings to every node now. With `is_forced`, they replace files copied by
         hand."""
         body = json.dumps({"is_forced": is_forced}).encode()
-        return parse_cluster_view(self.body_of(peer, "POST", "/v1/push", body, timeout_s=PLAN_S))
+        return parse_cluster_view(self.body_of(peer, "POST", "/v1/push", body, timeout_s=PLAN_S, answer_max=_VIEW_MAX))
 
     def new_token(self, peer: AgentPeer) -> str:
         body = self.body_of(peer, "POST", "/v1/tokens", timeout_s=REQUEST_TIMEOUT_S)
@@ -232,7 +263,7 @@ class AgentRpc:
     def exchange_config(self, peer: AgentPeer, config: bytes, timeout_s: float) -> Fields:
         """Makes a node apply a configuration, and returns its own. Raises ChannelError or BadFields."""
         # A node that responds may need long for a reload, but one that is cut off must not cost that time.
-        self.body_of(peer, "GET", "/v1/members", timeout_s=self.round_s)
+        self.request(peer, "GET", "/healthcheck", timeout_s=self.round_s)
         body = self.body_of(peer, "POST", "/v1/config", config, timeout_s=timeout_s, answer_max=CONFIG_MAX)
         return Fields.parse(body, f"{peer}: configuration")
 

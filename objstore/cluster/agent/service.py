@@ -360,6 +360,10 @@ class Agent:
         """Stores the coordinator's view of the cluster and returns this node's state."""
         facts = cluster_view_of(Fields.parse(body, "body"))
         self._received = self._clock.monotonic(), facts
+        return self.state(b"")
+
+    def state(self, _: bytes) -> bytes:
+        """Returns this node's NodeState."""
         members = self.membership.members
         stamp = self._keys.current.version
         rings, settled, stale_partitions = self._installed.state(), self._converged(), self._stale_partitions()

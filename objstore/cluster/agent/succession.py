@@ -156,7 +156,7 @@ class Succession:
         members = self._membership.members
         newest, source = self._installed.state().version, "this node"
         others = [node for node in members.nodes if node.id not in (self._membership.node_id, members.holder)]
-        for node in others:
+        for node in self._calls.most_recent(others):
             try:
                 theirs = self._calls.members(peer_of(node))
                 rings = self._calls.rings(peer_of(node))

@@ -16,6 +16,7 @@ import ipaddress
 import logging
 import os
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import lru_cache
 from pathlib import Path
 
 from objstore.cluster.local.servers import ServerFile
@@ -245,11 +246,19 @@ def _resolved(host: str) -> set[str]:
 
     Raises OSError for an unknown name and UnicodeError for a malformed one.
     """
+    if (address := _literal(host)) is not None:
+        return {address}
+    # Servers patch the socket module for green threads, and this code runs in a native thread.
+    return {plain_address(str(entry[4][0])) for entry in _socket.getaddrinfo(host, None)}
+
+
+@lru_cache(maxsize=4 * members.NODES_MAX)
+def _literal(host: str) -> str | None:
+    """Returns a host's address if it is given as one. Every reload asks for every host of every ring."""
     try:
-        return {plain_address(str(ipaddress.ip_address(host)))}
+        return plain_address(str(ipaddress.ip_address(host)))
     except ValueError:
-        # Servers patch the socket module for green threads, and this code runs in a native thread.
-        return {plain_address(str(entry[4][0])) for entry in _socket.getaddrinfo(host, None)}
+        return None
 
 
 def _signature(path: Path) -> tuple[int, ...] | None:

@@ -11,18 +11,17 @@ import hashlib
 import json
 import os
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from collections.abc import Set as AbstractSet
-from functools import partial
 from pathlib import Path
 
 from objstore.client.errors import ChannelError
 from objstore.client.exchange import BoundedResponse, exchange_once
-from objstore.cluster.fan_out import AT_ONCE, ParallelCaller
+from objstore.cluster.fan_out import ParallelCaller, call_each
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
 from objstore.http.status import HTTPStatus
-from objstore.ring.formats.ring_file import load
-from objstore.runtime.net.listen import Address, format_address
+from objstore.ring.formats.ring_file import load_shared
+from objstore.runtime.net.listen import Address
 
 REQUEST_TIMEOUT_S = 3.0
 TOTAL_TIMEOUT_S = 15.0
@@ -70,7 +69,7 @@ class ForeignNodes:
             found: dict[Address, dict[str, str]] = {}
             for path in self._etc.glob(f"*{RING_SUFFIX}"):
                 digest = hashlib.md5(path.read_bytes(), usedforsecurity=False).hexdigest()
-                for device in load(path).devices:
+                for device in load_shared(path).devices:
                     if device is not None and (device.ip, device.port) not in known:
                         found.setdefault((device.ip, device.port), {})[path.name] = digest
             self._found = version, found
@@ -78,14 +77,7 @@ class ForeignNodes:
 
     def _query_all(self, expected: Mapping[Address, Digests]) -> list[Address]:
         addresses = sorted(expected)
-        reported: dict[Address, Digests | None] = {}
-
-        def visit(group: Sequence[Address]) -> None:
-            for address in group:
-                reported[address] = self._query(address)
-
-        groups = [addresses[start::AT_ONCE] for start in range(min(AT_ONCE, len(addresses)))]
-        self._at_once({format_address(group[0]): partial(visit, group) for group in groups}, TOTAL_TIMEOUT_S)
+        reported = call_each(self._query, addresses, TOTAL_TIMEOUT_S, at_once=self._at_once)
         return [address for address in addresses if _has_other_rings(reported.get(address), expected[address])]
 
 

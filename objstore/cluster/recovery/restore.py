@@ -137,7 +137,7 @@ def adopt_newer_rings(directory: ClusterDirectory, fs: Fs) -> str:
             return client.rings_of(node)
         return None
 
-    calls = {node.name: partial(rings_of, node) for node in client.members.nodes if node.id != client.me.id}
+    calls = {node.name: partial(rings_of, node) for node in client.most_recent()}
     found = {name: rings for name, rings in call_with_timeout(calls, _PEERS_S).items() if rings is not None}
     source = max(found, key=lambda name: found[name].version, default="")
     installed = InstalledRings(directory.etc, fs)

@@ -32,6 +32,7 @@ class NodeState:
     key: The version of its cluster key.
     stale_partitions: The number of partitions for which its drives are not in sync yet (cluster/health/backfill.py).
     unavailable: The names of its drives that cannot be used.
+    fetches_view: Whether it fetches the view from the coordinator if it has received only a summary.
     """
 
     members: MembersVersion
@@ -42,6 +43,7 @@ class NodeState:
     stale_partitions: int = 0
     unavailable: tuple[str, ...] = ()
     config: ConfigSummary = field(default_factory=ConfigSummary)
+    fetches_view: bool = True
 
     def to_json(self) -> dict[str, Any]:
         """Returns the state as JSON values."""
@@ -51,6 +53,7 @@ class NodeState:
             "rings": self.rings.to_json(),
             "settled": self.settled,
             "key": list(self.key),
+            "fetches_view": self.fetches_view,
             _STALE_PARTITIONS: self.stale_partitions,
             "unavailable": list(self.unavailable),
             "config": self.config.to_json(),
@@ -103,6 +106,7 @@ class ClusterView:
     foreign: Messages about rings on the coordinator that its builders did not produce.
     age_s: The time since the coordinator sent this view.
     steps: What the next step of a change is waiting for, or "" if there is no next step.
+    is_summary: Whether `nodes` is left empty, because the cluster is large.
     """
 
     holder: str
@@ -112,6 +116,7 @@ class ClusterView:
     foreign: tuple[str, ...] = ()
     age_s: float = 0.0
     steps: str = ""
+    is_summary: bool = False
 
     def to_json(self) -> dict[str, Any]:
         """Returns the view as JSON values."""
@@ -122,6 +127,7 @@ class ClusterView:
             "notes": [{"text": text} for text in self.foreign],
             "age_ms": int(self.age_s * 1000),
             "steps": self.steps,
+            "is_summary": self.is_summary,
         }
 
 
@@ -171,7 +177,8 @@ def node_state_of(fields: Fields) -> NodeState:
                 _optional_number(fields, _STALE_PARTITIONS),
             )
             rest = _key_stamp(fields), stale_partitions, _unavailable(fields), summary_in(fields)
-            return NodeState((term, version), holder, rings, settled, *rest)
+            fetches_view = "fetches_view" in fields and fields.truth("fetches_view")
+            return NodeState((term, version), holder, rings, settled, *rest, fetches_view=fetches_view)
     raise BadFields("state: members: expected a term and a version")
 
 
@@ -186,6 +193,7 @@ def cluster_view_of(fields: Fields) -> ClusterView:
         foreign=tuple(each.text("text", 4096) for each in fields.objects("notes", NODES_MAX)),
         age_s=fields.number("age_ms") / 1000,
         steps=fields.text("steps", 4096) if "steps" in fields else "",
+        is_summary="is_summary" in fields and fields.truth("is_summary"),
     )
 
 

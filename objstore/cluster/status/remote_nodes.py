@@ -15,6 +15,8 @@ from objstore.runtime.net.listen import Address, format_address
 
 REQUEST_TIMEOUT_S = 0.4
 """The share of status's two seconds that this request may take. The agent is local and responds from memory."""
+FETCH_TIMEOUT_S = 1.0
+"""The timeout for fetching the view of a large cluster from the coordinator."""
 UNRESPONSIVE_S = 25.0
 """The age at which the coordinator's view is no longer used, which is three rounds."""
 STATE_UNKNOWN = "the state of other nodes is unknown"
@@ -36,6 +38,12 @@ def remote_node_states(directory: ClusterDirectory, local: Collection[str]) -> O
         return OtherNodes(unknown=(("", f"{STATE_UNKNOWN}: {error}"),), lost=None)
     coordinator = client.members.holding
     where = f"the ring coordinator, {facts.holder} ({format_address((coordinator.ip, coordinator.agent_port))}),"
+    if facts.is_summary:
+        try:
+            facts = client.facts(FETCH_TIMEOUT_S)
+        except DomainError:
+            text = f"{STATE_UNKNOWN}, because {where} does not respond"
+            return OtherNodes(unknown=((facts.holder, text),), count=len(client.members.nodes) - 1, lost=None)
     others = [node for node in facts.nodes if node.name not in local]
     if not facts.nodes or facts.age_s > UNRESPONSIVE_S:
         since = f"for {facts.age_s:.0f} s" if facts.nodes else "yet"
