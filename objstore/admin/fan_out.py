@@ -1,18 +1,22 @@
-"""Concurrent requests to all other nodes of a cluster. Unresponsive nodes cost one shared deadline."""
+"""Concurrent requests to all other nodes of a cluster. Unresponsive nodes cost one shared deadline for every
+_AT_ONCE nodes."""
 
 from __future__ import annotations
 
+import math
+import random
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from functools import partial
 from typing import Generic, TypeVar
 
 from objstore.cluster.agent.client import CoordinatorClient, connect, is_multi_node
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.fan_out import SMALL_CLUSTER_NODES, call_each
 from objstore.cluster.state.members import ClusterMember
 from objstore.core.errors import DomainError
-from objstore.runtime.concurrency.timed_calls import call_with_timeout
 
+_AT_ONCE = 256
+"""The most concurrent requests. A command may have only 1,024 descriptors."""
 T = TypeVar("T")
 
 
@@ -25,9 +29,15 @@ class NodeResponses(Generic[T]):
 
 
 def query_other_nodes(
-    directory: ClusterDirectory, ask: Callable[[CoordinatorClient, ClusterMember], T], deadline_s: float
+    directory: ClusterDirectory,
+    ask: Callable[[CoordinatorClient, ClusterMember], T],
+    deadline_s: float,
+    *,
+    is_sample: bool = False,
 ) -> NodeResponses[T]:
     """Calls ask() for every other node. The result is empty for a single-machine cluster.
+
+    is_sample: In a large cluster, only some nodes are asked. Queries that every node makes on its own need this.
 
     A DomainError from ask() is recorded as that node's problem. Raises DomainError if the other nodes cannot be
     determined.
@@ -36,10 +46,12 @@ def query_other_nodes(
         return NodeResponses()
     client = connect(directory)
     others = [node for node in client.members.nodes if node.id != client.me.id]
-    calls: dict[str, Callable[[], NodeResponses[T]]] = {
-        node.name: partial(_query_node, ask, client, node) for node in others
-    }
-    results = call_with_timeout(calls, deadline_s)
+    if is_sample and len(others) > SMALL_CLUSTER_NODES:
+        others = random.sample(others, SMALL_CLUSTER_NODES)
+    by_name, turns = {node.name: node for node in others}, math.ceil(len(others) / _AT_ONCE)
+    results = call_each(
+        lambda name: _query_node(ask, client, by_name[name]), by_name, turns * deadline_s, threads=_AT_ONCE
+    )
     found: NodeResponses[T] = NodeResponses()
     for node in others:
         result = results.get(node.name, NodeResponses({}, {node.name: "no response"}))

@@ -24,7 +24,7 @@ from objstore.cluster.state.members import ClusterMember
 from objstore.cluster.state.node_state import ClusterView
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
 from objstore.core.errors import DomainError
-from objstore.ring.formats.ring_file import load
+from objstore.ring.formats.ring_file import load_shared
 from objstore.ring.model import Ring
 
 
@@ -90,7 +90,7 @@ class RingAdmin:
     def rings(self) -> Mapping[str, Ring]:
         """The local rings, by name."""
         paths = sorted(self.directory.etc.glob(f"*{RING_SUFFIX}"))
-        return {path.name.removesuffix(RING_SUFFIX): load(path) for path in paths}
+        return {path.name.removesuffix(RING_SUFFIX): load_shared(path) for path in paths}
 
     def planner(self) -> Planner:
         """Returns the ring coordinator, which plans and applies changes."""

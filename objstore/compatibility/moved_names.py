@@ -1520,7 +1520,10 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "objstore.ring.builder.device_search": {"found": "matching_devices"},
     "objstore.ring.builder.plan": {"Plan": "TierPlan", "whole_targets": "integer_targets"},
-    "objstore.ring.builder.rebalance": {"Outcome": "RebalanceOutcome"},
+    "objstore.ring.builder.rebalance": {
+        "NO_FAULTS": "objstore.ring.builder.workspace:NO_FAULTS",
+        "Outcome": "RebalanceOutcome",
+    },
     "objstore.ring.local": {"is_named_here": "has_local_device_named"},
     "objstore.ring.model": {"Node": "ReplicaLocation"},
     "objstore.runtime.clock": {"DatingClock": "UniqueTimestampClock"},

@@ -14,7 +14,7 @@ from functools import partial
 
 from objstore.admin.configuration import replica
 from objstore.admin.configuration.settings import node_values
-from objstore.admin.reports.node_report import node_report
+from objstore.admin.reports.node_report import peer_report
 from objstore.admin.reports.progress_monitor import partition_sizes_report
 from objstore.admin.reports.request_history import day_report
 from objstore.admin.reports.stored_buckets import buckets_report
@@ -122,7 +122,7 @@ def _prepare(directory: ClusterDirectory) -> tuple[_Rounds, service.Agent, ssl.S
             token_keys=partial(token_keys.apply_key_change, directory) if directory.has_proxy else None,
             access_keys=partial(apply_access_keys, directory) if directory.has_proxy else None,
             reports={
-                "status": partial(node_report, directory),
+                "status": partial(peer_report, directory),
                 "requests": partial(day_report, directory),
                 "totals": partial(totals_report, directory),
                 "buckets": partial(buckets_report, directory),

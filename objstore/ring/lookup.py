@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import hashlib
 from array import array
-from collections.abc import Hashable, Iterator, Mapping, Sequence, Set
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain, islice
 
@@ -57,11 +57,6 @@ def partitions_of(rows: Sequence[array[int]], device: int) -> Iterator[int]:
         while (position := data.find(wanted, position + 1)) >= 0:
             if not position % size:
                 yield position // size
-
-
-def partitions_on(rows: Sequence[Sequence[int]], devices: Set[int]) -> Iterator[int]:
-    """Yields the partitions that have a replica on any of these drives, in order."""
-    return (partition for partition, ids in enumerate(placements(rows)) if not devices.isdisjoint(ids))
 
 
 def placements(rows: Sequence[Sequence[int]], labels: Mapping[int, int] | None = None) -> Iterator[tuple[int, ...]]:

@@ -18,7 +18,7 @@ from typing import Any, TypeVar
 
 from objstore.admin.configuration import replica
 from objstore.admin.configuration.settings import node_values
-from objstore.admin.reports.node_report import node_report
+from objstore.admin.reports.node_report import peer_report
 from objstore.admin.reports.request_history import day_report
 from objstore.admin.users import token_keys
 from objstore.admin.users.propagation import apply_access_keys, apply_user_change
@@ -91,7 +91,7 @@ class Node:
             token_keys=partial(token_keys.apply_key_change, self.directory),
             access_keys=partial(apply_access_keys, self.directory),
             reports={
-                "status": partial(node_report, self.directory),
+                "status": partial(peer_report, self.directory),
                 "requests": partial(day_report, self.directory),
                 "config": partial(node_values, self.directory),
             },

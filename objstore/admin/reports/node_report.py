@@ -13,10 +13,12 @@ from typing import Any
 from objstore.admin.reports.moves import Drive, left_to_move
 from objstore.admin.rings import RingAdmin
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.fan_out import SMALL_CLUSTER_NODES
 from objstore.cluster.health.diagnosis import STEPS as STEPS  # This name is public here too.
 from objstore.cluster.health.diagnosis import step_for
 from objstore.cluster.health.rules import DriveSnapshot, HealthProblem, ProcessSnapshot
 from objstore.cluster.local.servers import recon_directories
+from objstore.cluster.state.members import read as read_members
 from objstore.cluster.status.progress import FillProgress
 from objstore.cluster.status.report import Status, affects_node_state, cluster_status
 from objstore.config.errors import ConfigError
@@ -30,7 +32,16 @@ MOVES_S = 1.0
 report."""
 
 
-def node_report(directory: ClusterDirectory) -> dict[str, Any]:
+def peer_report(directory: ClusterDirectory) -> dict[str, Any]:
+    """Returns node_report() for the cluster report of another node. Raises control.NotRunning or MembersError.
+
+    All nodes are asked at once, so in a large cluster none of them examines the others.
+    """
+    members = read_members(directory.etc)
+    return node_report(directory, is_local=members is not None and len(members.nodes) > SMALL_CLUSTER_NODES)
+
+
+def node_report(directory: ClusterDirectory, *, is_local: bool = False) -> dict[str, Any]:
     """Returns a report with the keys `reasons`, `nodes`, `reconstruction`, `lost`, `stale` and `silent`.
 
     The last three list the drives that are unavailable, the replicas that are not in sync, and the nodes that did not
@@ -38,7 +49,7 @@ def node_report(directory: ClusterDirectory) -> dict[str, Any]:
 
     Raises control.NotRunning.
     """
-    status = cluster_status(directory, control.send_command(directory.run, {"do": "status"}))
+    status = cluster_status(directory, control.send_command(directory.run, {"do": "status"}), is_local=is_local)
     calls = {"leaving": lambda: _leaving(directory), "sharing": lambda: _sharing(directory, status.facts.disks)}
     results = call_with_timeout(calls, MOVES_S)
     found = report(str(directory.root), status, results.get("leaving", {}), _errors(directory))

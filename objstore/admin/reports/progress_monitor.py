@@ -210,7 +210,10 @@ class ProgressMonitor:
         if missing:
             with suppress(DomainError):
                 others = query_other_nodes(
-                    self._directory, lambda client, node: _parsed(client.report(node, "sizes")), _MEASURE_S
+                    self._directory,
+                    lambda client, node: _parsed(client.report(node, "sizes")),
+                    _MEASURE_S,
+                    is_sample=True,
                 )
                 for ring in missing:
                     if sizes := [each[ring] for each in others.good.values() if ring in each]:

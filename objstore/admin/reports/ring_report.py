@@ -11,10 +11,10 @@ from pathlib import Path
 from typing import Any
 
 from objstore.admin.rings import RingAdmin
+from objstore.cluster.directory import STORAGE_KINDS
 from objstore.cluster.rebalance.changes import NodeAddress
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.local_steps import LocalStepScheduler
-from objstore.cluster.rebalance.node_addresses import name_of
 from objstore.cluster.state.node_state import differing_rings
 from objstore.cluster.state.ring_manifest import BUILDER_SUFFIX, RING_SUFFIX, digest_of, read_manifest
 from objstore.ring.builder.file import load_builder
@@ -22,6 +22,7 @@ from objstore.ring.builder.state import RingBuilder
 from objstore.ring.model import Ring
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.net.listen import format_address
 from objstore.runtime.process import lock
 
 
@@ -71,9 +72,10 @@ def shares(ring: Ring, nodes: Mapping[str, NodeAddress]) -> list[DriveShare]:
         counts.update(row)
     devices = [device for device in ring.devices if device is not None]
     per_weight = counts.total() / (sum(device.weight for device in devices) or 1.0)
+    names = {(node.ip, node.port(kind)): name for name, node in nodes.items() for kind in STORAGE_KINDS}
     found = [
         DriveShare(
-            name_of((device.ip, device.port), nodes),
+            names.get((device.ip, device.port)) or format_address((device.ip, device.port)),
             device.device,
             device.zone,
             counts[device.id],
@@ -158,7 +160,7 @@ def _summarize(rings: RingAdmin, path: Path, name: str, ring: Ring, remote: Iter
 
 def _draining(ring: Ring) -> int:
     drained = {device.id for device in ring.devices if device is not None and not device.weight}
-    return sum(row.count(device) for row in ring.rows for device in drained)
+    return sum(sum(map(drained.__contains__, row)) for row in ring.rows) if drained else 0
 
 
 def _differing(rings: RingAdmin, file_name: str, digest: str) -> tuple[str, ...]:

@@ -39,7 +39,7 @@ from objstore.core.policy import Policies
 from objstore.daemon import recon
 from objstore.daemon.reconstruction_report import ReconstructionReport, combined_report
 from objstore.http.client.peer_identity import NEXT_STEP
-from objstore.ring.formats.ring_file import RingFileError, load
+from objstore.ring.formats.ring_file import RingFileError, load_shared
 from objstore.ring.model import Ring
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.concurrency.timed_calls import call_on_drives, call_with_timeout
@@ -78,11 +78,13 @@ def gather(
     daemons: Iterable[Mapping[str, Any]],
     *,
     deadline_s: float = DEADLINE_S,
+    is_local: bool = False,
 ) -> ClusterSnapshot:
     """Returns a snapshot of the cluster. Blocks for the longer of `deadline_s` and PROBE_S at most.
 
     processes: The rows of the supervisor's response.
     daemons: The entries of daemons.recon, with their "daemon" and "node".
+    is_local: The servers and the state of other machines are left out.
 
     A drive or file that cannot be read is reported in the snapshot instead of raising an error.
     """
@@ -99,10 +101,10 @@ def gather(
     rings = load_rings(servers)
     inspections = _inspections(directory, servers, rings, DRIVE_SHARE * deadline_s)
     with ThreadPoolExecutor(1) as pool:
-        probes = pool.submit(_wrong_servers, process_facts, servers, rings)
+        probes = pool.submit(_wrong_servers, process_facts, servers, rings, is_local)
         found = call_with_timeout(inspections, deadline_s)
     wrong = probes.result()
-    elsewhere = _remote_nodes(directory, set(inspections))
+    elsewhere = OtherNodes() if is_local else _remote_nodes(directory, set(inspections))
     disks = tuple(disk for each in found.values() for disk in each.disks)
     # The replicas of an unresponsive node are not counted as lost, because the machine may only be busy.
     unresponsive = [node for node in inspections if node not in found]
@@ -163,7 +165,7 @@ def _inspections(
 
 
 def _wrong_servers(
-    processes: Iterable[ProcessSnapshot], servers: Sequence[ServerFile], rings: Rings
+    processes: Iterable[ProcessSnapshot], servers: Sequence[ServerFile], rings: Rings, is_local: bool
 ) -> dict[Address, str]:
     """Returns a message for each address in the rings that another server has taken. Running local servers are not
     probed."""
@@ -171,6 +173,8 @@ def _wrong_servers(
     devices = [device for by_name in rings.values() for ring in by_name.values() for device in ring.devices if device]
     addresses = {(device.ip, device.port) for device in devices}
     addresses -= {server.address for server in servers if (server.role, server.node) in ready}
+    if is_local:
+        addresses &= {server.address for server in servers}
     if not addresses:
         return {}
     # Imported here, because it loads the agents' TLS channel, which a healthy single machine does not need.
@@ -312,7 +316,7 @@ def load_rings(servers: Iterable[ServerFile]) -> Rings:
         found[swift_dir] = {}
         for path in sorted(swift_dir.glob("*.ring.gz")):
             try:
-                found[swift_dir][path.name.removesuffix(".ring.gz")] = load(path)
+                found[swift_dir][path.name.removesuffix(".ring.gz")] = load_shared(path)
             except RingFileError:
                 continue
     return found

@@ -6,22 +6,21 @@ that does not respond is left out here, because the health rules report it.
 
 from __future__ import annotations
 
+import random
 from collections.abc import Iterable, Mapping, Sequence
-from functools import partial
 
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.fan_out import call_each
 from objstore.cluster.health.rules import HealthProblem
 from objstore.cluster.local.consistency_settings import configured_consistency
 from objstore.cluster.local.servers import ServerFile, scan_servers
 from objstore.cluster.status.collect import load_rings
 from objstore.config.errors import ConfigError
-from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.net.listen import Address, format_address
 from objstore.wire.consistency.times import AVAILABLE, CONSISTENCY, STRONG
 
 PROBE_TIMEOUT_S = 0.4
 """The share of status's two seconds that these queries may take."""
-_AT_ONCE = 32
 _NAMED_AT_MOST = 5
 _MEANINGS = {
     STRONG: "strong: every read sees every acknowledged write",
@@ -68,22 +67,14 @@ def consistency_lines(
 def _unsupporting_servers(servers: Sequence[ServerFile]) -> list[Address]:
     rings = [ring for by_name in load_rings(servers).values() for ring in by_name.values()]
     in_rings = {(device.ip, device.port) for ring in rings for device in ring.devices if device is not None}
-    others = sorted(in_rings - {server.address for server in servers})
+    others = list(in_rings - {server.address for server in servers})
+    random.shuffle(others)  # The time may not suffice for all servers of a large cluster.
     if not others:
         return []
     # Imported here, because it loads the agents' TLS channel.
     from objstore.cluster.rebalance.foreign_nodes import query_server
 
-    found: list[Address] = []
-
-    def visit(group: Sequence[Address]) -> None:
-        for address in group:
-            response = query_server(address, "OPTIONS /", PROBE_TIMEOUT_S)
-            if response is not None and response.headers.get(CONSISTENCY) != STRONG:
-                found.append(address)
-
-    call_with_timeout(
-        {str(start): partial(visit, others[start::_AT_ONCE]) for start in range(len(others[:_AT_ONCE]))},
-        PROBE_TIMEOUT_S,
+    found = call_each(lambda address: query_server(address, "OPTIONS /", PROBE_TIMEOUT_S), others, PROBE_TIMEOUT_S)
+    return sorted(
+        address for address, each in found.items() if each is not None and each.headers.get(CONSISTENCY) != STRONG
     )
-    return sorted(found)

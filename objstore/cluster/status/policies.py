@@ -28,7 +28,7 @@ from objstore.consistency.fault_tolerance import (
 )
 from objstore.core.policy import Policies, Policy
 from objstore.daemon.reconstruction_report import FragmentHealth, ReconstructionReport
-from objstore.ring.formats.ring_file import RingFileError, load
+from objstore.ring.formats.ring_file import RingFileError, load_shared
 from objstore.ring.lookup import primary_ids
 from objstore.ring.model import Ring
 from objstore.runtime.disk.fs import Fs
@@ -73,7 +73,7 @@ def policy_status(
     if policies is not None and lost is not None:
         try:
             names = [*_DATABASES, *(policy.ring_name for policy in policies)]
-            rings = {name: load(directory.etc / f"{name}.ring.gz") for name in names}
+            rings = {name: load_shared(directory.etc / f"{name}.ring.gz") for name in names}
             rows = policy_rows(policies, rings, lost, strong_rings(directory), report, stale)
             advice = [] if _is_growing(directory) else replica_advice(policies, rings, str(directory.root))
         except RingFileError:

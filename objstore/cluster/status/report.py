@@ -136,13 +136,14 @@ def affects_node_state(process: ProcessSnapshot) -> bool:
     return process.node != "-" and (process.role, process.state) != ("daemons", "starting")
 
 
-def cluster_status(directory: ClusterDirectory, supervisor: control.Message) -> Status:
+def cluster_status(directory: ClusterDirectory, supervisor: control.Message, *, is_local: bool = False) -> Status:
     """Collects the status. Blocks for collect.DEADLINE_S, and somewhat longer in a multi-node cluster.
 
-    It raises nothing. Anything that cannot be determined is reported as a health problem.
+    It raises nothing. Anything that cannot be determined is reported as a health problem. `is_local` leaves out
+    the other machines.
     """
     daemons = daemon_rows(directory)
-    facts = gather(directory, supervisor["processes"], daemons)
+    facts = gather(directory, supervisor["processes"], daemons, is_local=is_local)
     now_s = time.time()
     events = _latest_reports(directory, partial(event_backlogs, now_s=now_s), lambda queue: queue.target)
     lags = _latest_reports(

@@ -3,39 +3,35 @@ status`."""
 
 from __future__ import annotations
 
+import random
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
 from functools import partial
 
 from objstore.client.errors import ChannelError
 from objstore.client.exchange import exchange_once
+from objstore.cluster.fan_out import call_each
 from objstore.http.client.errors import PeerError
 from objstore.http.client.peer_identity import ClusterIdentity, ProbeResponse
-from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.net.listen import Address
 
-_AT_ONCE = 32
 _RESPONSE_BYTES_MAX = 1 << 16
 
 
 def wrong_servers(identity: ClusterIdentity, addresses: Collection[Address], timeout_s: float) -> dict[Address, str]:
     """Returns the reason for each wrong server, by address. Blocks for `timeout_s` at most, and omits unresponsive
     servers."""
-    ordered, deadline_s = sorted(addresses), time.monotonic() + timeout_s
-    found: dict[Address, str] = {}
+    deadline_s = time.monotonic() + timeout_s
 
-    def visit(group: Sequence[Address]) -> None:
-        for address in group:
-            try:
-                reason = identity.probe(partial(_send, identity, address, deadline_s))
-            except PeerError:
-                continue
-            if reason:
-                found[address] = reason
+    def reason_of(address: Address) -> str | None:
+        try:
+            return identity.probe(partial(_send, identity, address, deadline_s))
+        except PeerError:
+            return None
 
-    starts = range(min(_AT_ONCE, len(ordered)))
-    call_with_timeout({start: partial(visit, ordered[start::_AT_ONCE]) for start in starts}, timeout_s)
-    return dict(sorted(found.copy().items()))
+    # The time may not suffice for all servers of a large cluster, so each run begins with others.
+    found = call_each(reason_of, random.sample(list(addresses), len(addresses)), timeout_s)
+    return {address: reason for address, reason in sorted(found.items()) if reason}
 
 
 def _send(identity: ClusterIdentity, address: Address, deadline_s: float, method: str, path: str) -> ProbeResponse:

@@ -33,8 +33,6 @@ from objstore.ring.builder.sampling import Sampler
 from objstore.ring.builder.workspace import Workspace
 from objstore.ring.model import Row
 
-NO_FAULTS = (0, 0, 0, 0)
-
 
 @dataclass(frozen=True, slots=True)
 class RebalanceOutcome:

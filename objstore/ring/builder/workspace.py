@@ -17,6 +17,7 @@ from objstore.ring.lookup import placements
 from objstore.ring.model import Row
 
 Counts = dict[int, int]  # The replicas of one partition, by tier number.
+NO_FAULTS = (0, 0, 0, 0)
 _HOST = 2  # An index into a drive's path: region, zone, host, drive.
 _NOTHING: frozenset[int] = frozenset()
 
@@ -198,7 +199,7 @@ class Workspace:
         for partition, (own, kind) in enumerate(pairs):
             key = kind if len(set(own)) == len(own) else (own,)
             if (is_faulty := verdicts.get(key)) is None:
-                is_faulty = verdicts[key] = any(self.faults(self.counts(partition)))
+                is_faulty = verdicts[key] = self.faults(self.counts(partition)) != NO_FAULTS
             if is_faulty:
                 found.append(partition)
         return found

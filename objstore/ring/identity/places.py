@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
 
-from objstore.ring.formats.ring_file import RingFileError, load
+from objstore.ring.formats.ring_file import RingFileError, load_shared
 from objstore.ring.local import devices_at, served_devices
 from objstore.ring.model import HASH_BITS, Device, Ring
 from objstore.runtime.net.interfaces import local_addresses
@@ -127,7 +127,7 @@ class LivePlaces:
 @lru_cache(maxsize=64)
 def _ring_places(path: Path, signature: tuple[int, ...], address: Address) -> RingPlaces:
     """Loads a ring's drives. The result is cached by signature, because all daemons of a process use the same files."""
-    return RingPlaces.of(load(path), local_addresses(address[0]), address[1])
+    return RingPlaces.of(load_shared(path), local_addresses(address[0]), address[1])
 
 
 def kind_of(ring_name: str) -> str:
