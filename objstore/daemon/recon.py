@@ -30,6 +30,8 @@ QUARANTINED_ITEMS = "quarantined_items"
 """objstore's key in account.recon, container.recon and object.recon for a daemon's count of quarantined items."""
 REPLICATED_UNTIL = "replicated_until"
 """objstore's key in the same files for the time up to which each drive has been replicated (replication/horizon.py)."""
+HORIZON_SURVEY = "horizon_survey"
+"""The last survey of all drives' records, which other nodes may reuse (replication/horizon.py)."""
 RECLAIM_HORIZON = "reclaim_horizon"
 """Its key for the time up to which all drives of the cluster have been replicated."""
 

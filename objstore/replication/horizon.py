@@ -7,22 +7,26 @@ server, and every node computes it for itself. See doc/decisions/0048-reclaim-ho
    covered. The record counts once another such pass has begun a settling time later.
 2. Servers publish these records as /recon/replicated/<kind>.
 3. The daemon asks the server of every drive in the rings. If all respond, the oldest record is the new horizon.
+4. Servers also publish the result of that survey. A daemon that receives a recent one for the same drives takes it over
+   and asks no further. All ask in the same order, so most of them need a few requests, however large the cluster is.
 
-Both values are in <kind>.recon. Their loss only delays reclaiming.
+The values are in <kind>.recon. Their loss only delays reclaiming.
 
     "replicated_until": {"<datadir>": {"<drive>": [<time that counts>, <time that is settling>]}}
     "reclaim_horizon": <time>
+    "horizon_survey": [<digest of the drives>, <time of the survey>, <oldest record, or 0>]
 """
 
 from __future__ import annotations
 
+import hashlib
 import json
 import logging
 import math
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from objstore.daemon import recon
 from objstore.daemon.context import DaemonContext
@@ -41,9 +45,19 @@ _REREAD_S = 5.0
 _RESPONSE_TIMEOUT_S = 10.0
 _UPDATES_PER_SETTLING = 12
 """Nodes with different horizons send reclaimed tombstones back to each other, so they must not differ for long."""
+_SURVEYS_PER_SETTLING = 6
+"""Another node's survey is reused for two updates."""
 _NO_SUCH_REPORT = (HTTPStatus.BAD_REQUEST, HTTPStatus.NOT_FOUND, HTTPStatus.METHOD_NOT_ALLOWED)
 """The responses of Swift, of earlier releases, and of servers without the recon filter."""
 _log = logging.getLogger("objstore.replication")
+
+
+class _Survey(NamedTuple):
+    """The oldest record of some drives at a Unix time. It is 0 if a drive had none or its server did not respond."""
+
+    drives: str
+    at_s: float
+    oldest_s: float
 
 
 class ReclaimHorizon:
@@ -98,8 +112,11 @@ class HorizonTracker:
         self._due_s = self.clock.monotonic() + settling_s(self.reclaim_age_s) / _UPDATES_PER_SETTLING
         try:
             own = self._thread.run(self._record, covered, report.started_s)
-            if horizon_s := self._oldest(rings, own):
-                self._thread.run(self.horizon.store, horizon_s)
+            if (survey := self._survey(rings, own)) is None:
+                return
+            self._thread.run(recon.merge, self.horizon.path, {recon.HORIZON_SURVEY: survey})
+            if survey.oldest_s:
+                self._thread.run(self.horizon.store, survey.oldest_s)
         except OSError as error:
             _log.warning("path=%s problem=%r: deletions cannot be reclaimed", self.horizon.path, str(error))
 
@@ -122,10 +139,16 @@ class HorizonTracker:
         recon.change(self.horizon.path, entries)
         return records
 
-    def _oldest(self, rings: Mapping[str, Ring], own: Mapping[str, Any]) -> float:
-        """Returns the oldest record of all drives in the rings, or 0 if one has none or its server does not respond."""
+    def _survey(self, rings: Mapping[str, Ring], own: Mapping[str, Any]) -> _Survey | None:
+        """Finds the oldest record of all drives in the rings, or returns None while this node's own drives lack one.
+
+        Another node's result is limited by this node's own records, which cover the servers that keep none.
+        """
         local = {(datadir, name) for datadir, ring in rings.items() for name in self._local(ring)}
         oldest_s = min((_record_of(own, *each)[0] for each in local), default=0.0)
+        if not oldest_s:
+            return None
+        drives, now_s = _digest_of_drives(rings), self.clock.now().seconds
         responses: dict[tuple[str, int], Mapping[str, Any] | None] = {}
         for datadir, ring in rings.items():
             mine = {device.id for device in self._local(ring).values()}
@@ -134,15 +157,26 @@ class HorizonTracker:
                     address = device.replication_ip, device.replication_port
                     if address not in responses:
                         responses[address] = self._query(device)
-                    if (records := responses[address]) is not None:
-                        oldest_s = min(oldest_s, _record_of(records, datadir, device.device)[0])
-        return oldest_s
+                    if (report := responses[address]) is None:
+                        continue
+                    if (other := self._recent_survey(report, drives, now_s)) is not None:
+                        return other._replace(oldest_s=min(oldest_s, other.oldest_s))
+                    records = _mapping(report, recon.REPLICATED_UNTIL)
+                    oldest_s = min(oldest_s, _record_of(records, datadir, device.device)[0])
+        return _Survey(drives, now_s, oldest_s)
+
+    def _recent_survey(self, report: Mapping[str, Any], drives: str, now_s: float) -> _Survey | None:
+        match report.get(recon.HORIZON_SURVEY):
+            case [digest, at_s, oldest_s] if digest == drives:
+                if 0 <= now_s - _time(at_s) < settling_s(self.reclaim_age_s) / _SURVEYS_PER_SETTLING:
+                    return _Survey(drives, _time(at_s), _time(oldest_s))
+        return None
 
     def _local(self, ring: Ring) -> Mapping[str, Device]:
         return local_devices(ring, self.addresses, self.port)
 
     def _query(self, device: Device) -> Mapping[str, Any] | None:
-        """Returns the records of a drive's server, or None if it keeps none and is covered only by our own passes."""
+        """Returns the report of a drive's server, or None if it keeps no records."""
         server = ReplicaLocation(replace(device, device="recon"))  # The first segment of a path is usually a drive.
         reply = self.client.request(server, "GET", f"/replicated/{self.horizon.kind}")
         if isinstance(reply, NodeFailure):
@@ -151,9 +185,10 @@ class HorizonTracker:
         if reply.status in _NO_SUCH_REPORT:
             return None
         try:
-            return _mapping(json.loads(reply.body), recon.REPLICATED_UNTIL) if reply.is_success else {}
+            report = json.loads(reply.body) if reply.is_success else {}
         except (ValueError, RecursionError):
             return {}
+        return report if isinstance(report, Mapping) else {}
 
 
 def horizon_tracker(context: DaemonContext[Any], kind: str, reclaim_age_s: float, connect_s: float) -> HorizonTracker:
@@ -166,6 +201,15 @@ def horizon_tracker(context: DaemonContext[Any], kind: str, reclaim_age_s: float
         context.address[1],
         context.clock,
     )
+
+
+def _digest_of_drives(rings: Mapping[str, Ring]) -> str:
+    drives = [
+        f"{datadir} {device.replication_ip} {device.replication_port} {device.device}"
+        for datadir in sorted(rings)
+        for device in filter(None, rings[datadir].devices)
+    ]
+    return hashlib.sha256("\n".join(drives).encode(errors="surrogatepass")).hexdigest()
 
 
 def _record_of(records: Mapping[str, Any], datadir: str, drive: str) -> tuple[float, float]:

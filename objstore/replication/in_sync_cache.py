@@ -7,6 +7,8 @@ following:
 
 1. It checks whether the local tokens have changed, which costs two stat() calls per partition.
 2. It sends each peer one request that covers all partitions that they share (wire/replication/change_tokens.py).
+   In a large cluster a drive has hundreds of peers, and asks them in rotation. A peer whose data has changed does not
+   depend on that, because its own pass pushes the change.
 3. It runs a full comparison of each partition for which a token has changed.
 
 Tokens decide only what is compared. They never prove that data is equal or may be removed. Any doubt causes a full
@@ -18,6 +20,7 @@ after at most LIFE_S.
 from __future__ import annotations
 
 import json
+import math
 import os
 import random
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -37,6 +40,9 @@ from objstore.wire.replication.change_tokens import ChangeTokenQuery
 
 LIFE_S = 86_400.0
 """The longest time until the replicator finds what tokens cannot reveal, such as a bug or an expired tombstone."""
+PEERS_PER_PASS = 32
+RECHECK_S = 600.0
+"""A peer that has not confirmed its tokens for this long is asked in addition to PEERS_PER_PASS."""
 
 Ask = Callable[[ReplicaLocation, int, bytes], Reply | NodeFailure]
 """Sends a token request, given the node, the first partition and the body, and returns the response."""
@@ -96,6 +102,7 @@ class InSyncCache:
         self._life_s = life_s
         self._known: dict[int, InSyncEntry] = {}
         self._is_saved = True
+        self._confirmed_s: dict[int, float] = {}
 
     def note(
         self, partition: int, own: bytes, others: Sequence[tuple[ReplicaLocation, bytes]], contents: bytes = b""
@@ -160,9 +167,14 @@ class InSyncCache:
     def compare(self, partitions: Sequence[int], ask: Ask) -> TokenCheck:
         """Checks the tokens of cached partitions with the peers, and removes the entries of those that have changed."""
         found = TokenCheck()
-        for node, remembered in self._by_node(partitions):
+        now_s = self._monotonic()
+        peers = sorted(self._by_node(partitions), key=lambda peer: self._confirmed_s.get(peer[0].id, -math.inf))
+        for position, (node, remembered) in enumerate(peers):
+            if position >= PEERS_PER_PASS and now_s - self._confirmed_s.get(node.id, -math.inf) < RECHECK_S:
+                break
             for some in _pieces(remembered):
                 _compare(node, some, ask, found)
+            self._confirmed_s[node.id] = -math.inf if node.id in found.silent else now_s
         for partition in found.changed:
             self.end(partition)
         return found

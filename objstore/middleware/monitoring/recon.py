@@ -90,7 +90,7 @@ class ReconReports:
             "driveaudit": self._cached("drive", "drive_audit_errors"),
         }
         for kind in ("account", "container", "object"):
-            found[f"replicated/{kind}"] = self._cached(kind, recon.REPLICATED_UNTIL)
+            found[f"replicated/{kind}"] = self._cached(kind, recon.REPLICATED_UNTIL, recon.HORIZON_SURVEY)
         for kind in ("account", "container"):
             found[f"replication/{kind}"] = self._cached(kind, *_DATABASE_REPLICATION)
             found[f"auditor/{kind}"] = self._cached(
