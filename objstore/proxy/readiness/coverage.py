@@ -6,6 +6,7 @@ from collections.abc import Callable, Set
 
 from objstore.consistency.joint_quorum import replica_slots_of
 from objstore.consistency.quorum import required_replicas
+from objstore.ring.lookup import placements
 from objstore.ring.model import Ring
 
 _PARTITIONS_PER_TURN = 512
@@ -27,10 +28,12 @@ def is_covered(
         # A drained drive is no handoff.
         count = sum(device is not None and device.id in usable and device.weight > 0 for device in ring.devices)
         return count >= required_replicas(min(len(ring.rows), ring.device_count), is_strong=False)
-    for partition in range(ring.partition_count):
+    failed = {device.id for device in filter(None, ring.devices)} - usable
+    for partition, ids in enumerate(placements(ring.rows)):
         if partition % _PARTITIONS_PER_TURN == 0:
             pause()
-        if partition not in ring.moves and all(row[partition] in usable for row in ring.rows if partition < len(row)):
+        # Most partitions of a large ring are not affected by the failed drives.
+        if failed.isdisjoint(ids) and partition not in ring.moves:
             continue
         members = ring.members(partition)
         present = [member.index or 0 for member in members if member.id in usable]

@@ -53,7 +53,7 @@ class ClusterReadiness:
     def _current_survey(self) -> DriveSurvey:
         if self._survey is None or _has_expired(self._survey):
             rings = self._rings({"object": self._services.cluster.policies.default})
-            self._survey, self._verdicts = DriveSurvey(self._services.caller, rings), {}
+            self._survey, self._verdicts = DriveSurvey(self._services.caller, rings, self._survey), {}
             green.spawn(self._survey.run)
         return self._survey
 
@@ -79,6 +79,8 @@ class ClusterReadiness:
         survey.wait(_EVALUATE_AT_S[-1])
         found, states = survey.rings["object"], []
         for each in found.drives:
+            if each.id in found.skipped and each.id not in found.turns:
+                continue  # No survey has reached this drive yet.
             space, server = DriveSpace.of(found.responses.get(each.id, {})), format_address((each.ip, each.port))
             usable = each.id in found.readable, each.id in found.writable
             states.append(DriveState(server, each.device, *usable, space.free_bytes if space else 0))
@@ -88,7 +90,7 @@ class ClusterReadiness:
         if self._full_survey is None or _has_expired(self._full_survey):
             self._evaluate_full_survey()
             policies = {policy.ring_name: policy for policy in self._services.cluster.policies}
-            self._full_survey = DriveSurvey(self._services.caller, self._rings(policies))
+            self._full_survey = DriveSurvey(self._services.caller, self._rings(policies), self._full_survey)
             green.spawn(self._full_survey.run)
         self._full_survey.wait(_SCRAPE_WAIT_S)
         self._evaluate_full_survey()
@@ -160,7 +162,7 @@ class ClusterReadiness:
 
 
 def _has_expired(survey: DriveSurvey) -> bool:
-    probe_count = sum(found.ring.device_count for found in survey.rings.values())
+    probe_count = sum(found.probe_count for found in survey.rings.values())
     return survey.ended_s is not None and green.monotonic() - survey.ended_s > max(CACHE_S, probe_count / PROBES_PER_S)
 
 

@@ -1,7 +1,12 @@
-"""One round of PROBE requests (wire/probe.py) to all drives of some rings, with a fixed deadline."""
+"""One round of PROBE requests (wire/probe.py) to the drives of some rings, with a fixed deadline.
+
+A worker cannot probe thousands of drives within that deadline. Successive surveys of a large ring therefore take its
+servers in turn, and keep the earlier results for the others.
+"""
 
 from __future__ import annotations
 
+import os
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
@@ -16,6 +21,8 @@ from objstore.runtime.net.listen import format_address
 from objstore.wire import probe
 
 DEADLINE_S = 2.0
+DRIVES_MAX = 256
+"""The most drives of one ring that a survey probes."""
 _LANES_PER_SERVER = 4
 """The number of concurrent requests to one server. A hung drive occupies one of them."""
 
@@ -27,6 +34,8 @@ class RingSurvey:
     head: A HEAD request for a name that does not exist. It is sent to servers that do not know PROBE, which then reveal
     a missing drive but not a full one.
     responses: The headers of each drive's response to PROBE.
+    skipped: The drives that this survey does not probe. Those that none has probed yet count as usable.
+    turns: In a large ring, the number of the survey that last probed each drive.
     """
 
     ring: Ring
@@ -35,30 +44,56 @@ class RingSurvey:
     readable: set[int] = field(default_factory=set)
     writable: set[int] = field(default_factory=set)
     responses: dict[int, Mapping[str, str]] = field(default_factory=dict)
+    skipped: set[int] = field(default_factory=set)
+    turns: dict[int, int] = field(default_factory=dict)
 
     @property
     def drives(self) -> list[Device]:
         return [device for device in self.ring.devices if device is not None]
 
+    @property
+    def probe_count(self) -> int:
+        return self.ring.device_count - len(self.skipped)
+
+    def follow(self, previous: RingSurvey | None) -> None:
+        """Limits the survey to the drives that have waited longest. Up to half of them are drives that have failed."""
+        if self.ring.device_count <= DRIVES_MAX:
+            return
+        previous = previous or self
+        turns, salt = previous.turns, os.getpid()
+        waiting = sorted(self.drives, key=lambda each: (turns.get(each.id, 0), hash((salt, each.ip, each.port))))
+        failed = [each.id for each in waiting if each.id in turns and each.id not in previous.writable]
+        chosen = list(dict.fromkeys([*failed[: DRIVES_MAX // 2], *(each.id for each in waiting)]))[:DRIVES_MAX]
+        self.skipped = {each.id for each in waiting}.difference(chosen)
+        self.readable = {each for each in self.skipped if each not in turns or each in previous.readable}
+        self.writable = {each for each in self.skipped if each not in turns or each in previous.writable}
+        self.responses = {each: headers for each, headers in previous.responses.items() if each in self.skipped}
+        self.turns = turns | dict.fromkeys(chosen, max(turns.values(), default=0) + 1)
+
 
 class DriveSurvey:
     """A survey that runs in the background. Its `rings` can be read while it is still waiting for slow servers."""
 
-    def __init__(self, caller: BackendCaller, rings: Mapping[str, RingSurvey]) -> None:
-        self.rings = rings
+    def __init__(
+        self, caller: BackendCaller, rings: Mapping[str, RingSurvey], previous: DriveSurvey | None = None
+    ) -> None:
+        for name, found in rings.items():
+            found.follow(None if previous is None else previous.rings.get(name))
+        self.rings: Mapping[str, RingSurvey] = rings
         self.started_s = green.monotonic()
         self.ended_s: float | None = None
         self._caller = caller
         self._ended = green.Future()
 
     def run(self) -> None:
-        """Probes every drive, and returns within DEADLINE_S."""
+        """Probes the drives, and returns within DEADLINE_S."""
         lanes = []
         try:
             for found in self.rings.values():
                 by_server = defaultdict(list)
                 for device in found.drives:
-                    by_server[device.ip, device.port].append(device)
+                    if device.id not in found.skipped:
+                        by_server[device.ip, device.port].append(device)
                 for devices in by_server.values():
                     pending = iter(devices)
                     lanes += [green.spawn(self._probe_all, found, pending) for _ in devices[:_LANES_PER_SERVER]]
