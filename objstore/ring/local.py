@@ -47,6 +47,11 @@ def has_local_device_named(ring: Ring, addresses: Collection[str], device: str) 
     return any(known.device == device for known in devices_at(ring, addresses))
 
 
+def devices_of_server(ring: Ring, address: tuple[str, int]) -> list[Device]:
+    """Returns the drives that have exactly this address for client requests."""
+    return [device for device in devices_at(ring, {_short(address[0])}) if (device.ip, device.port) == address]
+
+
 def devices_at(ring: Ring, addresses: Collection[str]) -> list[Device]:
     """Returns the drives whose client or replication address is among these, with any port, ordered by id."""
     index = _by_host.get(ring)

@@ -12,6 +12,7 @@ from pathlib import Path
 from objstore.admin.rings import RingAdmin
 from objstore.cluster.local.drive_contents import partitions_in
 from objstore.cluster.rebalance.usage import ring_directory
+from objstore.ring.local import devices_of_server
 from objstore.ring.model import Device, Ring
 
 Drive = tuple[str, str]
@@ -28,11 +29,10 @@ def left_to_move(rings: RingAdmin) -> dict[Drive, int]:
         for name, ring in rings.rings.items():
             if name.partition("-")[0] != server.role.removesuffix("-server"):
                 continue
-            for device in ring.devices:
-                if device is not None and (device.ip, device.port) == server.address:
-                    left = _misplaced(server.devices / device.device / ring_directory(name), ring, device)
-                    drive = server.node, device.device
-                    found[drive] = found.get(drive, 0) + left
+            for device in devices_of_server(ring, server.address):
+                left = _misplaced(server.devices / device.device / ring_directory(name), ring, device)
+                drive = server.node, device.device
+                found[drive] = found.get(drive, 0) + left
     return found
 
 

@@ -17,6 +17,7 @@ from objstore.cluster.local.servers import ServerFile, recon_directories, scan_s
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
 from objstore.consistency.sync_state import NONE, SyncStateStore
 from objstore.core.errors import DeviceUnavailable
+from objstore.ring.local import devices_of_server
 from objstore.ring.lookup import partitions_of
 from objstore.ring.model import Device, Ring
 from objstore.ring.reload import ReloadingRing
@@ -109,9 +110,8 @@ class BackfillCounter:
                 if name.partition("-")[0] != kind:
                     continue
                 store = self._store_of(server.devices, f"{kind}s{name.removeprefix(kind)}")
-                for device in ring.devices:
-                    if device is not None and (device.ip, device.port) == server.address:
-                        yield name, ring, device, store, self._assigned_to((server.swift_dir, name, device.id), ring)
+                for device in devices_of_server(ring, server.address):
+                    yield name, ring, device, store, self._assigned_to((server.swift_dir, name, device.id), ring)
 
     def _store_of(self, drives: Path, datadir: str) -> SyncStateStore:
         if (drives, datadir) not in self._stores:
@@ -171,18 +171,17 @@ class NodeDriveMonitor:
     def _unavailable_to(self, server: ServerFile, failed: Container[str]) -> Iterator[str]:
         devices, guards = Devices(server.devices, server.settings.mount_check), inspecting_guards([server])
         for ring in self._rings_in(server.swift_dir).values():
-            for device in ring.devices:
-                if device is not None and (device.ip, device.port) == server.address:
-                    if device.device in failed:
-                        yield device.device
-                        continue
-                    try:
-                        devices.path(device.device)
-                    except DeviceUnavailable:
-                        yield device.device
-                        continue
-                    if drive_problem(guards, device.device):
-                        yield device.device
+            for device in devices_of_server(ring, server.address):
+                if device.device in failed:
+                    yield device.device
+                    continue
+                try:
+                    devices.path(device.device)
+                except DeviceUnavailable:
+                    yield device.device
+                    continue
+                if drive_problem(guards, device.device):
+                    yield device.device
 
     def _rings_in(self, swift_dir: Path) -> Mapping[str, Ring]:
         paths = sorted(swift_dir.glob(f"*{RING_SUFFIX}"))

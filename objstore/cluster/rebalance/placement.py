@@ -185,11 +185,13 @@ def _placed(
     unfinished: Mapping[int, Move] | None = None,
 ) -> RingPlacement:
     seed = f"{ring} {changed.version}"
-    changed.rebalance(now_s=now_s, seed=seed, is_strict=rules.is_strict)
+    report = changed.rebalance(now_s=now_s, seed=seed, is_strict=rules.is_strict)
     rules.cancel_crossed_moves(changed, unfinished or {})
     first = RebalanceStep(sum(drive.gains for drive in _drive_moves(before, changed)), 0)
     last = copy.deepcopy(changed)
-    found, is_more = _following(last, first, now_s, seed, rules)
+    # Most changes of a large ring need one step, and each further rebalance would take as long as the first.
+    is_done = not (rules.is_strict or report.misplaced_count or report.surplus_count)
+    found, is_more = ((first,), False) if is_done else _following(last, first, now_s, seed, rules)
     moves = RingMoves(ring, found, is_more, usage.partition_bytes.get(ring), _drive_moves(before, last))
     together = 0 if is_more or rules.is_strict else _newly_colocated(before, last)
     if together:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from heapq import nlargest
@@ -40,6 +41,7 @@ from objstore.daemon import recon
 from objstore.daemon.reconstruction_report import ReconstructionReport, combined_report
 from objstore.http.client.peer_identity import NEXT_STEP
 from objstore.ring.formats.ring_file import RingFileError, load_shared
+from objstore.ring.local import devices_of_server
 from objstore.ring.model import Ring
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.concurrency.timed_calls import call_on_drives, call_with_timeout
@@ -275,9 +277,8 @@ def _weights(files: Sequence[ServerFile], rings: Rings) -> dict[str, float]:
     for server in files:
         for name, ring in rings[server.swift_dir].items():
             if name.partition("-")[0] == server.role.partition("-")[0]:
-                for device in ring.devices:
-                    if device is not None and (device.ip, device.port) == server.address:
-                        found[device.device] = max(device.weight, found.get(device.device, 0.0))
+                for device in devices_of_server(ring, server.address):
+                    found[device.device] = max(device.weight, found.get(device.device, 0.0))
     return found
 
 
@@ -311,14 +312,14 @@ def available_replica_counts(
 
 def load_rings(servers: Iterable[ServerFile]) -> Rings:
     """Loads the readable rings of each swift_dir. The comparison of digests reports the unreadable ones."""
-    found: dict[Path, dict[str, Ring]] = {}
-    for swift_dir in sorted({server.swift_dir for server in servers}):
-        found[swift_dir] = {}
-        for path in sorted(swift_dir.glob("*.ring.gz")):
-            try:
-                found[swift_dir][path.name.removesuffix(".ring.gz")] = load_shared(path)
-            except RingFileError:
-                continue
+    return {swift_dir: load_rings_in(swift_dir) for swift_dir in sorted({server.swift_dir for server in servers})}
+
+
+def load_rings_in(swift_dir: Path) -> dict[str, Ring]:
+    found = {}
+    for path in sorted(swift_dir.glob("*.ring.gz")):
+        with suppress(RingFileError):
+            found[path.name.removesuffix(".ring.gz")] = load_shared(path)
     return found
 
 

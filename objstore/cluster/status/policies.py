@@ -29,6 +29,7 @@ from objstore.consistency.fault_tolerance import (
 from objstore.core.policy import Policies, Policy
 from objstore.daemon.reconstruction_report import FragmentHealth, ReconstructionReport
 from objstore.ring.formats.ring_file import RingFileError, load_shared
+from objstore.ring.local import devices_of_server
 from objstore.ring.lookup import primary_ids
 from objstore.ring.model import Ring
 from objstore.runtime.disk.fs import Fs
@@ -195,8 +196,9 @@ def unavailable_ids(ring: Ring, lost: Collection[tuple[Address, str]]) -> set[in
     """Returns the IDs of a ring's drives that are in `lost`, which has the form of ClusterSnapshot.lost."""
     return {
         device.id
-        for device in ring.devices
-        if device is not None and any(((device.ip, device.port), name) in lost for name in ("", device.device))
+        for address in {address for address, _ in lost}
+        for device in devices_of_server(ring, address)
+        if (address, "") in lost or (address, device.device) in lost
     }
 
 

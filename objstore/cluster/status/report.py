@@ -27,7 +27,7 @@ from objstore.cluster.health.rules import (
     overall_health,
 )
 from objstore.cluster.local.servers import recon_directories
-from objstore.cluster.status.collect import gather
+from objstore.cluster.status.collect import gather, load_rings_in
 from objstore.cluster.status.consistency import consistency
 from objstore.cluster.status.engines import engine_rows
 from objstore.cluster.status.policies import configured_policies, fragment_problems, hides_stale_replicas, policy_status
@@ -192,6 +192,8 @@ def _latest_reports(
 def status_json(directory: ClusterDirectory, supervisor: control.Message) -> dict[str, Any]:
     """Returns Status.to_json() with the fields `engines`, `policies`, `reconstruction` and `consistency`, for which
     other nodes are queried."""
+    # Rings are shared while they are in use, so the three parts of the report load them once.
+    _rings = load_rings_in(directory.etc)
     status = cluster_status(directory, supervisor)
     engines = engine_rows(directory, supervisor)
     facts = status.facts

@@ -16,6 +16,7 @@ from objstore.admin.reports.stored_totals import cluster_totals
 from objstore.admin.rings import RingAdmin
 from objstore.admin.supervisor import request_supervisor
 from objstore.cluster.agent.client import is_multi_node
+from objstore.cluster.status.collect import load_rings_in
 from objstore.cluster.status.policies import configured_policies
 from objstore.cluster.status.report import status_json
 from objstore.cluster.strict_json import BadFields
@@ -30,6 +31,7 @@ from objstore.runtime.process import control
 
 def status(asked: AdminRequest) -> Mapping[str, Any]:
     """Returns the status of all nodes. Raises ConsoleRefused if the cluster in the directory is not running."""
+    _rings = load_rings_in(asked.directory.etc)  # The parts of the report share the rings while they are in use.
     try:
         found = cluster_report(asked.directory)
     except control.NotRunning as error:

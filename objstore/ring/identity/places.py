@@ -6,7 +6,7 @@ import math
 import os
 import time
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import lru_cache
 from pathlib import Path
 
@@ -35,6 +35,10 @@ class RingPlaces:
     on_machine: frozenset[str]
     places: frozenset[tuple[str, str]]
     part_shifts: frozenset[int]
+    addresses: frozenset[str] = field(init=False)
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "addresses", frozenset(address for address, _ in self.places))
 
     @classmethod
     def of(cls, ring: Ring, ips: Collection[str], port: int) -> RingPlaces:
@@ -65,8 +69,8 @@ class Places:
         self.own_names = frozenset(device.device for device in own)
         self.own_addresses = frozenset(address for device in own for address in addresses_of(device))
         self.on_machine = frozenset(name for ring in rings.values() for name in ring.on_machine)
-        self.addresses = frozenset(address for ring in self.rings.values() for address, _ in ring.places)
-        self.of_other_kinds = {address for ring in rings.values() for address, _ in ring.places} - self.addresses
+        self.addresses = frozenset(address for ring in self.rings.values() for address in ring.addresses)
+        self.of_other_kinds = {address for ring in rings.values() for address in ring.addresses} - self.addresses
 
     def has(self, address: str, name: str) -> bool:
         """Returns whether a ring of this kind has a drive with this address and name."""
