@@ -60,3 +60,26 @@ def test_many_requests_share_one_survey(check):
     for _ in range(2):
         assert all(task.join() for task in [green.spawn(readiness.is_ready, each) for each in questions])
     assert requests.count("PROBE") == 9
+
+
+@pytest.mark.parametrize("count", [1000, 4000])
+def test_surveys_take_the_drives_of_a_large_ring_in_turn(count):
+    ring, failed, previous, probed = make_ring(count, part_power=4), {5, 700}, None, []
+    for _ in range(count // (survey.DRIVES_MAX - len(failed)) + 2):
+        found = survey.RingSurvey(ring, True, None)
+        found.follow(previous)
+        probed.append(set(range(count)) - found.skipped)
+        found.writable |= probed[-1] - failed
+        previous = found
+    assert {len(each) for each in probed} == {survey.DRIVES_MAX}
+    assert len(set().union(*probed)) == count
+    assert failed <= probed[-1]
+    assert set(range(count)) - found.writable == failed
+
+
+@pytest.mark.parametrize(("status", "is_ready"), [(404, True), (507, False)])
+def test_a_survey_of_some_drives_decides_at_once(check, monkeypatch, status, is_ready):
+    monkeypatch.setattr(survey, "DRIVES_MAX", 2)
+    requests = []
+    assert check([status] * 3, requests).is_ready(ReadinessQuestion.WRITE) is is_ready
+    assert requests.count("PROBE") == 6

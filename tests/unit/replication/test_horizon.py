@@ -14,6 +14,8 @@ from objstore.replication.horizon import HorizonTracker, ReclaimHorizon
 from objstore.ring.model import Ring
 from objstore.storage.reclaim import RECLAIM_AGE_S, retention_s
 from tests.support.clock import SimClock
+from tests.support.horizons import Horizons
+from tests.support.large_cluster import build_ring
 from tests.support.rings import make_ring
 
 HOUR_S, DAY_S = 3600, 86_400
@@ -138,6 +140,46 @@ def test_a_horizon_from_a_clock_that_was_ahead_does_not_count_later(tmp_path):
     nodes.run(1)
     nodes.clock.advance(21 * DAY_S)
     assert nodes.reclaims_before() <= 0
+
+
+def settled(root, count):
+    nodes = Horizons(root, build_ring(count + 1, 4).to_ring())
+    for seconds in (HOUR_S + 1, HOUR_S + 1, 301):
+        nodes.run(seconds)
+    return nodes
+
+
+@pytest.mark.parametrize("count", [12, 36])
+@pytest.mark.parametrize("down", [set(), {"127.0.0.12"}])
+def test_a_node_needs_a_few_requests_in_a_cluster_of_any_size(tmp_path, count, down):
+    nodes = settled(tmp_path, count)
+    nodes.down, nodes.request_count, began_s = down, 0, nodes.clock.now().seconds
+    for _ in range(4):
+        nodes.run(301)
+    assert nodes.request_count < 4 * count * 4
+    assert all(0 < tracker.horizon() < began_s - HOUR_S for tracker in nodes.trackers.values())
+
+
+@pytest.mark.parametrize(
+    ("change", "is_reused"),
+    [
+        (lambda drives, at_s, oldest_s: [drives, at_s, oldest_s + DAY_S], True),
+        (lambda drives, at_s, oldest_s: ["other drives", at_s, oldest_s], False),
+        (lambda drives, at_s, oldest_s: [drives, at_s - HOUR_S, oldest_s], False),
+        (lambda drives, at_s, oldest_s: [drives, at_s + DAY_S, oldest_s], False),
+        (lambda drives, at_s, oldest_s: {"drives": drives}, False),
+    ],
+    ids=["later than the own records", "other rings", "old", "from the future", "malformed"],
+)
+def test_only_a_recent_survey_of_the_same_drives_is_reused(nodes, change, is_reused):
+    """Nodes 2 and 3 are down, so node 0 gets a result only from node 1's survey."""
+    report = json.loads((nodes.root / "1" / "object.recon").read_text())
+    report["horizon_survey"] = change(*report["horizon_survey"])
+    nodes.responses = {1: (200, json.dumps(report).encode()), 2: None, 3: None}
+    nodes.clock.advance(400)
+    nodes.run_pass(0)
+    own = json.loads((nodes.root / "0" / "object.recon").read_text())
+    assert own["horizon_survey"][2] == (own["replicated_until"]["objects"]["sd0"][0] if is_reused else 0)
 
 
 def test_the_loss_of_a_recon_cache_only_delays_reclaiming(nodes):

@@ -8,7 +8,7 @@ from objstore.http.wsgi.request import Request
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
 from objstore.replication import in_sync_cache
-from objstore.replication.in_sync_cache import LIFE_S, InSyncCache
+from objstore.replication.in_sync_cache import LIFE_S, PEERS_PER_PASS, RECHECK_S, InSyncCache
 from objstore.ring.model import ReplicaLocation
 from objstore.wire.replication.change_tokens import CONTENT_TYPE, PARTITIONS_MAX, token_in
 from tests.support.clock import SimClock
@@ -52,6 +52,30 @@ def known(servers):
     for partition in range(6):
         found.note(partition, stamp("own"), [(node, servers.stamps[node.id][partition]) for node in NODES[:2]])
     return found
+
+
+@pytest.mark.parametrize("count", [100, 1000])
+def test_many_peers_are_asked_in_rotation(count):
+    clock, asked = SimClock(), []
+    cache = InSyncCache(clock.monotonic)
+    for number in range(count):
+        cache.note(number, stamp("own"), [(ReplicaLocation(make_device(number)), stamp("other"))])
+
+    def run_pass(seconds):
+        def ask(node, partition, body):
+            asked.append(node.id)
+            return NodeFailure("down") if node.id == 7 else Reply(node, 204, {}, b"")
+
+        clock.advance(seconds)
+        asked.clear()
+        assert cache.compare(range(count), ask).silent == {7}
+        return set(asked)
+
+    assert len(run_pass(0)) == count
+    passes = [run_pass(30) for _ in range(3)]
+    assert [len(each) for each in passes] == [PEERS_PER_PASS] * 3
+    assert set.intersection(*passes) == passes[0] & passes[1] == {7}
+    assert len(set().union(*passes, run_pass(RECHECK_S - 90))) == count
 
 
 def test_nothing_has_changed(known, servers):

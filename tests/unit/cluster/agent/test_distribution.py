@@ -110,6 +110,32 @@ def test_many_nodes_take_a_bounded_number_of_threads(nodes):
     assert not [node for node in facts.nodes if node.age_s is None]
 
 
+def test_the_silent_nodes_of_the_last_round_time_out_together(nodes):
+    threads = []
+
+    def at_once(asked, _):
+        threads.append(len(asked))
+        for call in asked.values():
+            call()
+
+    found, _ = made(nodes, 250, at_once)
+    nodes.down = {f"10.0.0.{number}" for number in range(151, 251)}
+    found.round()
+    nodes.asked.clear()
+    found.round()
+    assert threads == [distribution.AT_ONCE, distribution.AT_ONCE + 100]
+    assert {ip for ip, _, _ in nodes.asked[:100]} == nodes.down
+
+
+def test_no_node_is_contacted_after_the_deadline_of_a_round(nodes):
+    late = []
+    found, _ = made(nodes, 5, lambda asked, _: late.extend(asked.values()))
+    assert all("did not respond in time" in node.problem for node in found.round().nodes[1:])
+    for call in late:
+        call()
+    assert nodes.asked == []
+
+
 def test_rings_that_no_builder_here_has_made_are_not_sent(nodes):
     found, _ = made(nodes, 2)
     save(make_ring(devices=8), nodes.etc / "object.ring.gz")
