@@ -20,6 +20,7 @@ import math
 import resource
 import sys
 import tempfile
+import time
 from pathlib import Path
 
 from benchmarks.large_cluster import control_plane, data_plane
@@ -48,8 +49,8 @@ def measure(nodes: int, parts: list[str]) -> Figures:
         LargeCluster(Path(root), nodes, power, builder) as cluster,
     ):
         for name in parts:
-            print(f"{nodes} nodes: {name}", file=sys.stderr)
             PARTS[name](cluster, figures)
+            print(f"{nodes} nodes: {name} done after {time.process_time():.0f} s of CPU", file=sys.stderr)
     return figures
 
 

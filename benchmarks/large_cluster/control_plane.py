@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import time
 import tracemalloc
 from dataclasses import replace
@@ -43,10 +44,16 @@ def rings(cluster: LargeCluster, figures: Figures) -> None:
     figures["ring: memory in a process, MB"] = tracemalloc.get_traced_memory()[0] / 1e6
     tracemalloc.stop()
     del ring
-    with figures.cpu("three rings: plan the removal of a lost node"):
-        plan = RingCoordinator(path.parent).plan(RemoveNode(address_of(cluster.members.nodes[2]), is_lost=True))
+    alone = cluster.agents.root / "one-ring"
+    alone.mkdir()
+    for name in ("object.ring.gz", "object.builder"):
+        shutil.copy(path.parent / name, alone)
+    planner, change = RingCoordinator(alone), RemoveNode(address_of(cluster.members.nodes[2]), is_lost=True)
+    planner.version()
+    with figures.cpu("ring: plan the removal of a lost node"):
+        plan = planner.plan(change)
     assert plan.moves and not plan.refusals, plan.refusals
-    with figures.cpu("three rings: add a node"):
+    with figures.cpu("three rings: plan and write the addition of a node"):
         cluster.add_node()
     with cluster.traffic() as traffic, figures.cpu("ring change: coordinator"):
         # On a busy machine, a round may end at its deadline.

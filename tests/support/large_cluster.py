@@ -155,7 +155,8 @@ class LargeCluster:
             case "PUT", "/v1/members":
                 state["members"] = list(self.members.term_and_version)
             case "PUT", "/v1/rings":
-                state["rings"] = self._installed.state().to_json()
+                with _ONE_AT_A_TIME:
+                    state["rings"] = self._installed.state().to_json()
             case "GET", "/v1/members":
                 return self._like_node(target, lambda: agent.members(b""))
             case "GET", "/v1/rings":

@@ -36,6 +36,7 @@ from objstore.cluster.state.ring_manifest import RingSet
 from objstore.cluster.state.ring_pack import packed
 from objstore.cluster.trust.channel import ChannelError
 from objstore.cluster.trust.cluster_key import ClusterKey, KeyVersion, key_body
+from objstore.cluster.trust.signature import SharedBody
 from objstore.core.errors import DomainError
 from objstore.runtime.net.listen import Address
 
@@ -89,7 +90,7 @@ class _RoundData:
     @cached_property
     def rings_body(self) -> bytes:
         assert self.own is not None
-        return packed(self.own, self.members.term)
+        return SharedBody(packed(self.own, self.members.term))
 
 
 class Distribution:

@@ -21,6 +21,7 @@ import re
 import secrets
 from collections import OrderedDict
 from collections.abc import Callable, Mapping, Sequence
+from functools import cached_property
 
 from objstore.core.errors import DomainError
 
@@ -48,6 +49,14 @@ class UnknownKey(NotSigned):
     """The signature does not match. Either the key is not a current cluster key, or the request was altered."""
 
 
+class SharedBody(bytes):
+    """A large body that is sent to many nodes, and hashed only once."""
+
+    @cached_property
+    def digest(self) -> str:
+        return hashlib.sha256(self).hexdigest()
+
+
 def signed(
     key: bytes, receiver: str, sender: str, method: str, target: str, body: bytes, now_ms: int
 ) -> dict[str, str]:
@@ -56,7 +65,7 @@ def signed(
         _NODE: sender,
         _DATE: str(now_ms),
         _NONCE: secrets.token_hex(16),
-        _DIGEST: hashlib.sha256(body).hexdigest(),
+        _DIGEST: body.digest if isinstance(body, SharedBody) else hashlib.sha256(body).hexdigest(),
     }
     return headers | {_AUTHORIZATION: f"{_SCHEME} {_mac(key, receiver, method, target, headers)}"}
 

@@ -14,7 +14,7 @@ from objstore.cluster.status.remote_nodes import remote_node_states
 from tests.support.http import PATIENCE_S
 from tests.support.large_cluster import LargeCluster, ip_of
 
-SIZES = (70, 140)
+SIZES = (70, pytest.param(280, marks=pytest.mark.long))
 
 
 @pytest.fixture(scope="module", params=SIZES)

@@ -144,12 +144,12 @@ def test_a_horizon_from_a_clock_that_was_ahead_does_not_count_later(tmp_path):
 
 def settled(root, count):
     nodes = Horizons(root, build_ring(count + 1, 4).to_ring())
-    for seconds in (HOUR_S + 1, HOUR_S + 1, 301):
+    for seconds in (HOUR_S + 1, HOUR_S + 1, 301, 301, 301):
         nodes.run(seconds)
     return nodes
 
 
-@pytest.mark.parametrize("count", [12, 36])
+@pytest.mark.parametrize("count", [12, pytest.param(48, marks=pytest.mark.long)])
 @pytest.mark.parametrize("down", [set(), {"127.0.0.12"}])
 def test_a_node_needs_a_few_requests_in_a_cluster_of_any_size(tmp_path, count, down):
     nodes = settled(tmp_path, count)
@@ -157,7 +157,9 @@ def test_a_node_needs_a_few_requests_in_a_cluster_of_any_size(tmp_path, count, d
     for _ in range(4):
         nodes.run(301)
     assert nodes.request_count < 4 * count * 4
-    assert all(0 < tracker.horizon() < began_s - HOUR_S for tracker in nodes.trackers.values())
+    for _ in range(3):
+        nodes.run(HOUR_S + 1)
+    assert {tracker.horizon() > began_s for tracker in nodes.trackers.values()} == {not down}
 
 
 @pytest.mark.parametrize(
