@@ -12,7 +12,7 @@ from pathlib import Path
 
 from objstore.ring.formats.ring_file import RingFileError, load_shared
 from objstore.ring.local import devices_at, served_devices
-from objstore.ring.model import HASH_BITS, Device, Ring
+from objstore.ring.model import Device, Ring
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import Address, format_address
 
@@ -47,7 +47,12 @@ class RingPlaces:
             served_devices(ring, ips, port),
             frozenset(device.device for device in devices_at(ring, ips)),
             frozenset((address, device.device) for device in devices for address in addresses_of(device)),
-            frozenset({ring.part_shift, HASH_BITS - (ring.next_part_power or ring.part_power)}),
+            frozenset(
+                {
+                    ring.part_shift,
+                    ring.part_shift + {"settled": 0, "prepared": -1, "increased": 1}[ring.power_state.name],
+                }
+            ),
         )
 
 
