@@ -157,7 +157,7 @@ def test_a_node_needs_a_few_requests_in_a_cluster_of_any_size(tmp_path, count, d
     for _ in range(4):
         nodes.run(301)
     assert nodes.request_count < 4 * count * 4
-    for _ in range(3):
+    for _ in range(4):
         nodes.run(HOUR_S + 1)
     assert {tracker.horizon() > began_s for tracker in nodes.trackers.values()} == {not down}
 
