@@ -17,6 +17,7 @@ from objstore.cluster.local.servers import ServerFile, recon_directories, scan_s
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
 from objstore.consistency.sync_state import NONE, SyncStateStore
 from objstore.core.errors import DeviceUnavailable
+from objstore.ring.local import devices_of_server
 from objstore.ring.lookup import partitions_of
 from objstore.ring.model import Device, Ring
 from objstore.ring.reload import ReloadingRing
@@ -129,9 +130,8 @@ def _server_drives(server: ServerFile, rings: Mapping[Path, Mapping[str, Ring]])
     """Yields each of a server's drives in each of its rings, after the ring's name and the ring."""
     for name, ring in rings[server.swift_dir].items():
         if name.partition("-")[0] == server.role.partition("-")[0]:
-            for device in ring.devices:
-                if device is not None and (device.ip, device.port) == server.address:
-                    yield name, ring, device
+            for device in devices_of_server(ring, server.address):
+                yield name, ring, device
 
 
 def _datadir(ring_name: str) -> str:
@@ -197,18 +197,17 @@ class NodeDriveMonitor:
     def _unavailable_to(self, server: ServerFile, failed: Container[str]) -> Iterator[str]:
         devices, guards = Devices(server.devices, server.settings.mount_check), inspecting_guards([server])
         for ring in self._rings_in(server.swift_dir).values():
-            for device in ring.devices:
-                if device is not None and (device.ip, device.port) == server.address:
-                    if device.device in failed:
-                        yield device.device
-                        continue
-                    try:
-                        devices.path(device.device)
-                    except DeviceUnavailable:
-                        yield device.device
-                        continue
-                    if drive_problem(guards, device.device):
-                        yield device.device
+            for device in devices_of_server(ring, server.address):
+                if device.device in failed:
+                    yield device.device
+                    continue
+                try:
+                    devices.path(device.device)
+                except DeviceUnavailable:
+                    yield device.device
+                    continue
+                if drive_problem(guards, device.device):
+                    yield device.device
 
     def _rings_in(self, swift_dir: Path) -> Mapping[str, Ring]:
         paths = sorted(swift_dir.glob(f"*{RING_SUFFIX}"))

@@ -6,12 +6,12 @@ import math
 import os
 import time
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import lru_cache
 from pathlib import Path
 
-from objstore.ring.formats.ring_file import RingFileError, load
-from objstore.ring.local import has_local_device_named, served_devices
+from objstore.ring.formats.ring_file import RingFileError, load_shared
+from objstore.ring.local import devices_at, served_devices
 from objstore.ring.model import Device, Ring
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import Address, format_address
@@ -35,15 +35,17 @@ class RingPlaces:
     on_machine: frozenset[str]
     places: frozenset[tuple[str, str]]
     part_shifts: frozenset[int]
+    addresses: frozenset[str] = field(init=False)
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "addresses", frozenset(address for address, _ in self.places))
 
     @classmethod
     def of(cls, ring: Ring, ips: Collection[str], port: int) -> RingPlaces:
         devices = [device for device in ring.devices if device is not None]
         return cls(
             served_devices(ring, ips, port),
-            frozenset(
-                name for name in {device.device for device in devices} if has_local_device_named(ring, ips, name)
-            ),
+            frozenset(device.device for device in devices_at(ring, ips)),
             frozenset((address, device.device) for device in devices for address in addresses_of(device)),
             frozenset(
                 {
@@ -72,8 +74,8 @@ class Places:
         self.own_names = frozenset(device.device for device in own)
         self.own_addresses = frozenset(address for device in own for address in addresses_of(device))
         self.on_machine = frozenset(name for ring in rings.values() for name in ring.on_machine)
-        self.addresses = frozenset(address for ring in self.rings.values() for address, _ in ring.places)
-        self.of_other_kinds = {address for ring in rings.values() for address, _ in ring.places} - self.addresses
+        self.addresses = frozenset(address for ring in self.rings.values() for address in ring.addresses)
+        self.of_other_kinds = {address for ring in rings.values() for address in ring.addresses} - self.addresses
 
     def has(self, address: str, name: str) -> bool:
         """Returns whether a ring of this kind has a drive with this address and name."""
@@ -134,7 +136,7 @@ class LivePlaces:
 @lru_cache(maxsize=64)
 def _ring_places(path: Path, signature: tuple[int, ...], address: Address) -> RingPlaces:
     """Loads a ring's drives. The result is cached by signature, because all daemons of a process use the same files."""
-    return RingPlaces.of(load(path), local_addresses(address[0]), address[1])
+    return RingPlaces.of(load_shared(path), local_addresses(address[0]), address[1])
 
 
 def kind_of(ring_name: str) -> str:
