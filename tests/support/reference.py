@@ -22,7 +22,7 @@ from tests.support.prose import ROOT, wrapped
 FOLDER = ROOT / "doc" / "reference"
 COMMAND = "python -m tests.support.reference"
 _SERVERS = ("proxy", "object", "container", "account")
-_SHARED_BY_MIN = 4
+_SHARED_BY_MIN = 3
 """An option that this many commands have, with the same description, is described only once."""
 _GROUPS = {
     "[CLIENT-OPTIONS]": "[--cluster] [--auth] [--user] [--key] [--account] [--cacert] [--insecure]",
