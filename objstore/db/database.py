@@ -501,11 +501,18 @@ class Database:
 
     def _open(self, location: Location, path: str | None, used: list[str]) -> Handle:
         # The directory may have moved since the caller listed its files.
-        path = location.current() if path is None else f"{location.directory}/{os.path.basename(path)}"
-        if path is None:
+        found = location.current() if path is None else f"{location.directory}/{os.path.basename(path)}"
+        if found is None:
             raise NotFound(location.hash)
-        used.append(path)
-        return self.shared.handles.take(path)
+        used.append(found)
+        if found != location.new_path:
+            self.shared.handles.forget(location.new_path)  # It would keep the space of an unlinked root in use.
+        try:
+            return self.shared.handles.take(found)
+        except (FileNotFoundError, sqlite3.OperationalError):
+            if path is not None or location.current() == found:
+                raise
+        return self._open(location, None, used)  # The file of an epoch has just replaced it.
 
     def _put_back(self, handle: Handle, error: BaseException) -> None:
         """Keeps a handle for the next attempt if it only met a lock, and closes it after any other error."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -11,23 +12,37 @@ import time
 from objstore.db import live_copy
 from objstore.db.connection import connect, retry_while_busy
 
+_FREE_FACTOR = 3
+"""The multiple of a database's size that must be free for an optional copy, so that it does not fill the drive."""
 
-def snapshot(source: str, target: str) -> None:
+
+def has_room_for_copy(path: str) -> bool:
+    """Raises OSError."""
+    return shutil.disk_usage(path).free >= _FREE_FACTOR * os.stat(path).st_size
+
+
+def run_program(program: str, source: str, target: str, *options: str, expected: int = 0) -> int:
+    """Runs a module that copies in a child process, and returns 0 or the expected exit code. Raises OSError."""
+    command = [sys.executable, "-I", "-S", program, source, target, *options]
+    # A pipe would need select(), which is green in this process and unusable in a native thread.
+    with tempfile.TemporaryFile(dir=os.path.dirname(target)) as errors:
+        code = subprocess.call(command, stdin=subprocess.DEVNULL, stdout=errors, stderr=errors)
+        if code not in (0, expected):
+            errors.seek(0)
+            raise OSError(f"the copier exited with {code}: {errors.read(500).decode(errors='replace').strip()}")
+    return code
+
+
+def snapshot(source: str, target: str, *, is_paced: bool = False) -> None:
     """Copies a consistent snapshot of a database, page by page, to an empty file. Blocks, and runs in a native thread.
 
     Writers wait for the copy only if the file is small, or if Swift or an earlier release writes to it too.
-    Raises sqlite3.Error, Busy or OSError.
+    For is_paced, see live_copy.copy(). Raises sqlite3.Error, Busy or OSError.
     """
     if live_copy.is_large(source):
-        command = [sys.executable, "-I", "-S", live_copy.__file__, source, target]
-        # A pipe would need select(), which is green in this process and unusable in a native thread.
-        with tempfile.TemporaryFile(dir=os.path.dirname(target)) as errors:
-            code = subprocess.call(command, stdin=subprocess.DEVNULL, stdout=errors, stderr=errors)
-            if code == 0:
-                return
-            if code != live_copy.DISTURBED:
-                errors.seek(0)
-                raise OSError(f"the copier exited with {code}: {errors.read(500).decode(errors='replace').strip()}")
+        options = [live_copy.PACED] if is_paced else []
+        if run_program(live_copy.__file__, source, target, *options, expected=live_copy.DISTURBED) == 0:
+            return
         os.truncate(target, 0)
     # SQLite makes this copy, because closing any other descriptor of the file would release the process's locks on it.
     reader = retry_while_busy(lambda: connect(source), time.sleep)

@@ -23,12 +23,13 @@ from urllib.parse import unquote
 from objstore.core.events.watchers import WATCHED, marks_in
 from objstore.core.http.headers import is_true
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
-from objstore.core.names import text_of
+from objstore.core.names import SHARDS_PREFIX, text_of
 from objstore.core.policy import Policy
 from objstore.core.stubs import without_stub
 from objstore.core.version_names import LINK_TARGET
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import TRANSACTION_ID, Environ
+from objstore.http.wsgi.request import Request
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy import lock_servers as servers
 from objstore.proxy.consistency.removal_check import read_stored
@@ -36,7 +37,8 @@ from objstore.proxy.headers import trace_headers
 from objstore.proxy.moves.forms import Names, object_reader
 from objstore.proxy.object_policy import object_policy
 from objstore.proxy.policy_types.interface import ObjectReader, ObjectReadResult
-from objstore.proxy.services import RingLocation, Services, uses_replication
+from objstore.proxy.services import REPLICATION_FLAG, RingLocation, Services, uses_replication
+from objstore.proxy.shards.deletion import head_of_deleted_root
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import jittered_timestamp_after
 from objstore.proxy.write.update_targets import plan_without_targets
@@ -137,7 +139,7 @@ class InfoCache:
 
     def container_head(self, environ: Environ, account: str, container: str) -> tuple[int, Mapping[str, str]]:
         """Returns the status and the headers that container_with_rows() decodes."""
-        return self._head(environ, self._services.container_place(account, container), "", with_rows=True)
+        return self._container_head(environ, account, container, with_rows=True)
 
     def has_moved_on(self, environ: Environ, account: str, container: str, info: ContainerInfo) -> bool:
         """Returns whether an object that was not found by `info` may have been moved to another policy since."""
@@ -148,14 +150,12 @@ class InfoCache:
 
     def container_now(self, environ: Environ, account: str, container: str) -> ContainerInfo:
         """Returns the current info, even if a deletion is undecided."""
-        place = self._services.container_place(account, container)
-        return container_info.decode(*self._head(environ, place, ""))
+        return container_info.decode(*self._container_head(environ, account, container))
 
     def container_row(self, environ: Environ, account: str, container: str) -> tuple[int, AccountUpdate | None]:
         """Returns the container's status and its row for the account. The row is None if it never existed or is
         unknown."""
-        place = self._services.container_place(account, container)
-        status, headers = self._head(environ, place, "", with_rows=True)
+        status, headers = self.container_head(environ, account, container)
         if container_info.known_policy(headers) is None:
             return status, None
         row = container_info.row(headers)
@@ -312,7 +312,7 @@ class InfoCache:
         give_up_s = green.monotonic() + _UNDECIDED_S
         while True:
             green.sleep(_POLL_INTERVAL_S)
-            status, headers = self._head(environ, place, "")
+            status, headers = self._container_head(environ, account, container)
             info = container_info.decode(status, headers)
             if not self._is_undecided(info):
                 return info
@@ -357,6 +357,20 @@ class InfoCache:
             ("X-Timestamp", self._services.clock.now().internal),
             *trace_headers(environ),
         ]
+
+    def _container_head(
+        self, environ: Environ, account: str, container: str, *, with_rows: bool = False
+    ) -> tuple[int, Mapping[str, str]]:
+        """Works like _head(). Whether a deleted root still exists depends on its shards."""
+        place = self._services.container_place(account, container)
+        status, headers = self._head(environ, place, "", with_rows=with_rows)
+        is_root = container_info.SHARD_GENERATION in headers and not account.startswith(SHARDS_PREFIX)
+        if is_root and container_info.was_deleted(headers) and self.is_strong:
+            # The headers of a listing must not apply to the listing of the shards.
+            kept = {key: environ[key] for key in (TRANSACTION_ID, REPLICATION_FLAG) if key in environ}
+            request = Request({**kept, "REQUEST_METHOD": "HEAD", "PATH_INFO": ""})
+            return head_of_deleted_root(self._services, request, f"{account}/{container}", status, headers)
+        return status, headers
 
     def _head(
         self,

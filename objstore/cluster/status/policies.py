@@ -29,7 +29,8 @@ from objstore.consistency.fault_tolerance import (
 )
 from objstore.core.policy import Policies, Policy
 from objstore.daemon.reconstruction_report import FragmentHealth, ReconstructionReport
-from objstore.ring.formats.ring_file import RingFileError, load
+from objstore.ring.formats.ring_file import RingFileError, load_shared
+from objstore.ring.local import devices_of_server
 from objstore.ring.lookup import primary_ids
 from objstore.ring.model import Ring
 from objstore.runtime.disk.fs import Fs
@@ -74,7 +75,7 @@ def policy_status(
     if policies is not None and lost is not None:
         try:
             names = [*_DATABASES, *(policy.ring_name for policy in policies)]
-            rings = {name: load(directory.etc / f"{name}.ring.gz") for name in names}
+            rings = {name: load_shared(directory.etc / f"{name}.ring.gz") for name in names}
             rows = policy_rows(policies, rings, lost, strong_rings(directory), report, stale)
             advice = [] if _is_growing(directory) else replica_advice(policies, rings, str(directory.root))
             advice += power_advice(rings, str(directory.root))
@@ -197,8 +198,9 @@ def unavailable_ids(ring: Ring, lost: Collection[tuple[Address, str]]) -> set[in
     """Returns the IDs of a ring's drives that are in `lost`, which has the form of ClusterSnapshot.lost."""
     return {
         device.id
-        for device in ring.devices
-        if device is not None and any(((device.ip, device.port), name) in lost for name in ("", device.device))
+        for address in {address for address, _ in lost}
+        for device in devices_of_server(ring, address)
+        if (address, "") in lost or (address, device.device) in lost
     }
 
 

@@ -25,9 +25,10 @@ from objstore.cluster.health.rules import (
     health_problems,
     lag_problem,
     overall_health,
+    sharding_problem,
 )
 from objstore.cluster.local.servers import recon_directories
-from objstore.cluster.status.collect import gather
+from objstore.cluster.status.collect import gather, load_rings_in
 from objstore.cluster.status.consistency import consistency
 from objstore.cluster.status.engines import engine_rows
 from objstore.cluster.status.policies import configured_policies, fragment_problems, hides_stale_replicas, policy_status
@@ -37,9 +38,10 @@ from objstore.daemon import recon
 from objstore.daemon.event_backlogs import EventBacklog, event_backlogs
 from objstore.daemon.move_reports import MoveReport, move_reports
 from objstore.daemon.replication_lags import ReplicationLag, replication_lags
+from objstore.daemon.sharding_reports import ShardingReport, sharding_reports
 from objstore.runtime.process import control
 
-_R = TypeVar("_R", EventBacklog, ReplicationLag)
+_R = TypeVar("_R", EventBacklog, ReplicationLag, ShardingReport)
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,18 +138,20 @@ def affects_node_state(process: ProcessSnapshot) -> bool:
     return process.node != "-" and (process.role, process.state) != ("daemons", "starting")
 
 
-def cluster_status(directory: ClusterDirectory, supervisor: control.Message) -> Status:
+def cluster_status(directory: ClusterDirectory, supervisor: control.Message, *, is_local: bool = False) -> Status:
     """Collects the status. Blocks for collect.DEADLINE_S, and somewhat longer in a multi-node cluster.
 
-    It raises nothing. Anything that cannot be determined is reported as a health problem.
+    It raises nothing. Anything that cannot be determined is reported as a health problem. `is_local` leaves out
+    the other machines.
     """
     daemons = daemon_rows(directory)
-    facts = gather(directory, supervisor["processes"], daemons)
+    facts = gather(directory, supervisor["processes"], daemons, is_local=is_local)
     now_s = time.time()
     events = _latest_reports(directory, partial(event_backlogs, now_s=now_s), lambda queue: queue.target)
     lags = _latest_reports(
         directory, partial(replication_lags, now_s=now_s), lambda lag: lag.bucket + " " + lag.destination
     )
+    sharding = _latest_reports(directory, partial(sharding_reports, now_s=now_s), lambda report: report.bucket)
     late = [problem for node, queue in events if (problem := event_problem(node, queue, now_s)) is not None]
     own_name = "".join(directory.node_names()[:1]) if directory.members_file.exists() else ""
     configs = dict(sorted({**facts.others.configs, own_name: local_summary(directory)}.items()))
@@ -157,6 +161,7 @@ def cluster_status(directory: ClusterDirectory, supervisor: control.Message) -> 
         *late,
         *site_problems(site_summary(directory)),
         *filter(None, (lag_problem(node, lag) for node, lag in lags)),
+        *filter(None, (sharding_problem(node, report) for node, report in sharding)),
         *(config_problem(node, text) for node, text in config_problems(configs)),
     ]
     reasons.sort(key=lambda reason: reason.severity is not ClusterHealth.DATA_AT_RISK)
@@ -191,6 +196,8 @@ def _latest_reports(
 def status_json(directory: ClusterDirectory, supervisor: control.Message) -> dict[str, Any]:
     """Returns Status.to_json() with the fields `engines`, `policies`, `reconstruction` and `consistency`, for which
     other nodes are queried."""
+    # Rings are shared while they are in use, so the three parts of the report load them once.
+    _rings = load_rings_in(directory.etc)
     status = cluster_status(directory, supervisor)
     engines = engine_rows(directory, supervisor)
     facts = status.facts

@@ -169,9 +169,9 @@ class ReplicationHooks(Protocol):
         """Returns whether a database that was deleted long ago has no outstanding work, and so may be removed."""
         ...
 
-    def after_exchange(self, database: Database) -> None:
+    def after_exchange(self, database: Database) -> int | None:
         """Runs after the exchange, during which other replicas may have changed the database or it may have been
-        removed."""
+        removed. Returns the amount of deferred work, if there is any."""
         ...
 
 
@@ -482,7 +482,8 @@ class DatabaseReplicator:
         if more:
             state = self._state(database)
         self._send(database, state, Cutoffs.of(now, age_s).deleted, counts, stamps, silent)
-        self.kindred.after_exchange(database)
+        if deferred := self.kindred.after_exchange(database):
+            counts[DEFERRED] += deferred
         for other in more:
             counts.update(self.replicate(other))
 
@@ -516,13 +517,11 @@ class DatabaseReplicator:
         aged = Cutoffs.of(self.clock.now(), self.options.reclaim_age_s).deleted
         may_create = not is_reclaimable and not (_is_deleted_before(state, aged) and state.shard_max_row < 0)
         handoffs = _others(ring.handoffs(partition), here) if is_primary and may_create else iter(())
-        statuses = []
+        send, statuses = partial(self.sender.send, database, state, reclaimed_before=before), []
         for node in (node for node in others if node.id not in silent):
             place = DatabaseLocation(node, partition, location.hash)
             is_far = here is not None and here.region != node.region
-            report = self.sender.send(
-                database, state, place, is_handoff=not is_primary, may_create=may_create, is_far=is_far
-            )
+            report = send(place, is_handoff=not is_primary, may_create=may_create, is_far=is_far)
             statuses.append(report.fate)
             if report.stamp != UNSTABLE:
                 stamps.append((node, report.stamp))

@@ -13,6 +13,7 @@ interrupted, because a sync point is raised only after its rows are durable on t
 from __future__ import annotations
 
 import os
+import sqlite3
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -20,8 +21,11 @@ from typing import Any
 from objstore.core.change_tokens import UNSTABLE
 from objstore.core.errors import DomainError
 from objstore.core.policy import Policies
-from objstore.core.timestamp import Timestamp
+from objstore.core.timestamp import ZERO, Timestamp
+from objstore.db import metadata as meta
 from objstore.db.container import shards
+from objstore.db.container.broker import ContainerBroker
+from objstore.db.container.generations import MARKER
 from objstore.db.database import Database
 from objstore.db.location import CONTAINERS
 from objstore.db.replication import inbound, outbound
@@ -115,14 +119,16 @@ class DatabaseSender:
         may_create: bool = True,
         is_far: bool = False,
         is_urgent: bool = False,
+        reclaimed_before: Timestamp = ZERO,
     ) -> SendResult:
         """Brings the peer up to `state`, which the caller has just read from the database.
 
         is_handoff: Whether to ignore the outgoing sync point, and rely only on what the peer reports.
         may_create: Whether to create the database on a peer that lacks it.
         is_urgent: Whether to report POSTPONED instead of sending a large file or many rows.
+        reclaimed_before: The time before which the caller has reclaimed the removals of metadata.
         """
-        exchange = _Exchange(self, database, state, place, is_handoff, is_far, is_urgent)
+        exchange = _Exchange(self, database, state, place, is_handoff, is_far, is_urgent, reclaimed_before)
         try:
             return exchange.run(may_create)
         except TransferInProgress:
@@ -142,6 +148,7 @@ class _Exchange:
     is_handoff: bool
     is_far: bool
     is_urgent: bool
+    reclaimed_before: Timestamp
     rows: int = 0
     files: int = 0
 
@@ -179,7 +186,9 @@ class _Exchange:
         files = self.database.files()
         if not files:
             return self.failed("the local database was removed during the exchange")
-        if self.is_urgent and self.state.max_row > _URGENT_ROWS_MAX:
+        if self.state.managed.is_retired and self._has_rows():
+            return self._create_empty()
+        if self.is_urgent and self.state.max_row > _URGENT_ROWS_MAX and not self.state.managed.is_retired:
             return self._report(PeerStatus.POSTPONED)
         # During sharding the older file has the rows. The peer's own sharder creates the newer file.
         sender_id = self.state.id
@@ -192,6 +201,9 @@ class _Exchange:
             return self._report(PeerStatus.BEHIND)
         if isinstance(response, NodeFailure) and response.is_unmounted:
             return self.failed(response.reason, is_unmounted=True)
+        return self._create_empty()
+
+    def _create_empty(self) -> SendResult:
         made = self.sender.peers.put(self.place, "/" + "/".join(filter(None, self.state.names)), self._put_headers())
         if isinstance(made, NodeFailure):
             return self.failed(made.reason, made.is_unmounted)
@@ -220,8 +232,7 @@ class _Exchange:
                 return self.failed(problem)
             if not self._has_rows_for_replicas():
                 # The rows go to the shards, so a replica is complete when it has the shard ranges.
-                has_rows = self.database.read(lambda connection: outbound.has_rows(connection, CONTAINERS), fresh=False)
-                is_converged = not has_rows and len(self.database.files()) == 1
+                is_converged = not self._has_rows() and len(self.database.files()) == 1
                 report = self._report(PeerStatus.CONFIRMED if is_converged else PeerStatus.BEHIND)
                 report.has_ranges_only = not is_converged
                 return report
@@ -229,6 +240,10 @@ class _Exchange:
 
     def _merge_remote_state(self, response: SyncResponse) -> None:
         database, datadir, remote = self.database, self.database.location.datadir, response.state
+        # Replicas would otherwise return a reclaimed removal to each other for ever, and never be removed as unchanged.
+        known, kept = meta.parse(self.state.metadata), meta.reclaimed(remote.metadata, self.reclaimed_before)
+        news = {name: entry for name, entry in remote.metadata.items() if name in known or name in kept}
+        remote = remote._replace(metadata=news)
         if database.read(lambda connection: inbound.is_behind(connection, datadir, remote), fresh=False):
             now = self.sender.clock.now().internal
             database.write(lambda connection: inbound.merge_remote_state(connection, datadir, remote, now))
@@ -240,8 +255,12 @@ class _Exchange:
             theirs = peers.shard_ranges(place)
             if not isinstance(theirs, list):
                 return theirs.reason if isinstance(theirs, NodeFailure) else "the peer no longer has shard ranges"
-            if theirs:
-                self.database.write(lambda connection: shards.merge_ranges(connection, theirs))
+            # The counts of a busy root change all the time. A handoff that took them would never be unchanged.
+            generation = next((each.timestamp for each in theirs if each.name == MARKER), None)
+            if theirs and not (
+                self.is_handoff and generation == self.state.managed.generation and not self._has_rows()
+            ):
+                ContainerBroker(self.database).merge_shard_ranges(theirs, self.reclaimed_before)
         ours = self.database.read(
             lambda connection: shards.read_ranges(connection, with_deleted=True, with_own=True), fresh=False
         )
@@ -250,11 +269,16 @@ class _Exchange:
         reply = peers.merge_shard_ranges(place, ours, self.state.id)
         return "" if isinstance(reply, CallSucceeded) else getattr(reply, "reason", _REMOVED)
 
+    def _has_rows(self) -> bool:
+        return self.database.read(lambda connection: outbound.has_rows(connection, CONTAINERS), fresh=False)
+
     def _has_rows_for_replicas(self) -> bool:
-        return self.database.read(
-            lambda connection: may_send_rows(shards.own_range(connection), bool(shards.read_ranges(connection))),
-            fresh=False,
-        )
+        def read(connection: sqlite3.Connection) -> bool:
+            if (managed := shards.map_state(connection)).generation:
+                return not managed.is_retired
+            return may_send_rows(shards.own_range(connection), bool(shards.read_ranges(connection)))
+
+        return self.database.read(read, fresh=False)
 
     def _send(self, response: SyncResponse, with_file: bool) -> SendResult:
         state, limits = self.state, self.sender.limits

@@ -4,7 +4,6 @@ import json
 import random
 import shutil
 from contextlib import closing
-from functools import partial
 from urllib.parse import quote, urlencode
 
 import pytest
@@ -12,12 +11,10 @@ import pytest
 from objstore.container.passes.replicate import ContainerReplicationHooks
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.timestamp import Timestamp
-from objstore.db.location import CONTAINERS
 from objstore.db.maintenance.reclaim import reclaim
 from objstore.db.merge import ObjectRow
-from objstore.db.replication.outbound import local_state
 from objstore.peers.node_client import NodeClient, Timeouts
-from objstore.proxy.shards import listing
+from objstore.proxy.shards import swift_listing
 from objstore.wire import shard_range
 from objstore.wire.shard_range import ShardState
 from tests.support.database_replicas import Replicas
@@ -122,7 +119,7 @@ def random_query(rng, bounds):
     indirect=["site"],
 )
 def test_every_listing_equals_that_of_an_unsharded_container(site, seed, monkeypatch):
-    monkeypatch.setattr(listing, "_WINDOW_ROWS_MIN", 3)
+    monkeypatch.setattr(swift_listing, "_WINDOW_ROWS_MIN", 3)
     rng = random.Random(seed)
     assert site.proxy.put("/v1/AUTH_a/plain").status == 201
     bounds = sorted({"a/", "b", random_name(rng), random_name(rng)})
@@ -274,7 +271,7 @@ def test_rows_in_the_root_are_listed_and_leave_it_once_a_majority_of_the_shard_h
     site.nodes.refuses = lambda kind, node, environ: False
     kindred = ContainerReplicationHooks(upkeep.secrets, upkeep.ring, upkeep.clock, upkeep)
     for root in sharding.brokers(ROOT):
-        kindred.prepare(root.database, root.database.read(partial(local_state, datadir=CONTAINERS)))
+        kindred.after_exchange(root.database)
     assert [sharding.rows(ROOT, replica) for replica in range(3)] == [[], [], []]
     assert site.names() == expected
 
@@ -298,8 +295,7 @@ def test_a_container_is_deleted_only_when_its_shards_are_empty_whatever_the_root
     site.nodes.refuses = lambda kind, node, environ: False
     assert site.proxy.delete(PATH).status == 204
     assert site.proxy.get(PATH).status == 404
-    assert site.proxy.put(PATH, {"x-storage-policy": "silver"}).status == 409
-    assert site.proxy.put(PATH).status == 201
+    assert site.proxy.put(PATH, {"x-storage-policy": "silver"}).status == 201
     site.put("a")
     assert site.names() == live_names(sharding, sharding.shards[0].name) == ["a"]
 
