@@ -49,7 +49,8 @@ _PAUSES_S = (0.0, 0.2, 0.5, 1.0, 2.0, 3.0)
 _UPLOADS_S = (0.0, 2.0, 5.0, 9.0)
 _STALLS_S = (0.0, 1.0, 3.0)
 _FAULTS_BEGIN_S = 30.0
-_ROUNDS_AT_MOST = 8
+_ROUNDS_AT_MOST = 14
+"""A restored replica of the account can bring back old counts, which last until the root repeats its report."""
 
 
 def script(seed: int, client: int) -> Iterator[tuple[float, list[Request]]]:
