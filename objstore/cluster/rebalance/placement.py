@@ -19,6 +19,7 @@ import math
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import chain, repeat
 
 from objstore.cluster.rebalance import device_changes
 from objstore.cluster.rebalance.changes import AddDrives, Continue, DriveChange
@@ -184,11 +185,13 @@ def _placed(
     unfinished: Mapping[int, Move] | None = None,
 ) -> RingPlacement:
     seed = f"{ring} {changed.version}"
-    changed.rebalance(now_s=now_s, seed=seed, is_strict=rules.is_strict)
+    report = changed.rebalance(now_s=now_s, seed=seed, is_strict=rules.is_strict)
     rules.cancel_crossed_moves(changed, unfinished or {})
     first = RebalanceStep(sum(drive.gains for drive in _drive_moves(before, changed)), 0)
     last = copy.deepcopy(changed)
-    found, is_more = _following(last, first, now_s, seed, rules)
+    # Most changes of a large ring need one step, and each further rebalance would take as long as the first.
+    is_done = not (rules.is_strict or report.misplaced_count or report.surplus_count)
+    found, is_more = ((first,), False) if is_done else _following(last, first, now_s, seed, rules)
     moves = RingMoves(ring, found, is_more, usage.partition_bytes.get(ring), _drive_moves(before, last))
     together = 0 if is_more or rules.is_strict else _newly_colocated(before, last)
     if together:
@@ -240,13 +243,12 @@ def _drive_moves(before: RingBuilder, after: RingBuilder) -> tuple[DriveMoves, .
     old_places, new_places = _places(before), _places(after)
     for row_number, row in enumerate(after.rows or ()):
         old_row = before.rows[row_number] if before.rows and row_number < len(before.rows) else ()
-        for partition, device in enumerate(row):
-            new = new_places[device]
-            old = old_places.get(old_row[partition]) if partition < len(old_row) else None
+        for (was, device), count in Counter(zip(chain(old_row, repeat(-1)), row, strict=False)).items():
+            old, new = old_places.get(was), new_places[device]
             if old != new:
-                gains[new] += 1
+                gains[new] += count
                 if old is not None:
-                    gives[old] += 1
+                    gives[old] += count
     return tuple(DriveMoves(*place, gains[place], gives[place]) for place in sorted({*gains, *gives}))
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
 from objstore.cluster.state.config_summary import ConfigSummary, summary_in
@@ -24,6 +24,18 @@ _STALE_PARTITIONS = "voteless"
 
 
 @dataclass(frozen=True, slots=True)
+class LayoutReport:
+    """A node's progress in raising a partition power. The nodes of earlier releases send none.
+
+    version: The ring version that all its processes have loaded, or 0 if that is unknown or no power is being raised.
+    behind: The names of its available drives that have not finished the state of those rings.
+    """
+
+    version: int = 0
+    behind: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class NodeState:
     """The state that a node reports about itself.
 
@@ -32,6 +44,7 @@ class NodeState:
     key: The version of its cluster key.
     stale_partitions: The number of partitions for which its drives are not in sync yet (cluster/health/backfill.py).
     unavailable: The names of its drives that cannot be used.
+    fetches_view: Whether it fetches the view from the coordinator if it has received only a summary.
     """
 
     members: MembersVersion
@@ -42,6 +55,8 @@ class NodeState:
     stale_partitions: int = 0
     unavailable: tuple[str, ...] = ()
     config: ConfigSummary = field(default_factory=ConfigSummary)
+    layout: LayoutReport | None = None
+    fetches_view: bool = True
 
     def to_json(self) -> dict[str, Any]:
         """Returns the state as JSON values."""
@@ -51,9 +66,11 @@ class NodeState:
             "rings": self.rings.to_json(),
             "settled": self.settled,
             "key": list(self.key),
+            "fetches_view": self.fetches_view,
             _STALE_PARTITIONS: self.stale_partitions,
             "unavailable": list(self.unavailable),
             "config": self.config.to_json(),
+            **({} if self.layout is None else {"layout": asdict(self.layout)}),
         }
 
 
@@ -65,6 +82,7 @@ class ObservedNode:
     problem: Why the node is not up to date, or "" if it is.
     settled, stale_partitions, unavailable, config: The values from its last NodeState.
     is_silent: Whether it did not respond in the last round. Its other fields are then older than `problem`.
+    layout: From its last NodeState. Only the coordinator uses it, so it is not sent on.
     """
 
     name: str
@@ -77,6 +95,7 @@ class ObservedNode:
     unavailable: tuple[str, ...] = ()
     config: ConfigSummary = field(default_factory=ConfigSummary)
     is_silent: bool = False
+    layout: LayoutReport | None = None
 
     def to_json(self) -> dict[str, Any]:
         """Returns the node as JSON values."""
@@ -103,6 +122,7 @@ class ClusterView:
     foreign: Messages about rings on the coordinator that its builders did not produce.
     age_s: The time since the coordinator sent this view.
     steps: What the next step of a change is waiting for, or "" if there is no next step.
+    is_summary: Whether `nodes` is left empty, because the cluster is large.
     """
 
     holder: str
@@ -112,6 +132,7 @@ class ClusterView:
     foreign: tuple[str, ...] = ()
     age_s: float = 0.0
     steps: str = ""
+    is_summary: bool = False
 
     def to_json(self) -> dict[str, Any]:
         """Returns the view as JSON values."""
@@ -122,6 +143,7 @@ class ClusterView:
             "notes": [{"text": text} for text in self.foreign],
             "age_ms": int(self.age_s * 1000),
             "steps": self.steps,
+            "is_summary": self.is_summary,
         }
 
 
@@ -171,7 +193,10 @@ def node_state_of(fields: Fields) -> NodeState:
                 _optional_number(fields, _STALE_PARTITIONS),
             )
             rest = _key_stamp(fields), stale_partitions, _unavailable(fields), summary_in(fields)
-            return NodeState((term, version), holder, rings, settled, *rest)
+            fetches_view = "fetches_view" in fields and fields.truth("fetches_view")
+            return NodeState(
+                (term, version), holder, rings, settled, *rest, layout=_layout(fields), fetches_view=fetches_view
+            )
     raise BadFields("state: members: expected a term and a version")
 
 
@@ -186,6 +211,7 @@ def cluster_view_of(fields: Fields) -> ClusterView:
         foreign=tuple(each.text("text", 4096) for each in fields.objects("notes", NODES_MAX)),
         age_s=fields.number("age_ms") / 1000,
         steps=fields.text("steps", 4096) if "steps" in fields else "",
+        is_summary="is_summary" in fields and fields.truth("is_summary"),
     )
 
 
@@ -238,11 +264,22 @@ def _is_silent(fields: Fields) -> bool:
     return fields.text("ip", HOST_MAX) in fields.text("problem", 4096)
 
 
+def _layout(fields: Fields) -> LayoutReport | None:
+    if "layout" not in fields:
+        return None
+    own = fields.object("layout")
+    return LayoutReport(own.number("version"), _drive_names(own, "behind"))
+
+
 def _unavailable(fields: Fields) -> tuple[str, ...]:
     """Parses the unavailable drives. A node of an older release reports none."""
-    names = fields.plain().get("unavailable", [])
+    return _drive_names(fields, "unavailable")
+
+
+def _drive_names(fields: Fields, key: str) -> tuple[str, ...]:
+    names = fields.plain().get(key, [])
     if not isinstance(names, list) or not all(isinstance(name, str) and name.isprintable() for name in names):
-        raise BadFields("unavailable: expected a list of drive names")
+        raise BadFields(f"{key}: expected a list of drive names")
     return tuple(name[:_DRIVE_NAME_MAX] for name in names)
 
 
