@@ -22,7 +22,7 @@ from objstore.consistency.joint_quorum import replica_slots_of
 from objstore.consistency.quorum import majority, required_replicas
 from objstore.core.errors import UnknownPolicy
 from objstore.core.http.headers import is_true, title
-from objstore.core.names import quoted
+from objstore.core.names import SHARDS_PREFIX, quoted
 from objstore.core.policy import ErasureScheme, Policy
 from objstore.http.wsgi.environ import Environ
 from objstore.peers.exchange import BackendCaller, BackendRequest, LocalReader, Pool
@@ -304,6 +304,11 @@ class Services:
 
     def is_row_quorum(self, place: RingLocation, stored: Collection[ReplicaLocation]) -> bool:
         """Returns whether every later listing of a database includes a row that these members have stored."""
+        if len(stored) >= len(place.members):
+            return True
+        if place.path.split("/")[2].startswith(SHARDS_PREFIX):
+            # The proxy holds no lease on a shard, so it has not learned which of its members the servers' rings list.
+            self.refresh_members(place)
         slots = replica_slots_of(place.members)
         counted = {node.index or 0 for node in self.counted_members(place) if node in stored}
         in_pair = slots.pair & counted

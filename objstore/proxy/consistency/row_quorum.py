@@ -12,7 +12,6 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 
 from objstore.consistency.write_quorum import is_done
-from objstore.core.names import SHARDS_PREFIX
 from objstore.http.client.api import PeerTimedOut
 from objstore.http.wsgi.free_space import lacks_space
 from objstore.peers.exchange import BackendRequest, wait_for_completed
@@ -92,11 +91,11 @@ def resend_row(
         for node in sorted(place.order.voting(place.ring, place.partition), key=lambda node: node not in stored):
             with_row = repeat_for_row(services, place, node, request, etag, rows, rows.members, use_replication)
             if with_row is not None:
-                if is_on_majority(services, rows, with_row):
+                if services.is_row_quorum(rows, with_row):
                     return True
                 break  # Another object server would reach no more of the targets.
     full = _full_drives(services, [node for node in rows.members if node not in (with_row or ())], use_replication)
-    if full and not is_on_majority(services, rows, [node for node in rows.members if node not in full]):
+    if full and not services.is_row_quorum(rows, [node for node in rows.members if node not in full]):
         lacks_space.set(True)
     return False
 
@@ -116,16 +115,6 @@ def _full_drives(services: Services, nodes: Iterable[ReplicaLocation], use_repli
     return full
 
 
-def is_on_majority(services: Services, rows: RingLocation, with_row: Collection[ReplicaLocation]) -> bool:
-    """Returns whether these members are all replicas of the database, or a quorum of those that count."""
-    if len(with_row) >= len(rows.members):
-        return True
-    if rows.path.split("/")[2].startswith(SHARDS_PREFIX):
-        # The proxy holds no lease on a shard, so it has not learned which of its members the servers' rings list.
-        services.refresh_members(rows)
-    return services.is_row_quorum(rows, with_row)
-
-
 def is_majority(services: Services, rows: RingLocation, taken: Collection[UpdateTarget]) -> bool:
     """Returns whether these targets are all replicas of the database, or a quorum of those that count."""
     places = {(target.address, target.device) for target in taken}
@@ -134,4 +123,4 @@ def is_majority(services: Services, rows: RingLocation, taken: Collection[Update
         for node in rows.members
         if (node.address, node.name) in places or (node.replication_address, node.name) in places
     ]
-    return len(taken) >= len(rows.members) or is_on_majority(services, rows, stored)
+    return len(taken) >= len(rows.members) or services.is_row_quorum(rows, stored)

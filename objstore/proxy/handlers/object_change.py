@@ -34,7 +34,7 @@ from objstore.proxy.consistency.conditional_write import (
 )
 from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
 from objstore.proxy.consistency.removal_check import RemovalCheck
-from objstore.proxy.consistency.row_quorum import is_in_doubt, is_on_majority, resend_row
+from objstore.proxy.consistency.row_quorum import is_in_doubt, resend_row
 from objstore.proxy.consistency.write_abort import abort_write
 from objstore.proxy.headers import object_headers, trace_headers
 from objstore.proxy.info_cache import InfoCache
@@ -374,7 +374,7 @@ class ObjectChanges:
         method, planned = change.request.method, _planned_database(change, write)
         if write.row_replicas is not None:
             found = write.row_replicas.items()
-            reached = [name for name, nodes in found if is_on_majority(services, self.row_place(name), nodes)]
+            reached = [name for name, nodes in found if services.is_row_quorum(self.row_place(name), nodes)]
         else:
             is_open = is_in_doubt(services, write.replicas.requests, write.replies, self.row_place(planned))
             reached = [] if is_open else [planned]

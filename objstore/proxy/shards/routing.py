@@ -69,7 +69,7 @@ def _is_established(
                 if _generation(head.headers) >= routes.generation or calls.try_repair_push(holder, [node.index or 0]):
                     holders.add(node)
     is_half = services.cluster.policies.has_erasure_coding and len(holders) >= quorum_size(len(place.members))
-    return is_half or len(holders) == len(place.members) or services.is_row_quorum(place, holders)
+    return is_half or services.is_row_quorum(place, holders)
 
 
 def _generation(headers: Mapping[str, str]) -> str:

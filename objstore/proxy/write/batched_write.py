@@ -21,7 +21,6 @@ from objstore.consistency.write_quorum import is_done
 from objstore.http.client.write_channels import RecordCall, WriteChannel, wait_for_results
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendRequest
-from objstore.proxy.consistency.row_quorum import is_on_majority
 from objstore.proxy.nodes.order import WriteCandidates
 from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.write.replicated_write import ReplicatedWrite
@@ -198,7 +197,7 @@ class BatchedWrite:
         if len(with_row) == len(rows.members):
             return True
         missing = [node for node in rows.members if node not in with_row]
-        if rows.settings.is_strong and all(map(self._has_failed, missing)) and is_on_majority(services, rows, with_row):
+        if rows.settings.is_strong and all(map(self._has_failed, missing)) and services.is_row_quorum(rows, with_row):
             return True
         headers = [item for item in plan.headers if item[0] not in _NOT_REPEATED]
         request = BackendRequest(method or plan.method, self._place.path, headers)
