@@ -259,13 +259,16 @@ def test_a_report_does_not_revive_a_range_that_the_root_has_forgotten(site, upke
 
 def test_rows_in_the_root_are_listed_and_leave_it_once_a_majority_of_the_shard_has_them(site, upkeep):
     sharding = sharded(site)
+    accepting = site.databases.order(names=tuple(sharding.shards[2].name.split("/")))[0][0].id
+    # The refusal comes first, because the root's servers may forward the rows at any time.
+    site.nodes.refuses = lambda kind, node, environ: (
+        environ["REQUEST_METHOD"] == "UPDATE" and environ["PATH_INFO"].endswith("-2") and node != accepting
+    )
     rows = [site.row("a", deleted=1), site.row("new")]
     for root in sharding.brokers(ROOT):
         root.add_many(rows)
     expected = [*NAMES[1:-1], "new", "z"]
     assert site.names() == expected
-    accepting = site.databases.order(names=tuple(sharding.shards[2].name.split("/")))[0][0].id
-    site.nodes.refuses = lambda kind, node, environ: environ["PATH_INFO"].endswith("-2") and node != accepting
     upkeep.forward_rows(root)
     assert [row.name for row in sharding.rows(ROOT, 2)] == ["new"]
     site.nodes.refuses = lambda kind, node, environ: False
