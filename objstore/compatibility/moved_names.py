@@ -1520,7 +1520,10 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "objstore.ring.builder.device_search": {"found": "matching_devices"},
     "objstore.ring.builder.plan": {"Plan": "TierPlan", "whole_targets": "integer_targets"},
-    "objstore.ring.builder.rebalance": {"Outcome": "RebalanceOutcome"},
+    "objstore.ring.builder.rebalance": {
+        "NO_FAULTS": "objstore.ring.builder.workspace:NO_FAULTS",
+        "Outcome": "RebalanceOutcome",
+    },
     "objstore.ring.local": {"is_named_here": "has_local_device_named"},
     "objstore.ring.model": {"Node": "ReplicaLocation"},
     "objstore.runtime.clock": {"DatingClock": "UniqueTimestampClock"},
@@ -1903,6 +1906,16 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     "objstore.storage.promises": {"Promise.holds_off": "blocks_others"},
 }
 """For each current module, the old names of methods and attributes ("Class.old") and their replacements."""
+
+NEXT_PART_POWER: dict[str, dict[str, int | None]] = {
+    "objstore.object.upload": {"UploadReceiver.commit": 2},
+    "objstore.storage.files.engine": dict.fromkeys(("DiskEngine.store", "DiskEngine.post", "DiskEngine.delete")),
+    "objstore.storage.files.writer": {"AnonymousFile.publish": 2, "DiskWriter.commit": None},
+    "objstore.storage.memory.engine": dict.fromkeys(
+        ("MemoryEngine.store", "MemoryEngine.post", "MemoryEngine.delete", "_MemoryWriter.commit")
+    ),
+}
+"""The methods that had the parameter `next_part_power`, with its position unless it was a keyword only."""
 
 ARGUMENTS: dict[str, dict[str, str]] = {
     "objstore.object.context": {

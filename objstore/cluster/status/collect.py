@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from heapq import nlargest
@@ -39,7 +40,8 @@ from objstore.core.policy import Policies
 from objstore.daemon import recon
 from objstore.daemon.reconstruction_report import ReconstructionReport, combined_report
 from objstore.http.client.peer_identity import NEXT_STEP
-from objstore.ring.formats.ring_file import RingFileError, load
+from objstore.ring.formats.ring_file import RingFileError, load_shared
+from objstore.ring.local import devices_of_server
 from objstore.ring.model import Ring
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.concurrency.timed_calls import call_on_drives, call_with_timeout
@@ -78,11 +80,13 @@ def gather(
     daemons: Iterable[Mapping[str, Any]],
     *,
     deadline_s: float = DEADLINE_S,
+    is_local: bool = False,
 ) -> ClusterSnapshot:
     """Returns a snapshot of the cluster. Blocks for the longer of `deadline_s` and PROBE_S at most.
 
     processes: The rows of the supervisor's response.
     daemons: The entries of daemons.recon, with their "daemon" and "node".
+    is_local: The servers and the state of other machines are left out.
 
     A drive or file that cannot be read is reported in the snapshot instead of raising an error.
     """
@@ -99,10 +103,10 @@ def gather(
     rings = load_rings(servers)
     inspections = _inspections(directory, servers, rings, DRIVE_SHARE * deadline_s)
     with ThreadPoolExecutor(1) as pool:
-        probes = pool.submit(_wrong_servers, process_facts, servers, rings)
+        probes = pool.submit(_wrong_servers, process_facts, servers, rings, is_local)
         found = call_with_timeout(inspections, deadline_s)
     wrong = probes.result()
-    elsewhere = _remote_nodes(directory, set(inspections))
+    elsewhere = OtherNodes() if is_local else _remote_nodes(directory, set(inspections))
     disks = tuple(disk for each in found.values() for disk in each.disks)
     # The replicas of an unresponsive node are not counted as lost, because the machine may only be busy.
     unresponsive = [node for node in inspections if node not in found]
@@ -163,7 +167,7 @@ def _inspections(
 
 
 def _wrong_servers(
-    processes: Iterable[ProcessSnapshot], servers: Sequence[ServerFile], rings: Rings
+    processes: Iterable[ProcessSnapshot], servers: Sequence[ServerFile], rings: Rings, is_local: bool
 ) -> dict[Address, str]:
     """Returns a message for each address in the rings that another server has taken. Running local servers are not
     probed."""
@@ -171,6 +175,8 @@ def _wrong_servers(
     devices = [device for by_name in rings.values() for ring in by_name.values() for device in ring.devices if device]
     addresses = {(device.ip, device.port) for device in devices}
     addresses -= {server.address for server in servers if (server.role, server.node) in ready}
+    if is_local:
+        addresses &= {server.address for server in servers}
     if not addresses:
         return {}
     # Imported here, because it loads the agents' TLS channel, which a healthy single machine does not need.
@@ -271,9 +277,8 @@ def _weights(files: Sequence[ServerFile], rings: Rings) -> dict[str, float]:
     for server in files:
         for name, ring in rings[server.swift_dir].items():
             if name.partition("-")[0] == server.role.partition("-")[0]:
-                for device in ring.devices:
-                    if device is not None and (device.ip, device.port) == server.address:
-                        found[device.device] = max(device.weight, found.get(device.device, 0.0))
+                for device in devices_of_server(ring, server.address):
+                    found[device.device] = max(device.weight, found.get(device.device, 0.0))
     return found
 
 
@@ -307,14 +312,14 @@ def available_replica_counts(
 
 def load_rings(servers: Iterable[ServerFile]) -> Rings:
     """Loads the readable rings of each swift_dir. The comparison of digests reports the unreadable ones."""
-    found: dict[Path, dict[str, Ring]] = {}
-    for swift_dir in sorted({server.swift_dir for server in servers}):
-        found[swift_dir] = {}
-        for path in sorted(swift_dir.glob("*.ring.gz")):
-            try:
-                found[swift_dir][path.name.removesuffix(".ring.gz")] = load(path)
-            except RingFileError:
-                continue
+    return {swift_dir: load_rings_in(swift_dir) for swift_dir in sorted({server.swift_dir for server in servers})}
+
+
+def load_rings_in(swift_dir: Path) -> dict[str, Ring]:
+    found = {}
+    for path in sorted(swift_dir.glob("*.ring.gz")):
+        with suppress(RingFileError):
+            found[path.name.removesuffix(".ring.gz")] = load_shared(path)
     return found
 
 

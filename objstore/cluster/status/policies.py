@@ -15,6 +15,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.rules import ClusterHealth, HealthProblem, StaleReplicas
 from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.policies.guarantees import failures_text, scheme_text
+from objstore.cluster.rebalance.power_growth import power_advice
 from objstore.cluster.state.ring_manifest import InvalidManifest, read_manifest
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
@@ -28,7 +29,8 @@ from objstore.consistency.fault_tolerance import (
 )
 from objstore.core.policy import Policies, Policy
 from objstore.daemon.reconstruction_report import FragmentHealth, ReconstructionReport
-from objstore.ring.formats.ring_file import RingFileError, load
+from objstore.ring.formats.ring_file import RingFileError, load_shared
+from objstore.ring.local import devices_of_server
 from objstore.ring.lookup import primary_ids
 from objstore.ring.model import Ring
 from objstore.runtime.disk.fs import Fs
@@ -73,9 +75,10 @@ def policy_status(
     if policies is not None and lost is not None:
         try:
             names = [*_DATABASES, *(policy.ring_name for policy in policies)]
-            rings = {name: load(directory.etc / f"{name}.ring.gz") for name in names}
+            rings = {name: load_shared(directory.etc / f"{name}.ring.gz") for name in names}
             rows = policy_rows(policies, rings, lost, strong_rings(directory), report, stale)
             advice = [] if _is_growing(directory) else replica_advice(policies, rings, str(directory.root))
+            advice += power_advice(rings, str(directory.root))
         except RingFileError:
             pass  # The comparison of the rings reports it.
     return {
@@ -195,8 +198,9 @@ def unavailable_ids(ring: Ring, lost: Collection[tuple[Address, str]]) -> set[in
     """Returns the IDs of a ring's drives that are in `lost`, which has the form of ClusterSnapshot.lost."""
     return {
         device.id
-        for device in ring.devices
-        if device is not None and any(((device.ip, device.port), name) in lost for name in ("", device.device))
+        for address in {address for address, _ in lost}
+        for device in devices_of_server(ring, address)
+        if (address, "") in lost or (address, device.device) in lost
     }
 
 

@@ -28,7 +28,7 @@ from objstore.cluster.health.rules import (
     sharding_problem,
 )
 from objstore.cluster.local.servers import recon_directories
-from objstore.cluster.status.collect import gather
+from objstore.cluster.status.collect import gather, load_rings_in
 from objstore.cluster.status.consistency import consistency
 from objstore.cluster.status.engines import engine_rows
 from objstore.cluster.status.policies import configured_policies, fragment_problems, hides_stale_replicas, policy_status
@@ -138,13 +138,14 @@ def affects_node_state(process: ProcessSnapshot) -> bool:
     return process.node != "-" and (process.role, process.state) != ("daemons", "starting")
 
 
-def cluster_status(directory: ClusterDirectory, supervisor: control.Message) -> Status:
+def cluster_status(directory: ClusterDirectory, supervisor: control.Message, *, is_local: bool = False) -> Status:
     """Collects the status. Blocks for collect.DEADLINE_S, and somewhat longer in a multi-node cluster.
 
-    It raises nothing. Anything that cannot be determined is reported as a health problem.
+    It raises nothing. Anything that cannot be determined is reported as a health problem. `is_local` leaves out
+    the other machines.
     """
     daemons = daemon_rows(directory)
-    facts = gather(directory, supervisor["processes"], daemons)
+    facts = gather(directory, supervisor["processes"], daemons, is_local=is_local)
     now_s = time.time()
     events = _latest_reports(directory, partial(event_backlogs, now_s=now_s), lambda queue: queue.target)
     lags = _latest_reports(
@@ -195,6 +196,8 @@ def _latest_reports(
 def status_json(directory: ClusterDirectory, supervisor: control.Message) -> dict[str, Any]:
     """Returns Status.to_json() with the fields `engines`, `policies`, `reconstruction` and `consistency`, for which
     other nodes are queried."""
+    # Rings are shared while they are in use, so the three parts of the report load them once.
+    _rings = load_rings_in(directory.etc)
     status = cluster_status(directory, supervisor)
     engines = engine_rows(directory, supervisor)
     facts = status.facts
