@@ -68,7 +68,7 @@ def test_a_bucket_keeps_every_feature_through_splits_and_merges(tmp_path):
     def has_exact_counts():
         headers = cluster.request("HEAD", "/photos")[1]
         return int(headers["x-container-object-count"]) == len(
-            json.loads(cluster.request("GET", "/photos?format=json")[2])
+            json.loads(cluster.request("GET", "/photos", query="?format=json")[2])
         )
 
     with running_minio(program, tmp_path, REMOTE, "localhost") as address, Webhook() as hook, cluster:
@@ -97,5 +97,6 @@ def test_a_bucket_keeps_every_feature_through_splits_and_merges(tmp_path):
         wait(lambda: boto3("read_copy", remote) == "True", "MinIO has the deletions")
         wait(has_exact_counts, "the root has the counts of its shards")
         boto3("check")
-        assert ".shards_" not in command("usage", "--json")
+        code, usage, _ = cluster.objstore("usage", cluster.directory.root, "--json")
+        assert code == 0 and "photos" in usage and ".shards_" not in usage
         cluster.assert_no_traceback()

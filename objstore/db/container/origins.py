@@ -48,7 +48,7 @@ def inherit(source: sqlite3.Connection, destination: sqlite3.Connection) -> None
     source's own origins are passed on while a reader may need them.
     """
     replica_id, kept = _readers(source)
-    # An origin ends at each reader's cursor, which therefore stays exact when take_over() closes the gaps.
+    # An origin ends at each reader's cursor, which therefore stays exact when a merge closes the gaps.
     last = max(max_row(source, "object"), 0)
     edges = sorted({0, last, *(min(each, last) for each in _positions(replica_id, kept))})
     passed, unread = reclaimable_through(source), "SELECT 1 FROM object WHERE ROWID > ? AND ROWID <= ?"
@@ -62,7 +62,7 @@ def inherit(source: sqlite3.Connection, destination: sqlite3.Connection) -> None
         destination.execute("UPDATE container_info SET metadata = ?", (meta.text_of(merged),))
 
 
-def take_over(
+def merge_copied_rows(
     connection: sqlite3.Connection, origins: Sequence[RowOrigin], absorb: Callable[[int, int], object]
 ) -> int:
     """Merges the copied rows of another file into this one, and returns the ROWID there at which they end, or -1.

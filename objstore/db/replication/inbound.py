@@ -22,7 +22,7 @@ from objstore.db.connection import connect, identity_of, retry_while_busy
 from objstore.db.container import broker as container
 from objstore.db.container import shards
 from objstore.db.container.moved import move_in
-from objstore.db.container.origins import read_origins, take_over
+from objstore.db.container.origins import merge_copied_rows, read_origins
 from objstore.db.database import Database, MissingStat
 from objstore.db.location import ACCOUNTS, CONTAINERS
 from objstore.db.merge import ContainerRow, ObjectRow
@@ -204,7 +204,7 @@ def install_merged(database: Database, arrived: str, now: str) -> bool:
             known = _known_rows(connection, other, location.datadir)
             copied = retry_while_busy(partial(read_origins, other), time.sleep)
             if known < 0 and not {each.id for each in copied} <= {each.id for each in read_origins(connection)}:
-                known = take_over(connection, copied, absorb)  # This shard has another source too.
+                known = merge_copied_rows(connection, copied, absorb)  # This shard has another source too.
             return absorb(known)
 
         with closing(retry_while_busy(lambda: connect(current), time.sleep)) as other:
