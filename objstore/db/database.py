@@ -264,7 +264,10 @@ class Database:
 
     def flush(self, timeout_s: float = LOCK_TIMEOUT_S) -> None:
         """Merges the pending rows."""
-        if self.read_in_thread(pending.size, self.location.pending_path):
+        location = self.location
+        is_pending = self.read_in_thread(pending.size, location.pending_path)
+        # The pending file may have moved with its database.
+        if is_pending or (self._follows and self.exists and self.location is not location):
             self.write(lambda connection: None, timeout_s=timeout_s)
 
     def create(self, initialize: Callable[[sqlite3.Connection], None]) -> bool:

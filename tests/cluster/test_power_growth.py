@@ -7,7 +7,6 @@ import pytest
 
 from objstore.core.part_power import partition_at
 from objstore.ring.formats.ring_file import load
-from objstore.runtime.disk.drive_layout import read_layout
 from tests.cluster.test_configuration import done, s3
 from tests.cluster.test_replica_growth import GROWTH_S, Load
 from tests.s3.signing import Signer
@@ -97,14 +96,14 @@ def test_a_new_coordinator_finishes_the_growth_and_the_old_one_recovers_from_its
 
         first.start()
         until(lambda: states(first) == {STATES[-1]}, "the old coordinator has the new rings", GROWTH_S, 1)
-        (drive,) = (path.parent for path in first.drive.rglob("layout"))
-        until(lambda: read_layout(drive, "containers") == STATES[-1], "its drive has caught up", GROWTH_S, 1)
+        (drive,) = (path.parent for path in first.drive.rglob("votes"))
+        until(lambda: not misplaced_databases(drive), "its drive has caught up", GROWTH_S, 1)
         wait_until_settled(peers, GROWTH_S)
         first.stop()
         shutil.rmtree(first.directory.root)
         first.directory.root.mkdir()
         first.start()
-        assert states(first) == {STATES[-1]} and not misplaced_databases(drive)
+        assert states(first) == {STATES[-1]}
         wait_until_settled(peers, GROWTH_S)
         third.crash()
         check_all(client, first)

@@ -7,6 +7,7 @@ database: if the drive has two copies, the replicator merges the misplaced one i
 
 from __future__ import annotations
 
+import math
 import os
 from collections.abc import Iterator
 
@@ -44,6 +45,8 @@ def relocate(database: Database, power: int, now_s: float) -> Database | None:
     def move() -> None:
         # The updater skips files that are older than its last pass, which may not have seen this database.
         os.utime(source.current() or source.new_path)
+        # A snapshot or a vacuum that is running fails, and would no longer find its files to remove them.
+        remove_old_copies(fs, source, math.inf)
         fs.make_directories(os.path.dirname(target.directory))
         fs.rename_durable(source.directory, target.directory)  # This fails if the target has gained any file.
         target.note_change()

@@ -122,6 +122,17 @@ def test_the_leftovers_of_a_creation_do_not_block_the_move(containers):
     assert containers.replicate(0)["relocated"] == 1 and new.files()
 
 
+def test_a_flush_finds_the_pending_rows_and_no_temporary_file_moves_along(containers):
+    broker = containers.make(0)
+    old = broker.database.location
+    broker.add_many(rows("a"))
+    Path(old.directory, "snapshot.tmp").touch()
+    new = relocate(Database(containers.databases, old), PART_POWER + 1, NOW.seconds).location
+    assert os.path.getsize(new.pending_path) and not list(Path(new.directory).glob("*.tmp"))
+    broker.database.flush()
+    assert not os.path.getsize(new.pending_path)
+
+
 def test_the_link_of_a_synced_container_moves_with_it(containers):
     broker = containers.make_all()[0]
     old = broker.database.location
