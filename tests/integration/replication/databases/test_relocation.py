@@ -19,6 +19,7 @@ from objstore.runtime import green
 from objstore.runtime.disk.drive_layout import read_layout
 from tests.support.database_replicas import ACCOUNT, Replicas, at, rows, run_pass
 from tests.support.databases import NOW
+from tests.support.sharder import ShardWorld
 from tests.support.storage_nodes import PART_POWER, StorageNodes
 
 
@@ -79,6 +80,26 @@ def test_proxies_with_either_ring_see_one_container_while_only_some_drives_have_
             assert [row["name"] for row in json.loads(there.get(path).body)] == names
         assert run_pass(containers.replicator(node))["relocated"] == 1
     assert len(list(nodes.directory.glob("node*/*/containers/*/*/*"))) == 3
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("steps", range(5))
+def test_a_split_continues_when_its_databases_move_after_any_step(nodes, containers, steps):
+    earlier = nodes.proxy()
+    path, names = earlier.new_container(), ["a", "g", "p"]
+    root = path.removeprefix("/v1/")
+    assert {earlier.put(f"{path}/{name}").status for name in names} == {201}
+    with contextlib.closing(ShardWorld(nodes, proxies=[earlier])) as world:
+        world.begin(root, ["f", "m"])
+        for _ in range(steps):
+            world.step(root)
+        advance(containers, 2)
+        assert all(run_pass(containers.replicator(node))["relocated"] for node in range(3))
+        assert earlier.put(f"{path}/z").status == 201
+        world.finish(root)
+        assert len(world.map(root).listed) == 3
+    for proxy in earlier, nodes.proxy():
+        assert [row["name"] for row in json.loads(proxy.get(path).body)] == [*names, "z"]
 
 
 def test_no_write_or_read_fails_or_is_lost_while_the_database_moves(containers):
