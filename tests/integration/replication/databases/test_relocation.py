@@ -19,6 +19,7 @@ from objstore.runtime import green
 from objstore.runtime.disk.drive_layout import read_layout
 from tests.support.database_replicas import ACCOUNT, Replicas, at, rows, run_pass
 from tests.support.databases import NOW
+from tests.support.sharder import ShardWorld
 from tests.support.storage_nodes import PART_POWER, StorageNodes
 
 
@@ -81,6 +82,26 @@ def test_proxies_with_either_ring_see_one_container_while_only_some_drives_have_
     assert len(list(nodes.directory.glob("node*/*/containers/*/*/*"))) == 3
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("steps", range(5))
+def test_a_split_continues_when_its_databases_move_after_any_step(nodes, containers, steps):
+    earlier = nodes.proxy()
+    path, names = earlier.new_container(), ["a", "g", "p"]
+    root = path.removeprefix("/v1/")
+    assert {earlier.put(f"{path}/{name}").status for name in names} == {201}
+    with contextlib.closing(ShardWorld(nodes, proxies=[earlier])) as world:
+        world.begin(root, ["f", "m"])
+        for _ in range(steps):
+            world.step(root)
+        advance(containers, 2)
+        assert all(run_pass(containers.replicator(node))["relocated"] for node in range(3))
+        assert earlier.put(f"{path}/z").status == 201
+        world.finish(root)
+        assert len(world.map(root).listed) == 3
+    for proxy in earlier, nodes.proxy():
+        assert [row["name"] for row in json.loads(proxy.get(path).body)] == [*names, "z"]
+
+
 def test_no_write_or_read_fails_or_is_lost_while_the_database_moves(containers):
     location = containers.make(0).database.location
 
@@ -120,6 +141,17 @@ def test_the_leftovers_of_a_creation_do_not_block_the_move(containers):
         os.utime(Path(new.directory, name), (0, 0))
     advance(containers, 2)
     assert containers.replicate(0)["relocated"] == 1 and new.files()
+
+
+def test_a_flush_finds_the_pending_rows_and_no_temporary_file_moves_along(containers):
+    broker = containers.make(0)
+    old = broker.database.location
+    broker.add_many(rows("a"))
+    Path(old.directory, "snapshot.tmp").touch()
+    new = relocate(Database(containers.databases, old), PART_POWER + 1, NOW.seconds).location
+    assert os.path.getsize(new.pending_path) and not list(Path(new.directory).glob("*.tmp"))
+    broker.database.flush()
+    assert not os.path.getsize(new.pending_path)
 
 
 def test_the_link_of_a_synced_container_moves_with_it(containers):
