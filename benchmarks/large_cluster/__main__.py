@@ -20,7 +20,6 @@ import math
 import resource
 import sys
 import tempfile
-import time
 from pathlib import Path
 
 from benchmarks.large_cluster import control_plane, data_plane
@@ -49,8 +48,11 @@ def measure(nodes: int, parts: list[str]) -> Figures:
         LargeCluster(Path(root), nodes, power, builder) as cluster,
     ):
         for name in parts:
+            known = set(figures)
             PARTS[name](cluster, figures)
-            print(f"{nodes} nodes: {name} done after {time.process_time():.0f} s of CPU", file=sys.stderr)
+            # A long run shows each part's figures at once, so that an interruption does not lose them.
+            new = {key: round(value, 1) for key, value in figures.items() if key not in known or name == parts[0]}
+            print(f"{nodes} nodes, {name}: {new}", file=sys.stderr)
     return figures
 
 
