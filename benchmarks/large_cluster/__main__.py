@@ -8,7 +8,7 @@ replicator, one process listens at every node's loopback address with real serve
 
 The figures are CPU times and counts, which depend little on the machine's load. Bytes are those of the bodies. CPU
 times leave out the TLS connections to simulated agents, and the cluster's handshake between servers. Status and the
-overview have deadlines, so on a busy machine they reach fewer nodes.
+overview have deadlines, so on a busy machine they show fewer nodes and drives.
 """
 
 from __future__ import annotations
