@@ -152,6 +152,7 @@ def test_a_misplaced_row_in_a_shard_is_reconciled_under_the_name_of_the_root(nod
 
 
 @BY_BOTH
+@pytest.mark.long
 def test_the_shards_of_a_container_are_synced_while_the_root_says_so(nodes, split):
     with closing(SyncWorld(nodes)) as world:
         fill(world.here, "ab", world.near)
@@ -168,6 +169,7 @@ def test_the_shards_of_a_container_are_synced_while_the_root_says_so(nodes, spli
 
 
 @BY_BOTH
+@pytest.mark.long
 def test_the_reaper_empties_and_deletes_a_sharded_container(nodes, split):
     with closing(test_reap.World(nodes)) as world:
         path = f"/v1/{test_reap.ACCOUNT}/c"
