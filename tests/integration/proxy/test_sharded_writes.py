@@ -171,6 +171,18 @@ def test_a_container_is_deleted_and_recreated_at_once_at_any_step_of_a_split(sit
     assert site.proxy.get(f"{PATH}/b").body == b"xy"
 
 
+@pytest.mark.long
+def test_a_delete_with_its_own_timestamp_goes_by_the_shards_too(site):
+    def delete():
+        return site.proxy.delete(PATH, {"x-timestamp": site.proxy.app._services.clock.now().internal}).status
+
+    site.world.split(ROOT, ["f"])
+    site.delete("a", "z")
+    assert delete() == 409
+    site.delete("m")
+    assert (delete(), site.proxy.head(PATH).status) == (204, 404)
+
+
 def test_an_object_survives_a_deletion_that_has_missed_it(site, monkeypatch):
     """The proxy stalls after its check, so that the container is reopened, and fails right after its DELETE."""
     site.world.split(ROOT, ["f"])
