@@ -401,7 +401,8 @@ class ContainerBroker:
                     before,
                     meta.cleared_for_deletion(meta.parse(before.metadata), timestamp, meta.KEPT_AT_DELETE),
                 )
-            return DeleteResult(read_info(connection), existed, is_empty=True)
+            after = read_info(connection)
+            return DeleteResult(after._replace(object_count=0, bytes_used=0) if is_checked else after, existed, True)
 
         return self.database.write(change)
 
