@@ -17,6 +17,8 @@ from objstore.db.file_copy import has_room_for_copy, snapshot
 from objstore.db.live_copy import is_large
 from objstore.runtime.disk.fs import Fs
 
+_FREE_SHARE = 0.5
+
 
 def vacuum(database: Database) -> bool:
     """Shrinks a large database of which more than half is free, and returns whether it has done so.
@@ -50,7 +52,7 @@ def vacuum(database: Database) -> bool:
 
 
 def _is_mostly_free(connection: sqlite3.Connection) -> bool:
-    return 2 * _pragma(connection, "freelist_count") > _pragma(connection, "page_count")
+    return _pragma(connection, "freelist_count") > _FREE_SHARE * _pragma(connection, "page_count")
 
 
 def _version(watcher: sqlite3.Connection, path: str) -> object:

@@ -14,6 +14,8 @@ from objstore.wire.shard_range import ShardRange
 
 TOMBSTONES_MAX = 1_000_000
 """The most tombstones that a merge copies."""
+_MERGED_SHARE = 0.5
+"""Neighbours merge if they have less than this share of shard_size."""
 CHANGES_MAX = 4
 """The most changes of one root at a time. Each write in the range of a change stores its row twice."""
 SOURCES_MAX = 16
@@ -48,7 +50,7 @@ def is_due(sources: Sequence[ShardRange], shard_size: int, tombstones: Mapping[s
     if len(sources) == 1:
         return name_count > shard_size
     is_cheap = len(sources) <= SOURCES_MAX and sum(tombstones.get(each.name, 0) for each in sources) <= TOMBSTONES_MAX
-    return is_cheap and 2 * name_count < shard_size
+    return is_cheap and name_count < _MERGED_SHARE * shard_size
 
 
 def pieces_max(shard_map: ShardMap) -> int:
