@@ -30,6 +30,7 @@ from objstore.db.live_copy import is_large
 from objstore.dbserver.server import DatabaseServer
 from objstore.http.status import HTTPStatus
 from objstore.peers.database_replication import CallSucceeded, DatabaseLocation
+from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
 from objstore.peers.shards import LONG_TIMEOUT_S, ShardingFailed, ShardPeers
 from objstore.replication.databases.file_transfer import DatabaseFileSender
@@ -171,7 +172,8 @@ class ShardCopier:
                 response = self.files.send(database, file, file_id, place, is_merge=True)
                 if isinstance(response, CallSucceeded):
                     return True
-            _log.warning("shard=%r peer=%s problem=%r: rows not delivered", shard.name, place, response)
+            problem = response.reason if isinstance(response, NodeFailure) else "the peer has no such database"
+            _log.warning("shard=%r peer=%s problem=%r: rows not delivered", shard.name, place, problem)
             return False
 
         places = {place.node: place for place in members if is_sent(place)}

@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import hashlib
 import hmac
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from objstore.http.wsgi.environ import WSGIApp
-from objstore.proxy.register import SealedRegisters
+from objstore.proxy.register import RegisterUnavailable, SealedRegisters
 from objstore.proxy.services import Services
 
 
@@ -22,17 +24,29 @@ class ShardMapRegisters:
         self._registers = SealedRegisters(proxy, [key], f"{prefix}sharding", "maps", "SHARD")
 
     def read(self, root: str) -> tuple[bytes, str]:
-        stored = self._registers.read(_name(root))
+        with _explained():
+            stored = self._registers.read(_name(root))
         assert stored is not None
         return stored
 
     def replace(self, root: str, data: bytes, etag: str) -> str | None:
-        if not etag:
-            self._registers.create_container()
-        return self._registers.replace(_name(root), data, etag)
+        with _explained():
+            if not etag:
+                self._registers.create_container()
+            return self._registers.replace(_name(root), data, etag)
 
     def remove(self, root: str, etag: str) -> bool:
-        return self._registers.remove(_name(root), etag)
+        with _explained():
+            return self._registers.remove(_name(root), etag)
+
+
+@contextmanager
+def _explained() -> Iterator[None]:
+    """Names the register in an error, which the log and `objstore status` show as the reason for a delay."""
+    try:
+        yield
+    except RegisterUnavailable as error:
+        raise RegisterUnavailable(f"the object that stores its map of shards is unavailable: {error}") from None
 
 
 def _name(root: str) -> str:

@@ -138,6 +138,14 @@ def test_an_old_server_prevents_sharding_and_status_says_so(bucket, nodes):
     assert not sharding_reports(bucket.world.reports[bucket.primaries()[0]], 0)
 
 
+def test_status_says_that_the_map_is_unavailable(bucket, nodes):
+    bucket.put(numbered(11))
+    nodes.refuses = lambda kind, node, environ: kind == "object"
+    assert bucket.world.run()["failures"] == 1
+    (report,) = sharding_reports(bucket.world.reports[bucket.primaries()[0]], 0)
+    assert report.problem == "the object that stores its map of shards is unavailable: status 503"
+
+
 @pytest.mark.long
 def test_a_full_map_is_reported_and_its_shards_grow(bucket, monkeypatch):
     monkeypatch.setattr(planning, "RANGES_MAX", 3)
