@@ -210,8 +210,9 @@ def _as_json(found: DatabaseFileInfo, drops_prefixes: bool) -> dict[str, object]
 
 def _lines(found: DatabaseFileInfo, arguments: argparse.Namespace) -> list[str]:
     snapshot, stat = found.snapshot, found.snapshot.stat
-    lines = [f"Path: /{'/'.join(snapshot.names)}"]
-    lines += [f"  {title}: {name}" for title, name in zip(("Account", "Container"), snapshot.names, strict=False)]
+    names = [_text(name) for name in snapshot.names]
+    lines = [f"Path: /{'/'.join(names)}"]
+    lines += [f"  {title}: {name}" for title, name in zip(("Account", "Container"), names, strict=False)]
     lines.append(f"  Deleted: {found.is_deleted}")
     if found.placed is not None:
         lines.append(f"  {snapshot.kind.title()} Hash: {found.placed.hash_hex}")
@@ -261,6 +262,12 @@ def _shard_lines(found: DatabaseFileInfo, is_verbose: bool) -> Iterator[str]:
     yield from (f"Shard Generation: {_time(row['timestamp'])}" for row in stored if row["name"] == MARKER)
     if not ranges:
         return
+    own = "/".join(found.snapshot.names)
+    if active := [row for row in found.live_ranges if row["state"] == ShardState.ACTIVE and row["name"] != own]:
+        object_count, bytes_used = (
+            sum(int(str(row[name])) for row in active) for name in ("object_count", "bytes_used")
+        )
+        yield f"Active Shards: {len(active)}, with {object_count} objects and {bytes_used} bytes"
     yield f"Shard Ranges ({len(ranges)}):"
     for row in ranges if is_verbose else ranges[:SHARDS_SHOWN]:
         yield f"  {_text(row['name'])}{'  deleted' if row['deleted'] else ''}"

@@ -140,6 +140,7 @@ def test_shard_ranges(tmp_path):
     path = broker.database.location.current()
     output = run("container", path)[1]
     assert "Shard Ranges (6):" in output and "… and 1 more" in output and "active (40)" in output
+    assert "Active Shards: 6, with 21 objects and 21 bytes" in output
     assert ".shards_a/c-7  deleted" in run("container", path, "-v")[1]
     assert len(of("container", path)["shard_ranges"]) == 7
 
@@ -176,3 +177,8 @@ def test_a_swift_dir_that_was_named_must_be_usable(container, tmp_path, swift_di
     (swift_dir / "container.ring.gz").write_bytes(b"cut")
     code, _, error = run("container", container, "-d", swift_dir)
     assert (code, "container.ring.gz" in error) == (78, True)
+
+
+def test_the_name_of_a_hidden_container_is_printed_as_text(tmp_path):
+    output = run("container", make_container(tmp_path, "\0versions\0c").database.location.current())[1]
+    assert "Path: /AUTH_v/?versions?c\n" in output and "\0" not in output
