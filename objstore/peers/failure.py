@@ -30,6 +30,11 @@ class NodeFailure:
         """Whether the server is up but the drive is missing or full."""
         return self.status == HTTPStatus.INSUFFICIENT_STORAGE
 
+    @property
+    def is_postponed(self) -> bool:
+        """Whether the server is up but cannot answer yet, for example because it has another partition power."""
+        return self.status == HTTPStatus.SERVICE_UNAVAILABLE
+
     @classmethod
     def of_status(cls, node: ReplicaLocation, status: int, what: str) -> NodeFailure:
         return cls(f"{name_of(node)}: {what} returned status {status}", status)

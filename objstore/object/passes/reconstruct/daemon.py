@@ -47,7 +47,7 @@ from objstore.object.passes.reconstruct.jobs import (
 )
 from objstore.object.passes.reconstruct.partition import MemberPartition, Urgency, tolerance_among
 from objstore.object.passes.reconstruct.prepared import PreparedVersions
-from objstore.object.passes.reconstruct.report import PROGRESS, STATS, PartitionHealth, PassFindings
+from objstore.object.passes.reconstruct.report import POSTPONED, PROGRESS, STATS, PartitionHealth, PassFindings
 from objstore.object.passes.reconstruct.transfers import FragmentTransfers
 from objstore.object.passes.replicate.handoff import Handoff
 from objstore.object.passes.replicate.transfer import TransferResult
@@ -232,13 +232,14 @@ class ObjectReconstructor:
         found = self._unchanged.check(job, self.transfers.hash_calls, self.transfers.absences)
         for failure in found.failures:
             self._fail(counts, job, failure.reason)
+            counts[POSTPONED] += failure.is_postponed
         scheme = self.transfers.schemes[job.policy_index]
         for partition in job.partitions if found.silent else ():
             if partition < ring.partition_count:
                 left = tolerance_among(
                     scheme, (each for each in ring.members(partition) if each.id not in found.silent)
                 )
-                self._findings.note(job.policy_index, job.device, partition, PartitionHealth(left))
+                self._note_health(counts, job, partition, PartitionHealth(left))
         self._first_stage.extend(_summary_jobs(job.device, job.policy_index, sorted(found.changed)))
         counts["unchanged"] += len(job.partitions) - len(found.changed)
 
@@ -255,6 +256,7 @@ class ObjectReconstructor:
         silent = {number: each for number, each in responses.items() if isinstance(each, NodeFailure)}
         for failure in silent.values():
             self._fail(counts, job, failure.reason)
+            counts[POSTPONED] += failure.is_postponed
         equal: list[_EqualPartition] = []
         for partition in partitions:
             number, own = partition.number, local_summaries.get(partition.number)
@@ -285,7 +287,7 @@ class ObjectReconstructor:
             return
         partition.counts["hashmatch"] += 1
         health = PartitionHealth(tolerance_among(partition.scheme, equal.responding))
-        self._findings.note(job.policy_index, job.device, partition.number, health)
+        self._note_health(partition.counts, job, partition.number, health)
         if found is not None and not found.prepared and len(equal.responding) == len(partition.members):
             self._remember(partition, equal.own_token, equal.tokens)
 
@@ -297,7 +299,7 @@ class ObjectReconstructor:
         before = self._token(partition)
         found = partition.assess(job.overlooked)
         partition.counts["surveyed"] += 1
-        self._findings.note(job.policy_index, job.device, job.partition, found.health)
+        self._note_health(partition.counts, job, job.partition, found.health)
         for urgency, count in found.needs.items():
             share = 0 if urgency.is_takeover else count
             self._findings.total += share
@@ -337,7 +339,7 @@ class ObjectReconstructor:
 
         advance(0)
         found = partition.repair(job.urgency, lambda: advance(partition.counts[REBUILT] + partition.counts[COPIED]))
-        self._findings.note(job.policy_index, job.device, job.partition, found.health)
+        self._note_health(partition.counts, job, job.partition, found.health)
         advance(max(counted, job.share - found.needs[job.urgency]))  # Other nodes may have done some of it.
 
     def _revert(self, job: FragmentHandoffJob, ring: Ring, counts: Counter[str]) -> None:
@@ -375,6 +377,16 @@ class ObjectReconstructor:
         _log.warning("job=%s: %s", job.key, reason)
 
     # Reporting
+
+    def _note_health(
+        self,
+        counts: Counter[str],
+        job: ObjectTokenCheckJob | SummaryJob | FragmentSurveyJob | FragmentRepairJob,
+        partition: int,
+        health: PartitionHealth,
+    ) -> None:
+        if not counts[POSTPONED]:
+            self._findings.note(job.policy_index, job.device, partition, health)
 
     def _report_progress(self) -> None:
         """Writes the progress and the current tolerance every few seconds, because a pass may take hours."""

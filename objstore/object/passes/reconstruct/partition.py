@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from objstore.core.policy import ErasureScheme
 from objstore.daemon.pass_ import FAILURES
-from objstore.object.passes.reconstruct.report import PartitionHealth
+from objstore.object.passes.reconstruct.report import POSTPONED, PartitionHealth
 from objstore.object.passes.reconstruct.transfers import CONFIRMING, FragmentTransfers
 from objstore.object.passes.replicate.handoff import LOCK_TIMEOUT_S
 from objstore.replication.fragments.local import LocalFragments
@@ -116,6 +116,7 @@ class MemberPartition:
             visit(states)
         for failure in survey.failures.values():
             self._fail(failure.reason)
+            self.counts[POSTPONED] += failure.is_postponed
         found.tokens = self._tokens(survey)
         return found
 

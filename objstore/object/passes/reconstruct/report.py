@@ -18,6 +18,8 @@ from dataclasses import dataclass, field
 from objstore.core.policy import ErasureScheme
 
 STATS, PROGRESS = "reconstruction_stats", "reconstruction_progress"
+POSTPONED = "postponed"
+"""Counts the requests that a member could not answer yet. Its fragments are then unknown, and not missing."""
 
 
 @dataclass(slots=True)
