@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from objstore.core.part_power import PowerState
 from objstore.core.policy import Policy, policy_directory
 from objstore.ring.formats.ring_file import RingFileError
 from objstore.ring.model import Device, ReplicaLocation, Ring
@@ -74,13 +75,14 @@ class ObjectRings:
         self._files: Mapping[int, ReloadingRing] = {
             policy.index: policy_ring(self.swift_dir, policy) for policy in self.policies
         }
+        self._states: dict[int, PowerState] = {}
         self.reload()
 
     def reload(self) -> Mapping[int, Ring]:
         """Returns the current rings by policy index. A pass must begin with this, or it would miss a new drive."""
         for policy in self.policies:
             if (ring := self._newest(policy.index)) is not None:
-                self.seen[policy.index] = ring
+                self.seen[policy.index], self._states[policy.index] = ring, ring.power_state
         return dict(self.seen)
 
     def by_directory(self) -> dict[str, Ring]:
@@ -108,6 +110,11 @@ class ObjectRings:
         """Returns whether the partition power has changed since reload()."""
         ring = self._newest(policy_index)
         return ring is not None and ring.part_power != self.part_power(policy_index)
+
+    def has_new_state(self, policy_index: int) -> bool:
+        """Returns whether an increase of the partition power has taken any step since reload()."""
+        ring = self._newest(policy_index)
+        return ring is not None and ring.power_state != self._states.get(policy_index)
 
     def _newest(self, policy_index: int) -> Ring | None:
         file = self._files.get(policy_index)

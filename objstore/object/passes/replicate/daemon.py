@@ -277,7 +277,8 @@ class ObjectReplicator:
         if isinstance(job, UnavailableDriveJob):
             _log.warning("job=%s: not replicated: %s", job.key, job.reason)
             return {FAILURES: 1}
-        if self.rings.is_outdated(job.policy_index):
+        # Only the beginning of a pass reports a state, and the next step must not wait hours for that.
+        if self.rings.has_new_state(job.policy_index):
             return {DEFERRED: 1}
         if isinstance(job, RelinkJob):
             return job.run(self.engines[job.policy_index], self.fs, self.threads, self.clock)

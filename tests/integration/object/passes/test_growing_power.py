@@ -16,6 +16,7 @@ from objstore.core.policy import ErasureScheme
 from objstore.daemon.pass_ import EVERYTHING
 from objstore.object.passes.replicate.factory import factory
 from objstore.object.passes.replicate.settings import ObjectReplicatorSettings
+from objstore.peers import fragment_calls, object_replication
 from objstore.replication import backfill
 from objstore.ring.formats.ring_file import load
 from objstore.ring.reload import ReloadingRing
@@ -24,6 +25,7 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.drive_layout import read_layout
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
+from objstore.wire.part_power import power_headers
 from tests.support.growing import advance_ring, strays
 from tests.support.packed import lower_threshold
 from tests.support.reconstruction import CodedDrives, daemon_context
@@ -196,6 +198,26 @@ def test_jobs_of_the_old_power_remove_nothing(start, kind):
     assert all(each.run(job) == {"deferred": 1} for each, some in jobs for job in some)
     assert not growing.repair()["remove"]
     growing.assert_placed()
+
+
+def test_no_step_waits_for_the_rest_of_a_replication_pass(start):
+    growing = start("files")
+    replicator = growing.replicators[0]
+    for _ in range(3):
+        jobs = list(replicator.jobs(EVERYTHING))
+        advance_ring(growing.ring_file)
+        assert jobs and all(replicator.run(job) == {"deferred": 1} for job in jobs)
+
+
+@pytest.mark.parametrize("is_compared", [False, True], ids=["digests", "change tokens"])
+def test_members_with_another_power_do_not_count_as_lost_fragments(start, monkeypatch, is_compared):
+    growing = start("coded")
+    if is_compared:
+        eventually(lambda: growing.coded.run(0)["unchanged"], "a partition is cached as in sync")
+    for module in (fragment_calls, object_replication):
+        monkeypatch.setattr(module, "power_headers", lambda power: power_headers(power + 1))
+    assert growing.coded.run(0)["failures"]
+    assert growing.coded.report(0)["reconstruction_stats"]["policies"]["0"]["tolerance"] == 1
 
 
 def test_a_server_refuses_partitions_of_another_power(start):
