@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from objstore.consistency.sync_state import STALE_PARTITIONS
-from objstore.core.errors import DeviceUnavailable
+from objstore.core.errors import DeviceUnavailable, PowerMismatch
 from objstore.core.policy import policy_directory
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassScope
 from objstore.object.passes.local_rings import LocalServer
@@ -78,6 +78,17 @@ def groups(partitions: Sequence[int], size: int) -> Iterator[tuple[int, ...]]:
 def place(device: str, policy_index: int) -> str:
     """Returns the beginning of the keys of a drive's jobs, such as "sdb1/objects-1"."""
     return f"{device}/{policy_directory('objects', policy_index)}"
+
+
+def is_ahead(threads: DeviceThreads, engine: Engine, device: str, policy_index: int, ring: Ring | None) -> bool:
+    """Returns whether another process has already raised the drive to the power that `ring` only prepares."""
+    if ring is None or ring.power_state.name != "prepared":
+        return False
+    try:
+        found = threads.read(device, engine.placement, device, policy_index)
+    except PowerMismatch:
+        return True
+    return found is not None and found.power > ring.part_power
 
 
 def is_settled(engine: Engine, device: str, policy_index: int, ring: Ring) -> bool:

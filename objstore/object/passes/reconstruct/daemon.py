@@ -33,6 +33,7 @@ from objstore.object.passes.drive_jobs import (
     UnavailableDriveJob,
     backfill_jobs,
     groups,
+    is_ahead,
     is_settled,
     out_of_service,
     place,
@@ -195,7 +196,10 @@ class ObjectReconstructor:
         if isinstance(job, UnavailableDriveJob):
             self._fail(counts, job, job.reason)
             return counts
-        if self.rings.is_outdated(job.policy_index):
+        index, transfers = job.policy_index, self.transfers
+        if self.rings.is_outdated(index) or is_ahead(
+            transfers.threads, transfers.engines[index], job.device, index, self.rings.seen.get(index)
+        ):
             return {DEFERRED: 1}
         if isinstance(job, ObjectBackfillJob):
             return job.run(self.backfills[job.policy_index], self.transfers.threads)
@@ -385,8 +389,11 @@ class ObjectReconstructor:
         partition: int,
         health: PartitionHealth,
     ) -> None:
-        if not counts[POSTPONED]:
-            self._findings.note(job.policy_index, job.device, partition, health)
+        """Records a partition's state, unless a member may have refused a request only for its partition power."""
+        index = job.policy_index
+        is_doubling = self.rings.seen[index].next_part_power is not None or self.rings.is_outdated(index)
+        if not (is_doubling and counts[POSTPONED]):
+            self._findings.note(index, job.device, partition, health)
 
     def _report_progress(self) -> None:
         """Writes the progress and the current tolerance every few seconds, because a pass may take hours."""

@@ -19,7 +19,7 @@ from objstore.core.policy import ErasureScheme
 
 STATS, PROGRESS = "reconstruction_stats", "reconstruction_progress"
 POSTPONED = "postponed"
-"""Counts the requests that a member could not answer yet. Its fragments are then unknown, and not missing."""
+"""Counts the requests that a member could not answer yet."""
 
 
 @dataclass(slots=True)

@@ -36,6 +36,7 @@ from objstore.object.passes.drive_jobs import (
     UnavailableDriveJob,
     backfill_jobs,
     groups,
+    is_ahead,
     is_settled,
     out_of_service,
     place,
@@ -278,7 +279,10 @@ class ObjectReplicator:
             _log.warning("job=%s: not replicated: %s", job.key, job.reason)
             return {FAILURES: 1}
         # Only the beginning of a pass reports a state, and the next step must not wait hours for that.
-        if self.rings.has_new_state(job.policy_index):
+        index = job.policy_index
+        if self.rings.has_new_state(index) or is_ahead(
+            self.threads, self.engines[index], job.device, index, self.rings.seen.get(index)
+        ):
             return {DEFERRED: 1}
         if isinstance(job, RelinkJob):
             return job.run(self.engines[job.policy_index], self.fs, self.threads, self.clock)

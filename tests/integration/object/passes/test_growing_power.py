@@ -25,6 +25,7 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.drive_layout import read_layout
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
+from objstore.storage.drive_power import DrivePower
 from objstore.wire.part_power import power_headers
 from tests.support.growing import advance_ring, strays
 from tests.support.packed import lower_threshold
@@ -200,6 +201,16 @@ def test_jobs_of_the_old_power_remove_nothing(start, kind):
     growing.assert_placed()
 
 
+@pytest.mark.parametrize("kind", kinds("packed"))
+def test_a_pass_defers_its_jobs_when_the_drive_is_ahead_of_its_ring(start, kind):
+    growing = start(kind)
+    advance_ring(growing.ring_file)
+    daemon = (growing.coded.reconstructors if growing.coded else growing.replicators)[0]
+    jobs = list(daemon.jobs(EVERYTHING))
+    (growing.drive(0) / "layout/objects.files").write_bytes(DrivePower(PART_POWER, 0).raised(PART_POWER + 1).encode())
+    assert jobs and all(daemon.run(job) == {"deferred": 1} for job in jobs)
+
+
 def test_no_step_waits_for_the_rest_of_a_replication_pass(start):
     growing = start("files")
     replicator = growing.replicators[0]
@@ -212,6 +223,7 @@ def test_no_step_waits_for_the_rest_of_a_replication_pass(start):
 @pytest.mark.parametrize("is_compared", [False, True], ids=["digests", "change tokens"])
 def test_members_with_another_power_do_not_count_as_lost_fragments(start, monkeypatch, is_compared):
     growing = start("coded")
+    advance_ring(growing.ring_file)
     if is_compared:
         eventually(lambda: growing.coded.run(0)["unchanged"], "a partition is cached as in sync")
     for module in (fragment_calls, object_replication):
