@@ -36,6 +36,7 @@ from objstore.object.passes.drive_jobs import (
     UnavailableDriveJob,
     backfill_jobs,
     groups,
+    is_ahead,
     is_settled,
     out_of_service,
     place,
@@ -277,7 +278,11 @@ class ObjectReplicator:
         if isinstance(job, UnavailableDriveJob):
             _log.warning("job=%s: not replicated: %s", job.key, job.reason)
             return {FAILURES: 1}
-        if self.rings.is_outdated(job.policy_index):
+        # Only the beginning of a pass reports a state, and the next step must not wait hours for that.
+        index = job.policy_index
+        if self.rings.has_new_state(index) or is_ahead(
+            self.threads, self.engines[index], job.device, index, self.rings.seen.get(index)
+        ):
             return {DEFERRED: 1}
         if isinstance(job, RelinkJob):
             return job.run(self.engines[job.policy_index], self.fs, self.threads, self.clock)
