@@ -66,7 +66,7 @@ def hidden_usage(connection: sqlite3.Connection, database_id: str, previous: Hid
 
 
 def with_hidden_bytes(connection: sqlite3.Connection, page: Sequence[Row | str]) -> list[Row | str]:
-    """Returns a page of (name, object count, bytes, …) or subdirectories, with the bytes of parts and versions added."""
+    """Returns a page of (name, object count, bytes, …) or subdirectories, adding the bytes of parts and versions."""
     extra = {row[0]: 0 for row in page if not isinstance(row, str)}
     for prefix in (_UPLOADS, VERSIONS_PREFIX) if extra else ():
         for name, bytes_used in connection.execute(_BYTES, (prefix + min(extra), prefix + max(extra))):
