@@ -25,7 +25,8 @@ class ShardMapRegisters:
 
     def read(self, root: str) -> tuple[bytes, str]:
         with _explained():
-            stored = self._registers.read(_name(root))
+            # A write in doubt cannot be resolved while a node is down. The next compare-and-set rules it out instead.
+            stored = self._registers.read(_name(root), known_etag="")
         assert stored is not None
         return stored
 

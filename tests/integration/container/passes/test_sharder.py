@@ -8,14 +8,16 @@ import pytest
 from objstore.cluster.health.rules import sharding_problem
 from objstore.container.passes.shard import planning
 from objstore.container.passes.shard.steps import MapChanged
+from objstore.core.errors import DomainError
 from objstore.core.names import VERSIONS_PREFIX, wsgi_of
 from objstore.core.stubs import BODIES_ACCOUNT
 from objstore.daemon.sharding_reports import sharding_reports
+from objstore.storage import promises
 from objstore.wire.sharding import SHARD
 from tests.support.database_replicas import Replicas
 from tests.support.sharder import ShardWorld
 from tests.support.sharding import Sharding
-from tests.support.storage_nodes import StorageNodes, eventually
+from tests.support.storage_nodes import FILES, StorageNodes, eventually
 
 ROOT = "AUTH_a/c"
 SYSTEM = {"x-backend-allow-reserved-names": "true"}
@@ -188,6 +190,22 @@ def test_a_lost_register_is_rebuilt_from_the_root(bucket, step_count):
         assert bucket.world.step(ROOT)
     bucket.lose_register()
     assert bucket.settled_sizes() == ([5, 5, 6] if step_count else [5, 9, 2])
+
+
+def test_a_change_continues_while_a_write_of_the_map_is_in_doubt_and_a_node_is_down(tmp_path):
+    with StorageNodes(tmp_path, nodes=3, engine=FILES, error_suppression_limit="1000") as nodes:
+        with closing(Bucket(nodes)) as bucket:
+            bucket.put(numbered(4))
+            bucket.world.begin(ROOT, ["o001"])
+            nodes.refuses = lambda kind, node, environ: (kind, environ["REQUEST_METHOD"]) == ("object", "PUT")
+            with pytest.raises(DomainError):
+                bucket.world.registers.replace(ROOT, *bucket.world.registers.read(ROOT))
+            for file in nodes.directory.glob("node*/sd*/tmp/promise-*"):
+                stamp, given_s, rest = file.read_text().split(" ", 2)
+                file.write_text(f"{stamp} {float(given_s) - promises.HELD_S} {rest}")
+            nodes.refuses = lambda kind, node, environ: (kind, node) == ("object", 0)
+            bucket.world.finish(ROOT)
+            assert len(bucket.world.map(ROOT).listed) == 2
 
 
 def test_the_shards_of_a_deleted_bucket_stay_until_its_deletion_may_be_reclaimed(bucket, nodes):
