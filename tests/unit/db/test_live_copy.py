@@ -12,6 +12,7 @@ from objstore.db.connection import connect
 from objstore.db.file_copy import snapshot
 from objstore.db.maintenance import audit
 from objstore.db.maintenance.check import integrity_problem
+from objstore.db.rows import merge_object_rows
 from tests.support.damage import damage, zeroed
 from tests.support.databases import make_container, row
 
@@ -21,8 +22,9 @@ PIECE_BYTES = 16384
 @pytest.fixture
 def broker(tmp_path):
     broker = make_container(tmp_path)
-    broker.add_many([row(f"o{number:04}" * 10) for number in range(2000)])
-    broker.database.flush()
+    # So many pending rows would start a merge in the background, which could hold the lock while a test blocks.
+    rows = [row(f"o{number:04}" * 10) for number in range(2000)]
+    broker.database.write(lambda connection: merge_object_rows(connection, rows))
     return broker
 
 

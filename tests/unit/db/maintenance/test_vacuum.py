@@ -11,6 +11,7 @@ from objstore.db import live_copy
 from objstore.db.connection import connect
 from objstore.db.maintenance import vacuum
 from objstore.db.maintenance.check import integrity_problem
+from objstore.db.rows import merge_object_rows
 from tests.support.databases import make_container, row
 
 
@@ -18,8 +19,9 @@ from tests.support.databases import make_container, row
 def broker(tmp_path, monkeypatch):
     monkeypatch.setattr(live_copy, "LARGE_BYTES", 0)
     broker = make_container(tmp_path)
-    broker.add_many([row(f"o{number:04}" * 10) for number in range(2000)])
-    broker.database.flush()
+    # So many pending rows would start a merge in the background, which could hold the lock while a test blocks.
+    rows = [row(f"o{number:04}" * 10) for number in range(2000)]
+    broker.database.write(lambda connection: merge_object_rows(connection, rows))
     return broker
 
 
