@@ -3,8 +3,8 @@
     python -m benchmarks.large_bucket [--names 10000000] [--baseline 100000] [--seconds 30]
 
 The cluster has four nodes, as `objstore up` creates it, and its daemons run. The rows are written directly into the
-databases, without objects. One client writes 4 KiB objects at random names, and one lists pages of 1,000 names, each at
-a steady rate. The latency of a delayed request counts from its scheduled time.
+databases, without objects. Four clients write 4 KiB objects at random names, and four list pages of 1,000 names, at a
+steady rate. The latency of a delayed request counts from its scheduled time.
 
 Budget: p99 is at most 1.5 times that of the small bucket at rest, and 3 times during maintenance, and no request fails.
 A rebuild is at least half as fast as a copy of the files. CPU and memory at rest grow by at most a fifth.
@@ -39,8 +39,11 @@ from objstore.db.sync_points import raise_sync_points
 from tests.support.cluster import Cluster, like_a_newcomers, until
 
 _RATES = {"PUT": 40.0, "GET": 8.0}
+_CLIENTS = 4
 _TIMEOUT_S = 1800.0
 _POLL_S = 0.2
+_STARTING_S = 15.0
+"""The time in which the daemons make their first passes."""
 _SETTLING_S = 35.0
 """The time in which the daemons finish the work that writes have left."""
 _BODY = bytes(4096)
@@ -86,10 +89,10 @@ def fill(paths: Sequence[Path], count: int) -> None:
 
 
 def _send(cluster: Cluster, method: str, bucket: str, count: int, done: threading.Event) -> tuple[list[float], int]:
-    """Returns the sorted latencies and the number of failures."""
+    """Returns the latencies and the number of failures."""
     login, took, failures = cluster.login(), [], 0
     with closing(http.client.HTTPConnection(*cluster.address, timeout=120)) as connection:
-        due = time.perf_counter()
+        due = time.perf_counter() + random.uniform(0, _CLIENTS / _RATES[method])
         while not done.wait(max(0.0, due - time.perf_counter())):
             name = name_of(random.randrange(count))
             path = f"/{name}.new" if method == "PUT" else f"?format=json&limit=1000&marker={name}"
@@ -99,26 +102,30 @@ def _send(cluster: Cluster, method: str, bucket: str, count: int, done: threadin
             response.read()
             failures += response.status >= http.HTTPStatus.BAD_REQUEST
             took.append(time.perf_counter() - due)
-            due += 1 / _RATES[method]
-    return sorted(took), failures
+            due += _CLIENTS / _RATES[method]
+    return took, failures
 
 
 def _phase(cluster: Cluster, title: str, bucket: str, count: int, work: Callable[[], object], stdout: TextIO) -> int:
     """Prints the latencies during `work`, and returns the number of failed requests."""
     done, started = threading.Event(), time.perf_counter()
-    with ThreadPoolExecutor() as pool:
-        clients = {method: pool.submit(_send, cluster, method, bucket, count, done) for method in _RATES}
+    with ThreadPoolExecutor(_CLIENTS * len(_RATES)) as pool:
+        clients = {
+            method: [pool.submit(_send, cluster, method, bucket, count, done) for _ in range(_CLIENTS)]
+            for method in _RATES
+        }
         try:
             work()
         finally:
             done.set()
     print(f"{title}, {time.perf_counter() - started:.1f} s", file=stdout)
-    for method, client in clients.items():
-        took, failures = client.result()
+    for method, some in clients.items():
+        took = sorted(each for client in some for each in client.result()[0])
+        failures = sum(client.result()[1] for client in some)
         p50, p99, most = (took[min(len(took) - 1, int(len(took) * share))] * 1000 for share in (0.5, 0.99, 1))
         line = f"  {method}: {len(took)} requests, {failures} failed; p50 {p50:.0f}, p99 {p99:.0f}, max {most:.0f} ms"
         print(line, file=stdout, flush=True)
-    return sum(client.result()[1] for client in clients.values())
+    return sum(client.result()[1] for some in clients.values() for client in some)
 
 
 def _databases(drive: Path) -> dict[str, int]:
@@ -198,6 +205,7 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
         try:
             cluster.start()
             _start_with(cluster, "small", options.baseline)
+            time.sleep(_STARTING_S)
             failures = _phase(cluster, "small bucket", "small", options.baseline, pause, stdout)
             _rest(cluster, options.seconds, stdout)
             roots = _start_with(cluster, "large", options.names)
