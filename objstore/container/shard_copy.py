@@ -138,14 +138,17 @@ class ShardCopier:
         # A file that has lost its rows to retirement is never copied, because this check follows the snapshot.
         if broker.state(fresh=False).is_retired:
             return sharding.RETIRED
-        status, covered = run(device, directory.load)
+        (status, covered), is_long = run(device, directory.load), run(device, os.path.getsize, copy) > _PACED_BYTES
         if not status.counts:
             covered = run(device, shard_files.covered_rows, copy, ranges)
         for shard in ranges:
             if shard.name not in status.counts:
+                started_s = green.monotonic()
                 counts = {**status.counts, shard.name: self._deliver(database, copy, shard)}
                 status = CopyStatus(sharding.RUNNING, counts)
                 run(device, directory.save, status, covered)
+                if is_long:
+                    green.sleep(green.monotonic() - started_s)  # Clients get half of the time.
         now = self.node.clock.now().normal
         notes = [generations.note(generations.COPIED + name, now, row_id) for name, row_id in covered.items()]
         broker.merge_shard_ranges(notes)

@@ -8,11 +8,14 @@ imports only the standard library.
 from __future__ import annotations
 
 import hashlib
+import os
 import sqlite3
 import sys
 from contextlib import closing
 
 _COLUMNS = "ROWID, name, created_at, size, content_type, etag, deleted, storage_policy_index"
+_NICENESS = 5
+"""As for the daemons, so that the requests of clients take precedence."""
 _SUSPENDED = "name IN ('ix_object_deleted_name', 'object_insert_policy_stat')"
 
 
@@ -51,6 +54,7 @@ def fill(snapshot: str, shard: str) -> None:
 
 
 if __name__ == "__main__":
+    os.nice(_NICENESS)
     try:
         fill(*sys.argv[1:])
     except sqlite3.Error as error:
