@@ -14,7 +14,8 @@ from __future__ import annotations
 
 import os
 import sqlite3
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
@@ -27,6 +28,7 @@ from objstore.db.container import shards
 from objstore.db.container.broker import ContainerBroker
 from objstore.db.container.generations import MARKER
 from objstore.db.database import Database
+from objstore.db.live_copy import is_large
 from objstore.db.location import CONTAINERS
 from objstore.db.replication import inbound, outbound
 from objstore.db.replication.outbound import LocalState
@@ -51,6 +53,7 @@ from objstore.replication.databases.plan import (
     plan,
 )
 from objstore.runtime.clock import Clock
+from objstore.runtime.concurrency.keyed_lock import KeyedLock
 from objstore.wire.request import of_policy
 
 _REMOVED = "the peer's database was removed during the exchange"
@@ -59,10 +62,17 @@ _QUICK_S = 0.5
 halved."""
 _URGENT_ROWS_MAX = 5000
 """The most rows for which a client waits while another replica could serve it. They take about 0.2 s."""
+_URGENT_OFFERED_MAX = 30_000
+"""The same for rows that the peer probably has, but has not confirmed."""
 _OFFERED_MIN, _OFFERED_MAX = 200, 4000
 """The number of rows in one offer_items request. Fewer rows are simply sent."""
 _OFFER_MARGIN = 500
 """The number of ROWIDs by which a row's position may differ between two replicas without the row being sent again."""
+_QUEUED_S = 3600.0
+
+
+class _NeedsTurn(Exception):
+    """The exchange has to send a large file."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,11 +113,14 @@ class SendResult:
 
 @dataclass(frozen=True, slots=True)
 class DatabaseSender:
+    """A drive sends one large file at a time, so that its threads and the processors stay free for clients."""
+
     peers: DatabasePeers
     files: DatabaseFileSender
     policies: Policies
     clock: Clock
     limits: RowLimits = RowLimits()
+    _turns: KeyedLock = field(default_factory=KeyedLock)
 
     def send(
         self,
@@ -130,7 +143,10 @@ class DatabaseSender:
         """
         exchange = _Exchange(self, database, state, place, is_handoff, is_far, is_urgent, reclaimed_before)
         try:
-            return exchange.run(may_create)
+            with suppress(_NeedsTurn):
+                return exchange.run(may_create)
+            with self._turns.held(database.location.device_path, _QUEUED_S):
+                return exchange.run_in_turn(may_create)
         except TransferInProgress:
             return SendResult(PeerStatus.POSTPONED)
         except DomainError as error:  # The local file is locked, full or has just been quarantined.
@@ -149,6 +165,7 @@ class _Exchange:
     is_far: bool
     is_urgent: bool
     reclaimed_before: Timestamp
+    has_turn: bool = False
     rows: int = 0
     files: int = 0
 
@@ -163,6 +180,19 @@ class _Exchange:
             and response.state.hash == self.state.hash
         ):
             report.stamp = response.stamp
+        return report
+
+    def run_in_turn(self, may_create: bool) -> SendResult:
+        """Starts again, because another replica may have sent the file meanwhile.
+
+        The rows that arrive during the transfer follow at once. No peer has a sync point for the new replica, so until
+        it has been found equal to them, a repair would compare all its rows.
+        """
+        self.has_turn = True
+        report = self.run(may_create)
+        if self.files:
+            self.state = self.database.read(partial(outbound.local_state, datadir=self.database.location.datadir))
+            self._update_peer(self._sync(), with_file=False)
         return report
 
     def failed(self, reason: str, is_unmounted: bool = False) -> SendResult:
@@ -292,6 +322,7 @@ class _Exchange:
             state.max_row > _URGENT_ROWS_MAX
             if isinstance(todo, SendFile)
             else is_far_behind(ours, theirs, todo.after, _URGENT_ROWS_MAX)
+            or state.max_row - todo.after > _URGENT_OFFERED_MAX
         )
         if self.is_urgent and is_long:
             return self._report(PeerStatus.POSTPONED)
@@ -371,6 +402,8 @@ class _Exchange:
         )
 
     def _send_file(self, path: str, sender_id: str, *, is_merge: bool) -> CallSucceeded | DatabaseMissing | NodeFailure:
+        if not self.has_turn and self.database.read_in_thread(is_large, path):
+            raise _NeedsTurn
         response = self.sender.files.send(
             self.database, path, sender_id, self.place, is_merge=is_merge, is_far=self.is_far
         )

@@ -4,14 +4,20 @@ import contextlib
 import os
 import shutil
 from array import array
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from objstore.daemon.pass_ import EVERYTHING, FAILURES, PassScope
+from objstore.db import live_copy
 from objstore.db.merge import ContainerRow
 from objstore.http.client.api import request
+from objstore.peers.database_replication import DatabaseLocation
+from objstore.replication.databases.file_transfer import DatabaseFileSender
+from objstore.replication.databases.plan import PeerStatus
 from objstore.ring.model import Ring
+from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.runtime.disk.devices import Devices
 from tests.support.clock import SimClock
 from tests.support.database_replicas import Replicas, at, rows
@@ -38,6 +44,37 @@ def accounts(nodes):
 
 def directory(broker):
     return Path(broker.database.location.directory)
+
+
+def test_large_files_are_sent_in_turn_and_once_and_with_the_rows_that_arrive_meanwhile(containers, monkeypatch):
+    monkeypatch.setattr(live_copy, "LARGE_BYTES", 0)
+    first = containers.make(0)
+    first.add_many(rows("a", "b"))
+    (own, peer, *_), partition = containers.order()
+    sender, state, sent = containers.replicator(own.id).sender, containers.state(0), []
+    send_file = DatabaseFileSender.send
+
+    def send_and_write(*arguments, **more):
+        sent.append(send_file(*arguments, **more))
+        first.add_many(rows("late"))
+        return sent[-1]
+
+    monkeypatch.setattr(DatabaseFileSender, "send", send_and_write)
+    place = DatabaseLocation(peer, partition, first.database.location.hash)
+    reports = bounded_map(2, lambda _: sender.send(first.database, state, place), range(2))
+    assert {report.fate for report in reports} == {PeerStatus.BEHIND, PeerStatus.CONFIRMED}
+    assert len(sent) == 1 and containers.names_in(1) == ["a", "b", "late"]
+
+
+def test_a_read_does_not_wait_for_the_comparison_of_many_unconfirmed_rows(containers, monkeypatch):
+    monkeypatch.setattr("objstore.replication.databases.sender._URGENT_OFFERED_MAX", 2)
+    first, second = containers.make_all(count=2)
+    first.add_many(rows("a", "b", "c"))
+    second.add_many(rows("a", "b", "d"))
+    (own, peer, *_), partition = containers.order()
+    place = DatabaseLocation(peer, partition, first.database.location.hash)
+    send = partial(containers.replicator(own.id).sender.send, first.database, containers.state(0), place)
+    assert [send(is_urgent=True).fate, send().fate] == [PeerStatus.POSTPONED, PeerStatus.CONFIRMED]
 
 
 def test_rows_that_a_replica_missed_arrive(containers):
