@@ -22,7 +22,7 @@ def can_submit(person):
 def set_date(person, value):
     """The order of the keys for a date depends on the browser's language, so a script enters it."""
     person.sees(UNTIL)
-    script = "const field = document.querySelector('[type=datetime-local]'); field.value = arguments[0];"
+    script = "const field = document.querySelector('dialog [type=datetime-local]'); field.value = arguments[0];"
     person.runs(f"{script} field.dispatchEvent(new Event('input', {{bubbles: true}}))", value)
 
 
