@@ -14,7 +14,7 @@ from typing import Any
 import eventlet
 
 from objstore.core.errors import DomainError
-from objstore.core.row_etag import STORAGE_CLASS
+from objstore.core.row_etag import PLACED, STORAGE_CLASS
 from objstore.core.stubs import BODIES_ACCOUNT, BodyContainer, Stub
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.moves import MOVES
@@ -48,7 +48,7 @@ class ClassChanges(buckets.BucketMoves):
                 if self._chance.random() < 0.3:
                     environ[CLASS_KEY] = self._chance.choice(_CLASSES)
             if environ["REQUEST_METHOD"] == "GET" and environ["PATH_INFO"].count("/") == 3:
-                return rewrite_listing(slow, environ, start_response, b"storage_class=", _hide_class)
+                return rewrite_listing(slow, environ, start_response, b"; ", _hide_class)
             return slow(environ, start_response)
 
         return with_class
@@ -105,7 +105,7 @@ class ClassChanges(buckets.BucketMoves):
 
 def _hide_class(row: dict[str, Any]) -> None:
     """Does what the filter slo does in a real pipeline."""
-    pop_parameters(row, (STORAGE_CLASS,))
+    pop_parameters(row, (STORAGE_CLASS, PLACED))
 
 
 def _bodies(client: InternalClient) -> list[tuple[tuple[str, str, str], Stub]]:
