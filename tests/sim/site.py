@@ -14,6 +14,7 @@ from objstore.config.cluster import load_cluster
 from objstore.container.passes.copier import daemon
 from objstore.container.passes.copier.settings import ContainerCopierSettings
 from objstore.copying.stores import SourceUnavailable
+from objstore.copying.targets import open_target
 from objstore.core.bucket_replication.rules import ReplicationRule, ReplicationRules, replication_sysmeta
 from objstore.core.bucket_replication.targets import OBJSTORE, ReplicationTarget
 from objstore.core.timestamp import Timestamp
@@ -45,6 +46,9 @@ _SIGNER = Signer("main:owner", "secret")
 _PATIENCE_S = 120.0
 _SETTINGS = {"poll_interval": "5", "takeover_time": "20", "compare_interval": "0"}
 """No periodic comparison runs, because it would hide a change that the daemon has missed."""
+
+# The simulated clusters are not paired and exchange no settings, so the rules of a site use an ordinary target.
+vars(daemon)["SiteTarget"] = lambda target, flow, *_: open_target(target, flow.target_bucket, None)
 
 
 class SimSite:
