@@ -101,7 +101,8 @@ def test_names_headers_and_metadata_are_kept(copy):
     source, keys = copy.create(), ["a b+c%2F&=?.txt", "é/日本語", "k", "k2"]
     headers = {"content-type": "text/x-poem", "content-encoding": "gzip", "cache-control": "max-age=60"}
     changes = [source.put(key, key.encode(), headers=headers, metadata={"colour": "dark  blue"}) for key in keys]
-    assert copy(*changes) == "applied applied applied applied"
+    # One at a time, because SeaweedFS can respond with 500 to the first writes of a bucket if they are concurrent.
+    assert [copy(each) for each in changes] == ["applied"] * 4
     assert copy(*changes) == "present present present present"
     for key in keys:
         answer = ok(copy.client.get(copy.path(key)))
