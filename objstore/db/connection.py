@@ -18,6 +18,7 @@ import hashlib
 import os
 import sqlite3
 import threading
+import time
 import weakref
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator
@@ -37,6 +38,9 @@ IDLE_CONNECTIONS = 128
 IDLE_CONNECTIONS_PER_PASS = 8
 """The same limit for a pass over all databases. A pass visits each database once, and open handles cost memory."""
 
+IDLE_S = 20.0
+"""How long an idle handle stays open. It keeps the space of a file in use that another process has replaced."""
+
 CACHE_KIB = 256
 """The page cache of each handle. The kernel caches the file, and SQLite's default of 2 MiB would total 256 MiB."""
 
@@ -47,6 +51,7 @@ A merge of 1,000 rows changes up to 3,000 pages. With a cache of CACHE_KIB, SQLi
 transaction, which costs a sync every few pages and locks readers out.
 """
 
+_PACED_STEPS = 50_000
 _PAUSES_S = (0.001, 0.002, 0.005, 0.01, 0.025, 0.05)
 _BUSY = frozenset({sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED})
 _BROKEN = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB})
@@ -117,6 +122,21 @@ def read_transaction(connection: sqlite3.Connection) -> Iterator[None]:
     finally:
         if connection.in_transaction:
             connection.execute("COMMIT")
+
+
+def pace(connection: sqlite3.Connection, share: float) -> None:
+    """Makes long statements sleep every few milliseconds, so that they use at most this share of a processor.
+
+    A statement keeps its locks meanwhile, so the file must be a private copy. The calling thread must run it.
+    """
+    resumed_s = time.thread_time()
+
+    def rest() -> None:
+        nonlocal resumed_s
+        time.sleep((time.thread_time() - resumed_s) * (1 / share - 1))
+        resumed_s = time.thread_time()
+
+    connection.set_progress_handler(rest, _PACED_STEPS)
 
 
 def keep_changes_in_memory(connection: sqlite3.Connection) -> None:
@@ -193,12 +213,14 @@ class Handle:
 
     identity: The (device, inode) of the file when it was opened.
     is_checked: Whether the file is known to have the schema of this release.
+    used_s: The monotonic time at which it was last returned to the pool.
     """
 
     path: str
     connection: sqlite3.Connection
     identity: tuple[int, int]
     is_checked: bool = False
+    used_s: float = 0.0
 
     def __post_init__(self) -> None:
         # If a caller is killed, its handle stays with the native thread and is closed when that thread releases it.
@@ -247,6 +269,7 @@ class Handles:
 
     def give(self, handle: Handle) -> None:
         """Returns a handle to the pool."""
+        handle.used_s = time.monotonic()
         with self._lock:
             self._idle.setdefault(handle.path, []).append(handle)
             self._idle.move_to_end(handle.path)
@@ -254,6 +277,15 @@ class Handles:
             oldest_path = next(iter(self._idle)) if self._count > self._limit else None
         if oldest_path is not None and (oldest := self._pop(oldest_path, 0)) is not None:
             self._evict(oldest)
+
+    def evict_unused(self) -> None:
+        """Evicts the handles that have been idle for IDLE_S."""
+        before_s = time.monotonic() - IDLE_S
+        with self._lock:
+            paths = [path for path, idle in self._idle.items() for handle in idle if handle.used_s <= before_s]
+        for path in paths:
+            if (handle := self._pop(path, 0)) is not None:
+                self._evict(handle)
 
     def forget(self, path: str) -> None:
         """Closes the idle handles of a path."""

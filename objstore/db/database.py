@@ -63,6 +63,7 @@ from objstore.runtime.disk.devices import is_exhausted
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.green_fs import GreenFs
+from objstore.runtime.process.idle import IDLE_RESOURCES
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -122,6 +123,7 @@ class Databases:
         self.merging: set[str] = set()
         self.syncs_directory = leaves_directory_unsynced()
         self._known: dict[tuple[str, str, str], Database] = {}
+        IDLE_RESOURCES.add(self)
 
     def at(self, device_path: str, partition: str, hash_hex: str) -> Database:
         """Returns the database in this partition or, if there is none, in its partition under another power."""
@@ -133,6 +135,10 @@ class Databases:
             location = Location(device_path, self.kind.datadir, partition, hash_hex)
             database = self._known[key] = Database(self, location, follows=True)
         return database
+
+    def release_idle(self) -> None:
+        self.handles.evict_unused()
+        self.close_evicted()
 
     def close_evicted(self) -> None:
         """Closes the handles that were evicted from the pool, each in a thread of its own drive."""
@@ -151,7 +157,7 @@ class Databases:
 class Database:
     """A database that may or may not exist. An instance is cheap to create and keeps no file open."""
 
-    __slots__ = ("shared", "location", "derived", "_follows", "_key")
+    __slots__ = ("shared", "location", "derived", "_follows", "_key", "_begun", "_merged")
 
     def __init__(self, shared: Databases, location: Location, *, follows: bool = False) -> None:
         self._follows = follows
@@ -160,6 +166,8 @@ class Database:
         self.location = location
         # An immutable value that the broker has computed from the rows, and checks before it uses it again.
         self.derived: Any = None
+        # The number of transactions that this instance has begun, and that of the last one which it has committed.
+        self._begun = self._merged = 0
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Database) and self._key == other._key
@@ -241,9 +249,22 @@ class Database:
         return self._following(self._write, function, timeout_s)
 
     def _write(self, function: Callable[[sqlite3.Connection], T], timeout_s: float) -> T:
+        with self.shared.writers.held(self.location.directory, timeout_s):
+            return self._commit(function, timeout_s)
+
+    def _merge_pending(self, timeout_s: float) -> None:
+        """Callers that wait for the same writer share one transaction."""
+        begun = self._begun
+        with self.shared.writers.held(self.location.directory, timeout_s):
+            if self._merged <= begun:
+                self._commit(lambda connection: None, timeout_s)
+
+    def _commit(self, function: Callable[[sqlite3.Connection], T], timeout_s: float) -> T:
         shared, location = self.shared, self.location
-        with shared.writers.held(location.directory, timeout_s), disk_errors(location.device):
+        self._begun = number = self._begun + 1
+        with disk_errors(location.device):
             handle, pending_data, (value, skipped) = self._run_transaction(self._transact, function, timeout_s)
+            self._merged = number
             shared.handles.give(handle)
             shared.close_evicted()
             if pending_data:
@@ -268,7 +289,7 @@ class Database:
         is_pending = self.read_in_thread(pending.size, location.pending_path)
         # The pending file may have moved with its database.
         if is_pending or (self._follows and self.exists and self.location is not location):
-            self.write(lambda connection: None, timeout_s=timeout_s)
+            self._following(self._merge_pending, timeout_s)
 
     def create(self, initialize: Callable[[sqlite3.Connection], None]) -> bool:
         """Creates the database atomically. Returns False if it already exists.

@@ -15,6 +15,7 @@ from objstore.config.cluster import Cluster
 from objstore.consistency import leases
 from objstore.consistency.leases import Leases
 from objstore.consistency.sync_state import SyncStateStore
+from objstore.core.errors import InsufficientStorage
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import LATER, is_true
 from objstore.core.limits import Limits
@@ -233,6 +234,20 @@ def digest_of(info: DatabaseStat, generation: str = "") -> str:
     text = repr((info.put_timestamp, info.delete_timestamp, info.is_deleted, items)) + generation
     state = text.encode("utf-8", "surrogateescape")
     return str(DatabaseDigest(hashlib.md5(state, usedforsecurity=False).hexdigest()[:16], info.hash))
+
+
+def catch_up_for(request: Request, database: Database) -> bool:
+    """Merges the pending rows for a quorum read, and returns whether it has done so. Raises what Database.flush() does.
+
+    Any other read skips them if a writer is busy, so this replica could hide an acknowledged row from its majority.
+    """
+    if not is_true(request.header(WANTS_DIGEST)):
+        return False
+    try:
+        database.flush()
+    except InsufficientStorage:
+        return False  # A query includes the rows without storing them.
+    return True
 
 
 def digest_headers(request: Request, info: DatabaseStat | None, generation: str = "") -> dict[str, str]:

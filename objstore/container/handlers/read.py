@@ -13,14 +13,16 @@ from objstore.core.errors import Corrupt, NotFound
 from objstore.core.http import metadata_headers
 from objstore.core.timestamp import Timestamp, http_date
 from objstore.db import metadata as meta
+from objstore.db.container import shards
 from objstore.db.container.broker import SHARDED, SHARDING, UNSHARDED, ContainerStat, ContainerState, RowsRetired
 from objstore.db.container.moved import spans_policies
-from objstore.dbserver.server import digest_headers
+from objstore.dbserver.server import catch_up_for, digest_headers
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.listing import media_type_of, selection_of
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
 from objstore.wire import shard_range
+from objstore.wire.consistency.times import DIGEST, PAGE_DIGEST, WANTS_PAGE_DIGEST, page_digest
 from objstore.wire.container_info import (
     HAS_SHARDS,
     NO_DATABASE,
@@ -33,13 +35,16 @@ from objstore.wire.container_info import (
     usage,
 )
 
+EXACT_COUNT_MAX = 10_000
+"""The most objects of a container whose listings have exact counts. Those of a HEAD are always exact."""
+
 
 def head(service: ContainerService, request: Request) -> Response:
     path = request.backend_path(4, 4)
     broker = service.broker(path)
     media_type = media_type_of(request)
     try:
-        state = broker.state()
+        state = broker.state(fresh=not catch_up_for(request, broker.database))
     except (NotFound, Corrupt):
         return plain(HTTPStatus.NOT_FOUND, headers=NO_DATABASE.headers() | digest_headers(request, None))
     headers = backend_headers(state.info) | _digest_headers(request, state)
@@ -58,7 +63,8 @@ def get(service: ContainerService, request: Request) -> Response:
     media_type = media_type_of(request)
     policy_index = service.policy_of(request)
     try:
-        state = broker.state()
+        fresh = not catch_up_for(request, broker.database)
+        state = broker.state(fresh=fresh)
         info = state.info
         if state.is_gone and not _overrides_deletion(request, state):
             return missing(info, _digest_headers(request, state))
@@ -71,11 +77,15 @@ def get(service: ContainerService, request: Request) -> Response:
         policy_index = None if spans_policies(info.account, info.metadata) else stated
         if shard_range.wants_rows(request.header):
             return remaining_rows(broker, selection, policy_index, headers)
-        body = b"[]" if state.is_retired else broker.listing(selection, policy_index)
+        body = b"[]" if state.is_retired else broker.listing(selection, policy_index, fresh=fresh)
     except RowsRetired:
         return get(service, request)
     except (NotFound, Corrupt):
         return missing(None, digest_headers(request, None))
+    if DIGEST in headers and _has_comparable_pages(state):
+        headers[PAGE_DIGEST] = page_digest(headers[DIGEST], body)
+        if request.header(WANTS_PAGE_DIGEST):
+            return Response(HTTPStatus.NO_CONTENT, headers)
     if media_type != listing.JSON:
         assert path.container is not None
         body = _body(media_type, path.container, json.loads(body))
@@ -117,6 +127,11 @@ def add_live_headers(headers: dict[str, str], state: ContainerState) -> None:
     headers["last-modified"] = http_date(Timestamp.parse(put).ceil_seconds)
     if info.metadata:
         headers.update(metadata_headers.sent(meta.live(meta.parse(info.metadata))))
+
+
+def _has_comparable_pages(state: ContainerState) -> bool:
+    """Returns whether replicas need only agree on a page. The counts beside it may then lack the latest writes."""
+    return not state.layout and (state.info.object_count > EXACT_COUNT_MAX or not shards.is_root(state.info))
 
 
 def _overrides_deletion(request: Request, state: ContainerState) -> bool:

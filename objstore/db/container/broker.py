@@ -233,7 +233,7 @@ class ContainerBroker:
         info = current.info._replace(object_count=old.object_count, bytes_used=old.bytes_used)
         return ContainerState(info, SHARDING, current.layout)
 
-    def listing(self, selection: Selection, policy_index: int | None) -> bytes:
+    def listing(self, selection: Selection, policy_index: int | None, *, fresh: bool = True) -> bytes:
         """Returns one page of the rows of a policy, or of all for None, as a JSON list of objects and subdirectories.
 
         While Swift shards the container, the page comes from the retiring database. Raises NotFound or RowsRetired.
@@ -246,7 +246,7 @@ class ContainerBroker:
                 return read_listing(connection, selection, policy_index)
 
         files = self.database.files()
-        return self.database.query(read, path=files[0] if len(files) > 1 else None)
+        return self.database.query(read, path=files[0] if len(files) > 1 else None, fresh=fresh)
 
     def rows(self, selection: Selection, policy_index: int | None) -> list[ObjectRow]:
         """Returns the first rows of a selection, including tombstones. During sharding, both files are merged."""

@@ -9,6 +9,9 @@ during the repair, as one on a frozen or full drive does, the read continues wit
 no repair succeeds, a majority with equal digests serves the read. Listings have a last resort in majority_listing.py.
 A long repair counts as a failure at first. The read waits for one only if the other replicas cannot serve it.
 
+The replicas of a busy container always differ by the rows in flight. Repairs for each page would slow the servers down,
+and so leave more rows in flight. A large container is therefore repaired only if the pages themselves differ.
+
 A stale primary may have lost what it acknowledged (consistency/sync_state.py), so it is treated as if it had not
 responded. The exception is that all members have responded, because all surviving data is then known.
 
@@ -23,10 +26,11 @@ from collections.abc import Collection, Mapping
 
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.quorum import quorum_size
+from objstore.core.http.headers import title
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendExchange
 from objstore.proxy.read.primary_calls import PrimaryCalls
-from objstore.wire.consistency.times import DIGEST, NO_DATABASE, URGENT, DatabaseDigest
+from objstore.wire.consistency.times import DIGEST, NO_DATABASE, PAGE_DIGEST, URGENT, WANTS_PAGE_DIGEST, DatabaseDigest
 
 
 class DatabaseQuorumRead:
@@ -157,7 +161,7 @@ class DatabaseQuorumRead:
         primary = queried if queried in counted else next(iter(counted))
         own, was_in_sync = counted[primary], primary in self.voters.indexes
         others = [each for each, digest in counted.items() if not own.has_all_of(digest, self._with_rows)]
-        if others or primary != queried:
+        if primary != queried or not all(self._has_same_page(first, other) for other in others):
             self._drop_first()
             for other in others:
                 repaired = calls.try_repair_push(calls.nodes[other], [primary], self._repair_headers)
@@ -166,6 +170,19 @@ class DatabaseQuorumRead:
             return None if self._request_again(primary, was_in_sync=was_in_sync) else primary
         self._respond(first)
         return None
+
+    def _has_same_page(self, first: BackendExchange, other: int) -> bool:
+        """Returns whether a member would list the same page, and still counts."""
+        assert first.head is not None
+        calls, page = self._calls, first.head.headers.get(PAGE_DIGEST)
+        request = calls.request._replace(headers=[*calls.request.headers, (title(WANTS_PAGE_DIGEST), "only")])
+        if page is None or not calls.send(calls.nodes[other], request):
+            return False
+        awaited = calls.active[-1]
+        while awaited in calls.active:
+            for exchange in calls.wait():
+                self._record(exchange)
+        return awaited.head is not None and awaited.head.headers.get(PAGE_DIGEST) == page and other in self._counted()
 
     def _respond_without_repair(self) -> bool:
         """Sets the result from a member that lacks nothing of a majority. Returns False if there is none."""

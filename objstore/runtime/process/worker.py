@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from objstore.runtime import green
 from objstore.runtime.net.listen import BACKLOG, Address
 from objstore.runtime.process import current
+from objstore.runtime.process.idle import IDLE_RESOURCES
 
 EX_CONFIG = 78
 READY = b"r"
@@ -117,6 +118,8 @@ class Worker:
                 green.wait_readable(self._stop_fd, TRIM_INTERVAL_S)
                 self._is_stopping = signal.SIGTERM in os.read(self._stop_fd, 64)
             except green.TimedOut:
+                for resources in IDLE_RESOURCES.live():
+                    resources.release_idle()
                 green.ThreadPool.end_idle_threads()
                 current.trim_heap()
             except BlockingIOError:

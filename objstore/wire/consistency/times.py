@@ -38,7 +38,9 @@ An account or container server reports a digest of its database:
          X-Objstore-Latest                                the latest timestamp of a PUT, a DELETE or a metadata item
 
 A GET or HEAD with X-Backend-Objstore-Digest: yes gets the digest too. With the value no, it gets only the sync state
-and the primaries.
+and the primaries. The listing of a large container or a shard also has a digest of its state and its page:
+
+    X-Objstore-Page-Digest                                with X-Backend-Objstore-Page-Digest: only, there is no body
 
 SPREAD is a repair push. The server sends its data to other drives of the ring at once, as replication would:
 
@@ -55,6 +57,7 @@ A server that supports all of this announces it in its response to OPTIONS:
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from typing import NamedTuple
@@ -73,6 +76,8 @@ URGENT = "x-objstore-urgent"
 DIGEST = "x-objstore-digest"
 LATEST = "x-objstore-latest"
 WANTS_DIGEST = "x-backend-objstore-digest"
+PAGE_DIGEST = "x-objstore-page-digest"
+WANTS_PAGE_DIGEST = "x-backend-objstore-page-digest"
 STALE = "x-objstore-vote"
 CONSISTENCY = "x-objstore-consistency"
 STRONG, AVAILABLE = "strong", "available"
@@ -146,6 +151,11 @@ class DatabaseDigest(NamedTuple):
 
 
 NO_DATABASE = DatabaseDigest("", "")
+
+
+def page_digest(digest: str, page: bytes) -> str:
+    """Returns a value that is equal for replicas that differ at most in rows outside this page of their listings."""
+    return f"{digest.partition('-')[0]}-{hashlib.md5(page, usedforsecurity=False).hexdigest()}"
 
 
 _POLICY = title(POLICY_INDEX)

@@ -17,9 +17,11 @@ from objstore.core.errors import Corrupt, InsufficientStorage, LockTimeout, NotF
 from objstore.core.listing import Selection
 from objstore.db.account.broker import AccountBroker
 from objstore.db.connection import Handle, connect, identity_of
+from objstore.db.database import Database
 from objstore.db.pending import records
 from objstore.runtime import green
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.process.idle import IDLE_RESOURCES
 from tests.support.databases import (
     NOW,
     SECRETS,
@@ -32,6 +34,7 @@ from tests.support.databases import (
     time_of,
 )
 from tests.support.recording_fs import RecordingFs
+from tests.support.storage_nodes import eventually
 
 PAGE = Selection(limit=10000)
 
@@ -497,3 +500,32 @@ def test_a_handle_that_is_lost_in_a_cycle_closes_its_connection(tmp_path):
     del lost
     # From Python 3.13 on a connection that is freed while it is open warns, and a warning fails the test.
     gc.collect()
+
+
+def test_an_idle_handle_does_not_keep_the_space_of_a_removed_file(tmp_path, monkeypatch):
+    def is_open():
+        return any(os.path.realpath(fd) == f"{path} (deleted)" for fd in Path("/proc/self/fd").iterdir())
+
+    broker = make_container(tmp_path)
+    broker.info()
+    os.unlink(path := broker.database.current())
+    shared = broker.database.shared
+    assert shared in IDLE_RESOURCES.live()
+    shared.release_idle()
+    assert is_open()
+    monkeypatch.setattr("objstore.db.connection.IDLE_S", 0)
+    shared.release_idle()
+    eventually(lambda: not is_open(), "the handle is closed")
+
+
+def test_readers_that_wait_for_one_writer_share_a_transaction(tmp_path, monkeypatch):
+    broker, transactions = make_container(tmp_path), []
+    database, transact = broker.database, Database._transact
+    monkeypatch.setattr(Database, "_transact", lambda *given: transactions.append(1) or transact(*given))
+    broker.add_many([row("a")])
+    with database.shared.writers.held(database.location.directory, 1):
+        readers = [green.spawn(database.flush) for _ in range(4)]
+        eventually(lambda: len(database.shared.writers._waiters[database.location.directory]) == 4, "all wait")
+    for reader in readers:
+        reader.join()
+    assert len(transactions) == 1 and broker.state(fresh=False).info.object_count == 1

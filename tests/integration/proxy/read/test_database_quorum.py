@@ -1,11 +1,15 @@
 """Strongly consistent reads of accounts and containers, over real storage servers and through several proxies."""
 
 import json
+from contextlib import closing
 
 import pytest
 
+from objstore.db.connection import connect
+from objstore.db.database import STALE_READ_WAIT_S
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.write.update_targets import plan_without_targets
+from objstore.runtime import green
 from tests.support.storage_nodes import Away, eventually
 
 CONTAINER = "/v1/AUTH_a/c"
@@ -30,6 +34,35 @@ def test_every_listing_has_what_one_replica_missed(strong_nodes, machines, prima
     with Away(strong_nodes, primaries[0], "containers"):
         proxy.delete(f"{CONTAINER}/o1")
     assert {tuple(names(proxy)) for _ in range(6)} == {("o0", "o2")}
+
+
+def test_a_large_container_is_repaired_only_if_the_page_differs(strong_nodes, machines, primaries, monkeypatch):
+    monkeypatch.setattr("objstore.container.handlers.read.EXACT_COUNT_MAX", 0)
+    proxy = machines[0]
+    assert proxy.put(f"{CONTAINER}/a", body=b"a").status == 201
+    for number, missing in enumerate(primaries):
+        with Away(strong_nodes, missing, "containers"):
+            assert proxy.put(f"{CONTAINER}/o{number}", body=b"a").status == 201
+    repairs = len(strong_nodes.asked("container", "SPREAD"))
+    assert {tuple(names(proxy, "limit=1")) for _ in range(6)} == {("a",)}
+    assert len(strong_nodes.asked("container", "SPREAD")) == repairs
+    assert not [name for name in proxy.get(CONTAINER).headers if "digest" in name]
+    with Away(strong_nodes, primaries[0], "containers"):
+        proxy.delete(f"{CONTAINER}/a")
+    assert {tuple(names(proxy, "limit=2")) for _ in range(6)} == {("o0", "o1")}
+
+
+def test_a_listing_waits_for_the_rows_of_a_replica_whose_writer_is_busy(strong_nodes, machines, primaries):
+    proxy = machines[0]
+    with Away(strong_nodes, primaries[1], "containers"):
+        assert proxy.put(f"{CONTAINER}/o", body=b"a").status == 201
+    strong_nodes.unplug(primaries[2])
+    (path,) = strong_nodes.device_root(primaries[0]).glob("*/containers/*/*/*/*.db")
+    with closing(connect(str(path))) as writer:
+        writer.execute("BEGIN IMMEDIATE")
+        readers = [green.spawn(names, proxy) for _ in range(12)]
+        green.sleep(3 * STALE_READ_WAIT_S)  # Any other read would have given up by now.
+    assert [reader.join() for reader in readers] == [["o"]] * 12
 
 
 def test_a_replica_without_the_container_hides_nothing(strong_nodes, machines, primaries):
