@@ -1,8 +1,8 @@
 """Copies the rows of a source to its destinations, in the background of the server that has a replica of the source.
 
 1. The other replicas push their rows here. Once a quorum has done so, this replica has every acknowledged row.
-2. One snapshot is taken. For each destination in turn, a file is built from it and sent to that shard's replicas, which
-   merge their own rows into it.
+2. One snapshot is taken and checked. For each destination in turn, a file is built from it and sent to that shard's
+   replicas, which merge their own rows into it.
 3. The source's table records the ROWIDs that the snapshot covers, so that only later rows are forwarded at retirement.
 
 Merging is idempotent, and neither a missing nor a retired shard accepts a file, so a second or a late copy is harmless.
@@ -25,8 +25,9 @@ from objstore.db.connection import Busy
 from objstore.db.container import generations, shard_files
 from objstore.db.container.broker import ContainerBroker
 from objstore.db.database import Database
-from objstore.db.file_copy import snapshot
+from objstore.db.file_copy import PACED_BYTES, snapshot
 from objstore.db.live_copy import is_large
+from objstore.db.maintenance.check import integrity_problem
 from objstore.dbserver.server import DatabaseServer
 from objstore.http.status import HTTPStatus
 from objstore.peers.database_replication import CallSucceeded, DatabaseLocation
@@ -35,6 +36,7 @@ from objstore.peers.node_client import Reply
 from objstore.peers.shards import LONG_TIMEOUT_S, ShardingFailed, ShardPeers
 from objstore.replication.databases.file_transfer import DatabaseFileSender
 from objstore.runtime import green
+from objstore.runtime.concurrency.background_steps import WORKING_SHARE, BackgroundSteps
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
 from objstore.runtime.disk.errors import disk_errors
 from objstore.wire import sharding
@@ -44,8 +46,6 @@ from objstore.wire.sharding import CopyStatus
 
 WAIT_S = 1.0
 """How long the request that starts a copy waits for its result."""
-_PACED_BYTES = 128 << 20
-"""A smaller snapshot is removed before the kernel writes it to the drive, as are the files of the destinations."""
 _QUEUED_S = 3600.0
 _SEND_ATTEMPTS = 2
 """A replica refuses a file if replication replaces its database at the same time."""
@@ -138,17 +138,19 @@ class ShardCopier:
         # A file that has lost its rows to retirement is never copied, because this check follows the snapshot.
         if broker.state(fresh=False).is_retired:
             return sharding.RETIRED
-        (status, covered), is_long = run(device, directory.load), run(device, os.path.getsize, copy) > _PACED_BYTES
+        (status, covered), is_long = run(device, directory.load), run(device, os.path.getsize, copy) > PACED_BYTES
+        # The rows are selected by the index, so a damaged one would lose them on all replicas.
+        if problem := run(device, partial(integrity_problem, copy, share=WORKING_SHARE if is_long else 1.0)):
+            raise ShardingFailed(path, f"this replica is damaged, and is left to the auditor: {problem}")
         if not status.counts:
             covered = run(device, shard_files.covered_rows, copy, ranges)
+        steps = BackgroundSteps()
         for shard in ranges:
             if shard.name not in status.counts:
-                started_s = green.monotonic()
-                counts = {**status.counts, shard.name: self._deliver(database, copy, shard)}
+                with steps.step() if is_long else nullcontext():
+                    counts = {**status.counts, shard.name: self._deliver(database, copy, shard)}
                 status = CopyStatus(sharding.RUNNING, counts)
                 run(device, directory.save, status, covered)
-                if is_long:
-                    green.sleep(green.monotonic() - started_s)  # Clients get half of the time.
         now = self.node.clock.now().normal
         notes = [generations.note(generations.COPIED + name, now, row_id) for name, row_id in covered.items()]
         broker.merge_shard_ranges(notes)
@@ -161,32 +163,26 @@ class ShardCopier:
         source, device = database.location.current() or database.location.new_path, database.location.device_path
         size_bytes = os.stat(source).st_size
         self.node.devices.check_reserve(device, size_bytes, self.node.settings.fallocate_reserve)
-        snapshot(source, copy, is_paced=size_bytes > _PACED_BYTES)
+        snapshot(source, copy)
 
     def _deliver(self, database: Database, copy: str, shard: ShardRange) -> tuple[int, int]:
         """Gives a quorum of a destination its rows, and returns its objects and bytes."""
         run, device = database.shared.threads.run, database.location.device_path
         members = self._places(shard.name)
         file = f"{os.path.dirname(copy)}/{members[0].hash}.db"
-        file_id, last = run(device, shard_files.build_shard, copy, file, shard)
-
-        def is_sent(place: DatabaseLocation) -> bool:
-            for _ in range(_SEND_ATTEMPTS):
-                response = self.files.send(database, file, file_id, place, is_merge=True)
-                if isinstance(response, CallSucceeded):
-                    return True
-            problem = response.reason if isinstance(response, NodeFailure) else "the peer has no such database"
-            _log.warning("shard=%r peer=%s problem=%r: rows not delivered", shard.name, place, problem)
-            return False
-
-        places = {place.node: place for place in members if is_sent(place)}
+        file_id, missing = run(device, shard_files.build_shard, copy, file, shard), dict.fromkeys(members, "")
+        for _ in range(_SEND_ATTEMPTS):
+            responses = zip(missing, self.files.deliver(database, file, file_id, list(missing)), strict=True)
+            missing = {
+                place: response.reason if isinstance(response, NodeFailure) else "the peer has no such database"
+                for place, response in responses
+                if not isinstance(response, CallSucceeded)
+            }
         run(device, database.shared.fs.unlink, file)
-        receipts = self.peers.confirm(shard.name, list(places), file_id)
-        # Without these sync points, the first read repair between the replicas would compare all their rows.
-        points = [{"remote_id": each.id, "sync_point": last} for each in receipts.values() if each.id]
-        for node in receipts:
-            self.files.peers.merge_syncs(places[node], points)
-        return max((each.object_count, each.bytes_used) for each in receipts.values())
+        for place, problem in missing.items():
+            _log.warning("shard=%r peer=%s problem=%r: rows not delivered", shard.name, place, problem)
+        receipts = self.peers.confirm(shard.name, [place.node for place in members if place not in missing])
+        return max((each.object_count, each.bytes_used) for each in receipts)
 
     def _places(self, path: str) -> list[DatabaseLocation]:
         partition, members = self.peers.place(path)

@@ -25,19 +25,19 @@ from objstore.db.connection import Busy, identity_of
 from objstore.db.database import Database, Databases, MissingStat
 from objstore.db.live_copy import is_large
 from objstore.db.location import Location
-from objstore.db.maintenance.audit import DatabaseAuditResult, audit, miscount, recount, reindex
+from objstore.db.maintenance.audit import READING_SHARE, DatabaseAuditResult, audit, miscount, recount, reindex
 from objstore.db.maintenance.vacuum import vacuum
 from objstore.runtime import green
+from objstore.runtime.concurrency.keyed_lock import KeyedLock
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.drive_health import DRIVES
 from objstore.storage.quarantine import quarantined
 
-READING_SHARE = 0.25
-"""The largest fraction of time spent reading databases. A reader blocks the database's writers, so the auditor pauses
-after a large database."""
 LARGE_INTERVAL_S = 86_400.0
 """The time for which a large file that has passed is not read again, so that many names cost little at rest."""
 _AUDITED = "audited"
+_LARGE_FILES = KeyedLock()
+"""The auditors of one process, which may serve several nodes, read one large file at a time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,7 +120,7 @@ class DatabaseAuditor:
             key = database.read_in_thread(_key_if_large, path)
             if key and not is_forced and database.read_in_thread(_has_passed_recently, path, key):
                 continue
-            found = self._inspect(path, location)
+            found = self._inspect_large(path, location) if key else self._inspect(path, location)
             if found.damage:
                 return self._repair(database, path, found.damage)
             if found.miscount:
@@ -131,7 +131,15 @@ class DatabaseAuditor:
                     return {"passed": 1, "vacuumed": 1}
         return {"passed": 1}
 
+    def _inspect_large(self, path: str, location: Location) -> DatabaseAuditResult:
+        """The audit of a large file paces itself."""
+        with _LARGE_FILES.held("", LARGE_INTERVAL_S):
+            found = self.databases.threads.run(location.device_path, audit, path, location.datadir)
+        self.databases.threads.check(location.device_path)
+        return found
+
     def _inspect(self, path: str, location: Location) -> DatabaseAuditResult:
+        """Reading a small file blocks its writers, so a pause follows."""
         green.sleep(self.pace.wait_s(green.monotonic()))
         drive = DRIVES.find(location.device_path)
         started, outages = green.monotonic(), drive.outages if drive else 0

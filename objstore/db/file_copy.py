@@ -12,6 +12,8 @@ import time
 from objstore.db import live_copy
 from objstore.db.connection import connect, retry_while_busy
 
+PACED_BYTES = 128 << 20
+"""The size from which a copy is synced in pieces. A smaller one is removed before the kernel writes it to the drive."""
 _FREE_FACTOR = 3
 """The multiple of a database's size that must be free for an optional copy, so that it does not fill the drive."""
 
@@ -33,14 +35,14 @@ def run_program(program: str, source: str, target: str, *options: str, expected:
     return code
 
 
-def snapshot(source: str, target: str, *, is_paced: bool = False) -> None:
+def snapshot(source: str, target: str) -> None:
     """Copies a consistent snapshot of a database, page by page, to an empty file. Blocks, and runs in a native thread.
 
     Writers wait for the copy only if the file is small, or if Swift or an earlier release writes to it too.
-    For is_paced, see live_copy.copy(). Raises sqlite3.Error, Busy or OSError.
+    Raises sqlite3.Error, Busy or OSError.
     """
     if live_copy.is_large(source):
-        options = [live_copy.PACED] if is_paced else []
+        options = [live_copy.PACED] if os.stat(source).st_size > PACED_BYTES else []
         if run_program(live_copy.__file__, source, target, *options, expected=live_copy.DISTURBED) == 0:
             return
         os.truncate(target, 0)

@@ -14,6 +14,10 @@ from objstore.core.timestamp import Timestamp
 INCOMING = "incoming_sync"
 OUTGOING = "outgoing_sync"
 _TABLES = (INCOMING, OUTGOING)
+_COPY_OF = "copy-of-"
+"""Followed by the id of the database from which this file was copied, this names the last ROWID that both share."""
+_COPIED_ROWS_MIN = 5000
+"""A smaller copy has no such record, because its rows are compared quickly."""
 _IS_IDLE = "CAST(updated_at AS INTEGER) < ?"
 
 
@@ -50,6 +54,19 @@ def raise_sync_points(connection: sqlite3.Connection, points: Iterable[tuple[str
         "SET sync_point = max(sync_point, excluded.sync_point)",
         list(points),
     )
+
+
+def note_original(connection: sqlite3.Connection, original_id: str, row_id: int) -> None:
+    """Records that this file is a copy of a database whose last ROWID was `row_id`."""
+    connection.execute(f"DELETE FROM {OUTGOING} WHERE remote_id LIKE '{_COPY_OF}%'")
+    if row_id >= _COPIED_ROWS_MIN:
+        raise_sync_points(connection, [(_COPY_OF + original_id, row_id)], OUTGOING)
+
+
+def original_of(connection: sqlite3.Connection) -> tuple[str, int] | None:
+    """Returns what note_original() has recorded."""
+    found = (each for each in sync_points(connection, OUTGOING) if str(each[0]).startswith(_COPY_OF))
+    return next(((name.removeprefix(_COPY_OF), int(row_id)) for name, row_id in found), None)
 
 
 def has_idle_sync_points(connection: sqlite3.Connection, cutoff: Timestamp) -> bool:

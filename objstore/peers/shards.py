@@ -127,10 +127,10 @@ class ShardPeers:
             raise ShardingFailed(source, f"copying: {status.problem}")
         return status
 
-    def confirm(self, shard: str, nodes: Sequence[ReplicaLocation], file_id: str) -> dict[ReplicaLocation, CopyReceipt]:
+    def confirm(self, shard: str, nodes: Sequence[ReplicaLocation]) -> list[CopyReceipt]:
         """Returns the receipts of the replicas that have merged a file, which must be a quorum."""
-        replies = self._require(shard, "delivering its rows", self._call(shard, "confirm", file_id, nodes=nodes))
-        return {each.node: _parsed(shard, each, CopyReceipt) for each in replies}
+        replies = self._require(shard, "delivering its rows", self._call(shard, "confirm", nodes=nodes))
+        return [_parsed(shard, each, CopyReceipt) for each in replies]
 
     def place(self, path: str) -> tuple[int, Sequence[ReplicaLocation]]:
         """Returns the partition of a container and its members."""

@@ -7,7 +7,7 @@
     create   range, policy index, root  204
     survey   step                       200 with a NameSurvey
     copy     destinations, drive ID     200 with a CopyStatus; without the server's own drive ID, no copy is started
-    confirm  ID of a copied file        200 with a CopyReceipt
+    confirm                             200 with a CopyReceipt
 
 All but the first and the third get 404 if there is no database. A generation is a timestamp in normal form.
 """
@@ -52,9 +52,8 @@ class CopyStatus(NamedTuple):
 
 
 class CopyReceipt(NamedTuple):
-    """A destination's replica after a copy. `id` is empty unless its ROWIDs are those of the copied file."""
+    """A destination's replica after a copy."""
 
-    id: str
     object_count: int
     bytes_used: int
 

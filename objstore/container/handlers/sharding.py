@@ -49,8 +49,8 @@ class ShardingHandler:
                 if any(each.name in (root, _name(path)) for each in ranges):
                     raise BadRequest("A destination must be a new shard")
                 return _ok(self.copier.poll(broker, ranges, own_id))
-            case ["confirm", str(file_id)]:
-                return self._confirm(path, broker, file_id)
+            case ["confirm"]:
+                return self._confirm(path, broker)
         raise BadRequest(f"Invalid {sharding.SHARD}: expected a known operation and its arguments")
 
     def _publish(
@@ -81,12 +81,11 @@ class ShardingHandler:
             self.service.note_change(path, broker)
         return plain(HTTPStatus.NO_CONTENT)
 
-    def _confirm(self, path: BackendPath, broker: ContainerBroker, file_id: str) -> Response:
-        own_id = broker.database.read(lambda connection: shard_files.id_if_copied_from(connection, file_id))
+    def _confirm(self, path: BackendPath, broker: ContainerBroker) -> Response:
         info = broker.info()
         self.upkeep.report_counts(broker, info)  # The root then has the counts before the shard is listed.
         self.service.note_change(path, broker)
-        return _ok(CopyReceipt(own_id, info.object_count, info.bytes_used))
+        return _ok(CopyReceipt(info.object_count, info.bytes_used))
 
 
 def _checked(ranges: list[ShardRange], root: str) -> list[ShardRange]:

@@ -33,14 +33,11 @@ def initialize_shard(
     shards.merge_ranges(connection, [own._replace(object_count=0, bytes_used=0, deleted=0, epoch=None)])
 
 
-def build_shard(snapshot: str, path: str, shard: ShardRange) -> tuple[str, int]:
-    """Writes a new file with a shard's rows, and returns its id and its highest ROWID.
-
-    Raises sqlite3.Error or OSError.
-    """
+def build_shard(snapshot: str, path: str, shard: ShardRange) -> str:
+    """Writes a new file with a shard's rows, and returns its id. Raises sqlite3.Error or OSError."""
     new_id = str(uuid.uuid4())
     with closing(connect(snapshot)) as source, closing(connect(path, create=True)) as connection:
-        info, last = read_info(source), max_row(source, "object")
+        info = read_info(source)
         connection.execute("PRAGMA synchronous = OFF")
         connection.execute("BEGIN")
         initialize_shard(connection, shard, shards.root_of(info), info.storage_policy_index, new_id)
@@ -50,7 +47,7 @@ def build_shard(snapshot: str, path: str, shard: ShardRange) -> tuple[str, int]:
         run_program(range_copy.__file__, snapshot, path)
     else:
         range_copy.fill(snapshot, path)
-    return new_id, last
+    return new_id
 
 
 def covered_rows(snapshot: str, destinations: Sequence[ShardRange]) -> dict[str, int]:
@@ -65,12 +62,3 @@ def covered_rows(snapshot: str, destinations: Sequence[ShardRange]) -> dict[str,
             if source.execute(stray, gap).fetchall():
                 return {}
         return {**dict(sync_points(source)), read_info(source).id: max_row(source, "object")}
-
-
-def id_if_copied_from(connection: sqlite3.Connection, file_id: str) -> str:
-    """Returns the replica's id if it consists of this file and later rows, and otherwise "".
-
-    A file from build_shard() has no sync points, so its own id becomes the first one when a replica installs it.
-    """
-    first = next((remote_id for remote_id, _ in sync_points(connection)), None)
-    return read_info(connection).id if first == file_id else ""

@@ -13,11 +13,11 @@ import os
 import sqlite3
 import time
 import uuid
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass
 
 from objstore.db.account.schema import NO_HASH
-from objstore.db.connection import chexor, connect, is_corrupt, read_transaction, retry_while_busy
+from objstore.db.connection import chexor, connect, is_corrupt, pace, read_transaction, retry_while_busy
 from objstore.db.file_copy import has_room_for_copy, snapshot
 from objstore.db.kind import DatabaseKind
 from objstore.db.live_copy import is_large
@@ -26,6 +26,9 @@ from objstore.db.maintenance.check import problem_in
 from objstore.db.merge import ContainerRow, ObjectRow
 
 Usage = dict[int, tuple[int, ...]]
+
+READING_SHARE = 0.25
+"""The largest fraction of time that an auditor spends on reading databases."""
 
 _COUNTED = {
     True: (
@@ -81,7 +84,10 @@ def _has_healthy_copy(path: str, datadir: str) -> bool:
         if not is_large(path) or not has_room_for_copy(path):
             return False
         snapshot(path, copy)
-        return _audit_in_place(copy, datadir) == DatabaseAuditResult()
+        with closing(connect(copy)) as connection:
+            os.unlink(copy)  # A process that is stopped during the long check leaves no file.
+            pace(connection, READING_SHARE)
+            return not problem_in(connection) and not miscount(connection, datadir)
     except (OSError, sqlite3.Error):
         return False
     finally:

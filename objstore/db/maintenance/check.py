@@ -13,7 +13,7 @@ import time
 from pathlib import Path
 
 from objstore.core.hashing import HashSecrets
-from objstore.db.connection import Busy, connect, retry_while_busy
+from objstore.db.connection import Busy, connect, pace, retry_while_busy
 from objstore.db.live_copy import is_large
 
 _SIDE_FILES = ("-journal", "-wal", "-shm")
@@ -65,17 +65,22 @@ def received_file_problem(path: str, secrets: HashSecrets, hash_hex: str) -> str
         names = names_in(path)
         if secrets.hash_path(*names) != hash_hex:
             return f"it is the database of {'/'.join(names)}"
-        # The full check takes ten times as long as the transfer, so it is left to the auditor if the file is large.
+        # The full check takes three times as long, so it is left to the auditor if the file is large.
         return integrity_problem(path, is_quick=is_large(path))
     except ValueError as error:
         return str(error)
 
 
-def integrity_problem(path: str, *, is_quick: bool = False) -> str:
-    """Runs SQLite's integrity check, which reads the whole file. Returns the problem, or "". Blocks."""
+def integrity_problem(path: str, *, is_quick: bool = False, share: float = 1.0) -> str:
+    """Runs SQLite's integrity check, which reads the whole file. Returns the problem, or "". Blocks.
+
+    share: As for pace().
+    """
     try:
         connection = retry_while_busy(lambda: connect(path), time.sleep)
         try:
+            if share < 1:
+                pace(connection, share)
             return retry_while_busy(lambda: problem_in(connection, is_quick=is_quick), time.sleep)
         finally:
             connection.close()

@@ -28,7 +28,7 @@ from objstore.db.location import ACCOUNTS, CONTAINERS
 from objstore.db.merge import ContainerRow, ObjectRow
 from objstore.db.replication.policy_conflict import PolicyClaim, winner
 from objstore.db.rows import merge_container_rows, merge_object_rows
-from objstore.db.sync_points import INCOMING, max_row, raise_sync_points, sync_point, sync_points
+from objstore.db.sync_points import INCOMING, max_row, note_original, raise_sync_points, sync_point, sync_points
 from objstore.runtime.disk.fs import Fs
 from objstore.wire.replication.replicate_database import DatabaseState
 
@@ -96,7 +96,9 @@ def assign_new_id(connection: sqlite3.Connection, datadir: str, device: str) -> 
     row = connection.execute(f"SELECT id FROM {stat}").fetchone()
     if row is None:
         raise MissingStat
-    raise_sync_points(connection, [(row[0], max_row(connection, _ROWS[datadir]))])
+    last = max_row(connection, _ROWS[datadir])
+    raise_sync_points(connection, [(row[0], last)])
+    note_original(connection, row[0], last)
     connection.execute(f"UPDATE {stat} SET id = ?", (f"{uuid.uuid4()}-{device}",))
     if datadir == CONTAINERS:
         connection.execute(

@@ -13,7 +13,7 @@ from __future__ import annotations
 import os
 import sqlite3
 import uuid
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from functools import partial
@@ -74,6 +74,20 @@ class DatabaseFileSender:
             return NodeFailure(f"cannot take a snapshot of {path}: {error}")
         finally:
             threads.release(device, held.close)
+
+    def deliver(
+        self, database: Database, path: str, file_id: str, places: Sequence[DatabaseLocation]
+    ) -> list[CallSucceeded | DatabaseMissing | NodeFailure]:
+        """Makes several peers merge a file that no process changes. It is on the drive of `database`.
+
+        All peers have the file before the first installs it, so that its replicator rarely finds the others without it.
+        """
+        sent = [self._transfer(database, path, file_id, place, is_far=False) for place in places]
+        name = os.path.basename(path)
+        return [
+            self.peers.rsync_then_merge(place, file_id, name) if isinstance(response, CallSucceeded) else response
+            for place, response in zip(places, sent, strict=True)
+        ]
 
     def _transfer(
         self, database: Database, copy: str, name: str, place: DatabaseLocation, is_far: bool

@@ -15,7 +15,7 @@ from __future__ import annotations
 import os
 import sqlite3
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
@@ -32,7 +32,7 @@ from objstore.db.live_copy import is_large
 from objstore.db.location import CONTAINERS
 from objstore.db.replication import inbound, outbound
 from objstore.db.replication.outbound import LocalState
-from objstore.db.sync_points import OUTGOING, raise_sync_points
+from objstore.db.sync_points import OUTGOING, original_of, raise_sync_points
 from objstore.peers.database_replication import (
     CallSucceeded,
     DatabaseLocation,
@@ -53,6 +53,7 @@ from objstore.replication.databases.plan import (
     plan,
 )
 from objstore.runtime.clock import Clock
+from objstore.runtime.concurrency.background_steps import BackgroundSteps
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
 from objstore.wire.request import of_policy
 
@@ -121,6 +122,7 @@ class DatabaseSender:
     clock: Clock
     limits: RowLimits = RowLimits()
     _turns: KeyedLock = field(default_factory=KeyedLock)
+    _steps: BackgroundSteps = field(default_factory=BackgroundSteps)
 
     def send(
         self,
@@ -145,7 +147,7 @@ class DatabaseSender:
         try:
             with suppress(_NeedsTurn):
                 return exchange.run(may_create)
-            with self._turns.held(database.location.device_path, _QUEUED_S):
+            with self._turns.held(database.location.device_path, _QUEUED_S), self._steps.step():
                 return exchange.run_in_turn(may_create)
         except TransferInProgress:
             return SendResult(PeerStatus.POSTPONED)
@@ -185,8 +187,7 @@ class _Exchange:
     def run_in_turn(self, may_create: bool) -> SendResult:
         """Starts again, because another replica may have sent the file meanwhile.
 
-        The rows that arrive during the transfer follow at once. No peer has a sync point for the new replica, so until
-        it has been found equal to them, a repair would compare all its rows.
+        The rows that arrive during the transfer follow at once, so that reads can use the new replica.
         """
         self.has_turn = True
         report = self.run(may_create)
@@ -201,10 +202,11 @@ class _Exchange:
     def _report(self, fate: PeerStatus) -> SendResult:
         return SendResult(fate, self.rows, self.files)
 
-    def _sync(self) -> SyncResponse | DatabaseMissing | NodeFailure:
+    def _sync(self, state: LocalState | None = None) -> SyncResponse | DatabaseMissing | NodeFailure:
         is_container = self.database.location.datadir == CONTAINERS
         with_policy = is_container and len(self.sender.policies) > 1
-        response = self.sender.peers.sync(self.place, self.state.sync_arguments(with_policy), self.state.names)
+        state = state or self.state
+        response = self.sender.peers.sync(self.place, state.sync_arguments(with_policy), state.names)
         if isinstance(response, SyncResponse) and is_container:
             index = response.state.policy_index
             if index is None or self.sender.policies.by_index(index) is None:
@@ -313,8 +315,12 @@ class _Exchange:
     def _send(self, response: SyncResponse, with_file: bool) -> SendResult:
         state, limits = self.state, self.sender.limits
         ours, theirs = RowState(state.max_row, state.hash), RowState(response.state.max_row, response.state.hash)
+        if response.point < 0 and ours.hash != theirs.hash:
+            response = replace(response, point=self._inherited_point(response))
         # The outgoing sync point is needed only if the rows differ.
         pushed = -1 if self.is_handoff or ours.hash == theirs.hash else self._pushed(response.state.id)
+        if state.max_row < max(response.point, pushed) <= self._last_row_id():
+            return self._report(PeerStatus.CONFIRMED)  # A concurrent exchange has sent these rows, and later ones.
         todo = plan(ours, theirs, response.point, pushed, per_diff=limits.per_diff, max_diffs=limits.max_diffs)
         if isinstance(todo, InSync):
             return self._report(PeerStatus.CONFIRMED)
@@ -335,6 +341,19 @@ class _Exchange:
             after = max(response.point, pushed)
             todo = SendRows(after if after <= state.max_row else -1, limits.per_diff * limits.max_diffs)
         return self._send_rows(response, todo)
+
+    def _inherited_point(self, response: SyncResponse) -> int:
+        """Returns the sync point of a peer that does not know this replica yet, or -1.
+
+        A copy has the ROWIDs of its original, so the peer's sync point for the original holds for the copied rows.
+        """
+        if (original := self.database.read(original_of, fresh=False)) is None:
+            return -1
+        original_id, last = original
+        if original_id == response.state.id:
+            return last if last <= response.state.max_row else -1
+        other = self._sync(replace(self.state, id=original_id, max_row=-1))
+        return min(other.point, last) if isinstance(other, SyncResponse) and other.state.id == response.state.id else -1
 
     def _send_rows(self, response: SyncResponse, todo: SendRows) -> SendResult:
         peers, clock, least = self.sender.peers, self.sender.clock, self.sender.limits.per_diff
@@ -391,6 +410,11 @@ class _Exchange:
                 break
             after, self.rows = row_ids[-1], self.rows + len(rows)
         return after
+
+    def _last_row_id(self) -> int:
+        """Returns the current value, or -1 if another file has replaced this replica."""
+        now = self.database.read(partial(outbound.local_state, datadir=self.database.location.datadir), fresh=False)
+        return now.max_row if now.id == self.state.id else -1
 
     def _pushed(self, remote_id: str) -> int:
         return self.database.read(lambda connection: outbound.last_pushed_row_id(connection, remote_id), fresh=False)

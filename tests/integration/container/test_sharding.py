@@ -13,7 +13,8 @@ from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.listing import Selection
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.pass_ import DEFERRED, FAILURES
-from objstore.db import live_copy
+from objstore.db import file_copy, live_copy
+from objstore.db.connection import connect
 from objstore.db.container import retired, survey
 from objstore.db.location import CONTAINERS
 from objstore.db.maintenance.audit import DatabaseAuditResult, audit
@@ -174,7 +175,8 @@ def test_a_split_copies_what_a_quorum_has_and_leaves_a_root_as_swift_does(site):
 @pytest.mark.parametrize("large_bytes", [0, live_copy.LARGE_BYTES], ids=["child process", "thread"])
 def test_the_files_of_new_shards_pass_the_audit(site, monkeypatch, large_bytes):
     monkeypatch.setattr(live_copy, "LARGE_BYTES", large_bytes)
-    monkeypatch.setattr(shard_copy, "_PACED_BYTES", large_bytes)
+    monkeypatch.setattr(file_copy, "PACED_BYTES", large_bytes)
+    monkeypatch.setattr(shard_copy, "PACED_BYTES", large_bytes)
     site.add(ROOT, [site.row("b", deleted=1), site.row("cold", policy=2)])
     shards = site.change([ROOT], ["\x00versions", "c"])
     assert [site.live(name) for name in shards] == [["\x00versions"], ["a", "c"], ["cold", *"defgh", "é"]]
@@ -263,6 +265,22 @@ def test_no_copy_is_made_without_a_quorum_of_the_source_or_of_a_destination(site
         site.copy(ROOT, found)
     with site.down(site.node(ROOT, 0)):
         assert site.copy(ROOT, found).counts == {found[0].name: [5, 15], found[1].name: [5, 15]}
+
+
+def test_a_replica_with_a_damaged_index_is_not_copied(site):
+    assert site.proxy.get(f"/v1/{ROOT}").status == 200
+    path = site.brokers(ROOT)[0].database.current()
+    with contextlib.closing(connect(path)) as connection:
+        (page,) = connection.execute("SELECT rootpage FROM sqlite_master WHERE name LIKE 'ix_object%'").fetchone()
+    left, right = found = site.begin([ROOT], ["d"])
+    site.brokers(ROOT)[0].database.flush()
+    with open(path, "r+b") as file:
+        file.seek((page - 1) * 4096 + 3)
+        file.write((2).to_bytes(2))  # The page's number of entries.
+    for _ in range(2):
+        with pytest.raises(ShardingFailed, match="this replica is damaged"):
+            site.copy(ROOT, found)
+    assert site.copy(ROOT, found).counts == {left.name: [5, 15], right.name: [5, 15]}
 
 
 def test_a_copy_resumes_at_the_destination_that_has_failed_and_forwards_what_it_has_missed(site):

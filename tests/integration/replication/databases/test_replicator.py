@@ -66,6 +66,37 @@ def test_large_files_are_sent_in_turn_and_once_and_with_the_rows_that_arrive_mea
     assert len(sent) == 1 and containers.names_in(1) == ["a", "b", "late"]
 
 
+@pytest.mark.parametrize("position", [0, 1], ids=["its original", "a third replica"])
+def test_a_new_copy_sends_a_peer_only_the_rows_that_it_may_lack(containers, monkeypatch, position):
+    monkeypatch.setattr("objstore.db.sync_points._COPIED_ROWS_MIN", 1)
+    (nodes, partition), (first, _) = containers.order(), containers.make_all(count=2)
+    first.add_many(rows("a", "b", "c"))
+
+    def send(source, target):
+        database = containers.broker(source).database
+        place = DatabaseLocation(nodes[target], partition, database.location.hash)
+        return containers.replicator(nodes[source].id).sender.send(database, containers.state(source), place)
+
+    assert send(0, 1).rows == 3
+    first.add_many(rows("d"))
+    assert send(0, 2).files == 1
+    containers.broker(2).add_many(rows("e"))
+    assert send(2, position).rows == 1 + position
+    assert containers.names_in(position) == [*"abcde"]
+
+
+def test_an_exchange_that_another_has_overtaken_sends_nothing(containers):
+    (own, peer, *_), partition = containers.order()
+    first, _ = containers.make_all(count=2)
+    first.add_many(rows("a", "b"))
+    earlier = containers.state(0)
+    first.add_many(rows("c"))
+    place = DatabaseLocation(peer, partition, first.database.location.hash)
+    send = containers.replicator(own.id).sender.send
+    reports = [send(first.database, state, place) for state in (containers.state(0), earlier)]
+    assert [(report.fate, report.rows) for report in reports] == [(PeerStatus.CONFIRMED, 3), (PeerStatus.CONFIRMED, 0)]
+
+
 def test_a_read_does_not_wait_for_the_comparison_of_many_unconfirmed_rows(containers, monkeypatch):
     monkeypatch.setattr("objstore.replication.databases.sender._URGENT_OFFERED_MAX", 2)
     first, second = containers.make_all(count=2)
