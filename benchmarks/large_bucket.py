@@ -1,6 +1,6 @@
 """Measures listings and small PUTs of a large bucket during its split, afterwards, in an audit and in a rebuild.
 
-    python -m benchmarks.large_bucket [--names 10000000] [--baseline 100000] [--seconds 30]
+    python -m benchmarks.large_bucket [--names 10000000] [--baseline 100000] [--seconds 30] [--split-seconds 3600]
 
 The cluster has four nodes, as `objstore up` creates it, and its daemons run. The rows are written directly into the
 databases, without objects. Four clients write 4 KiB objects at random names, and four list pages of 1,000 names, at a
@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import argparse
 import http.client
+import math
 import os
 import random
 import shutil
@@ -40,12 +41,13 @@ from tests.support.cluster import Cluster, like_a_newcomers, until
 
 _RATES = {"PUT": 40.0, "GET": 8.0}
 _CLIENTS = 4
-_TIMEOUT_S = 1800.0
+_TIMEOUT_S = 7200.0
 _POLL_S = 0.2
 _STARTING_S = 15.0
 """The time in which the daemons make their first passes."""
 _SETTLING_S = 35.0
 """The time in which the daemons finish the work that writes have left."""
+_FILLED_AT_ONCE = 50_000
 _BODY = bytes(4096)
 
 
@@ -62,15 +64,17 @@ def fill(paths: Sequence[Path], count: int) -> None:
     """Gives the replicas of an empty container these rows, while the cluster is stopped."""
     stamp = f"{time.time() - 30 * 86400:016.5f}"
     with closing(connect(str(paths[0]))) as connection:
+        connection.execute("PRAGMA journal_mode = OFF")
         connection.execute("BEGIN")
         (trigger,) = connection.execute("SELECT sql FROM sqlite_master WHERE name LIKE 'object_insert%'").fetchone()
         connection.execute("DROP TRIGGER object_insert_policy_stat")
-        connection.execute(
-            "WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i + 1 < ?) "
-            "INSERT INTO object (name, created_at, size, content_type, etag) "
-            "SELECT printf('photos/%012d.jpg', i), ?, 1, 'image/jpeg', lower(hex(randomblob(16))) FROM n",
-            (count, stamp),
-        )
+        for start in range(0, count, _FILLED_AT_ONCE):
+            connection.execute(
+                "WITH RECURSIVE n(i) AS (SELECT ? UNION ALL SELECT i + 1 FROM n WHERE i + 1 < ?) "
+                "INSERT INTO object (name, created_at, size, content_type, etag) "
+                "SELECT printf('photos/%012d.jpg', i), ?, 1, 'image/jpeg', printf('%032x', i) FROM n",
+                (start, min(start + _FILLED_AT_ONCE, count), stamp),
+            )
         connection.execute(trigger)
         connection.execute("INSERT OR REPLACE INTO policy_stat VALUES (0, ?, ?)", (count, count))
         digest = chexor_all("0", ((name_of(number), stamp) for number in range(count)))
@@ -137,9 +141,10 @@ def _databases(drive: Path) -> dict[str, int]:
     return sizes
 
 
-def _wait_for_split(roots: Sequence[Path]) -> None:
-    """Waits until every replica of the root has dropped its rows."""
-    until(lambda: not any(path.exists() for path in roots), "the split", _TIMEOUT_S, _POLL_S)
+def _wait_for_split(roots: Sequence[Path], seconds: float = math.inf) -> None:
+    """Waits until every replica of the root has dropped its rows, or for this time."""
+    end_s = time.monotonic() + seconds
+    until(lambda: time.monotonic() > end_s or not any(map(Path.exists, roots)), "the split", _TIMEOUT_S, _POLL_S)
 
 
 def _audit(cluster: Cluster, drive: Path) -> None:
@@ -148,8 +153,8 @@ def _audit(cluster: Cluster, drive: Path) -> None:
     subprocess.run(command, check=True, capture_output=True)
 
 
-def _copy_s(drive: Path) -> float:
-    """Returns the time that a durable copy of the drive's listings takes."""
+def _copy_rate(drive: Path) -> float:
+    """Returns the MiB per second of a durable copy of the drive's listings."""
     started, copy = time.perf_counter(), drive / "copy"
     copy.mkdir()
     for path in drive.glob("containers/*/*/*/*.db"):
@@ -158,17 +163,18 @@ def _copy_s(drive: Path) -> float:
     elapsed_s = time.perf_counter() - started
     shutil.rmtree(copy)
     os.sync()
-    return elapsed_s
+    return (sum(_databases(drive).values()) >> 20) / elapsed_s
 
 
 def _rebuild(drive: Path, stdout: TextIO) -> None:
-    """Takes the listings from a drive, and waits until the large ones are back."""
+    """Takes the listings from a drive, and waits until the large ones are back. The rate counts from the first."""
     large = {name: size for name, size in _databases(drive).items() if size > LARGE_BYTES}
-    (drive / "containers").rename(drive / "lost")
+    (drive / "containers").rename(tempfile.mkdtemp(dir=drive))
+    first = until(lambda: large.keys() & _databases(drive).keys(), "the first file", _TIMEOUT_S, _POLL_S)
     started = time.perf_counter()
     until(lambda: large.keys() <= _databases(drive).keys(), "the rebuild", _TIMEOUT_S, _POLL_S)
-    size_mib, elapsed_s = sum(large.values()) >> 20, time.perf_counter() - started
-    print(f"{len(large)} databases of {size_mib} MiB were rebuilt in {elapsed_s:.1f} s", file=stdout)
+    rate = (sum(large[name] for name in large.keys() - first) >> 20) / (time.perf_counter() - started)
+    print(f"{len(large)} databases of {sum(large.values()) >> 20} MiB were rebuilt at {rate:.0f} MiB/s", file=stdout)
 
 
 def _rest(cluster: Cluster, seconds: float, stdout: TextIO) -> None:
@@ -198,6 +204,7 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
     parser.add_argument("--names", type=int, default=10_000_000, help="more than the shard size")
     parser.add_argument("--baseline", type=int, default=100_000)
     parser.add_argument("--seconds", type=float, default=30.0)
+    parser.add_argument("--split-seconds", type=float, default=3600.0, help="the clients' time during the first split")
     options = parser.parse_args(argv)
     pause = partial(time.sleep, options.seconds)
     with tempfile.TemporaryDirectory(prefix="large-bucket-") as folder:
@@ -213,14 +220,19 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
             def phase(title: str, work: Callable[[], object]) -> int:
                 return _phase(cluster, title, "large", options.names, work, stdout)
 
-            failures += phase("first split", partial(_wait_for_split, roots))
+            started = time.perf_counter()
+            failures += phase("first split", partial(_wait_for_split, roots, options.split_seconds))
+            _wait_for_split(roots)
+            print(f"the split took {time.perf_counter() - started:.0f} s", file=stdout)
             os.sync()
             failures += phase("large bucket", pause)
             _rest(cluster, options.seconds, stdout)
             drive = max(map(cluster.device_path, cluster.nodes), key=lambda each: sum(_databases(each).values()))
             failures += phase("audit", partial(_audit, cluster, drive))
-            print(f"the listings of one drive are copied in {_copy_s(drive):.1f} s", file=stdout)
             failures += phase("rebuild", partial(_rebuild, drive, stdout))
+            time.sleep(_STARTING_S)
+            print(f"without clients, the listings are copied at {_copy_rate(drive):.0f} MiB/s", file=stdout)
+            _rebuild(drive, stdout)
             cluster.assert_no_traceback()
             return 1 if failures else 0
         finally:
