@@ -9,11 +9,13 @@ release then reopens the directory. Its responses after the daemons have converg
 
 from __future__ import annotations
 
+import re
 import subprocess
 import sys
 import tempfile
 from contextlib import closing
 from pathlib import Path
+from urllib.parse import unquote
 
 from objstore.cluster.local.servers import read_servers
 from objstore.config.cluster import load_cluster
@@ -38,7 +40,14 @@ def unpack(name: str, target: Path) -> Path:
 
 
 def recorded(name: str) -> list[tuple[Question, Reply]]:
-    return answers.read((KEPT / f"{name}.jsonl").read_text())
+    """Earlier releases left versions out of the sizes in an account's listing. A container's HEAD had the right one."""
+    found = answers.read((KEPT / f"{name}.jsonl").read_text())
+    sizes = {unquote(asked.target): reply.headers.get("x-container-bytes-used") for asked, reply in found}
+    for asked, reply in found:
+        if re.fullmatch(r"/v1/[^/]+\?format=json", asked.target):
+            for row in reply.body or ():
+                row["bytes"] = int(sizes.get(f"{asked.target.partition('?')[0]}/{row['name']}") or row["bytes"])
+    return found
 
 
 def make(program: Path, name: str, work: Path) -> None:

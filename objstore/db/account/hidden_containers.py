@@ -2,7 +2,7 @@
 
 A bucket keeps its parts in the hidden container `\\0uploads\\0<name>`, which has a row of its own in the account's
 database. For clients, that container and its objects are not counted, and its bytes are added to the bucket's row; the
-account's total has them already. The hidden container of versions is counted as Swift and earlier releases count it.
+account's total has them already. The bytes of its versions are added too, but their container counts as in Swift.
 
 The schema is Swift's and has no totals for hidden containers, so each process keeps subtotals by name range in memory.
 A changed row gets a new ROWID, which tells the next request which ranges it has to count again.
@@ -16,6 +16,7 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from objstore.core.listing import after_prefix
+from objstore.core.names import VERSIONS_PREFIX
 from objstore.core.uploads import hidden_container
 from objstore.db.sync_points import max_row
 from objstore.db.walk import Row
@@ -65,11 +66,11 @@ def hidden_usage(connection: sqlite3.Connection, database_id: str, previous: Hid
 
 
 def with_hidden_bytes(connection: sqlite3.Connection, page: Sequence[Row | str]) -> list[Row | str]:
-    """Returns a page of (name, object count, bytes, …) or subdirectories, with each bucket's part bytes added."""
+    """Returns a page of (name, object count, bytes, …) or subdirectories, adding the bytes of parts and versions."""
     extra = {row[0]: 0 for row in page if not isinstance(row, str)}
-    if extra:
-        for name, bytes_used in connection.execute(_BYTES, (_UPLOADS + min(extra), _UPLOADS + max(extra))):
-            if (owner := name.removeprefix(_UPLOADS)) in extra:
+    for prefix in (_UPLOADS, VERSIONS_PREFIX) if extra else ():
+        for name, bytes_used in connection.execute(_BYTES, (prefix + min(extra), prefix + max(extra))):
+            if (owner := name.removeprefix(prefix)) in extra:
                 extra[owner] += bytes_used
     return [row if isinstance(row, str) else (*row[:2], row[2] + extra[row[0]], *row[3:]) for row in page]
 

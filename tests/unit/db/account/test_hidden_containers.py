@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from objstore.core.listing import Selection
+from objstore.core.names import VERSIONS_PREFIX
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import hidden_container
 from objstore.db.account import hidden_containers
@@ -94,3 +96,10 @@ def test_a_request_does_not_read_all_hidden_containers(broker, changed):
     broker.database.read(watch)
     assert counts(broker) == ((1, 2) if changed == "b0007" else (0, 0))
     assert len(steps) * 100 < 5000, "SQLite ran more instructions than there are hidden containers"
+
+
+def test_a_listed_bucket_includes_the_bytes_of_its_parts_and_versions(broker):
+    sizes = {"a": 1, "b": 2, hidden_container("b"): 30, VERSIONS_PREFIX + "b": 400, VERSIONS_PREFIX + "gone": 5000}
+    merge(broker, *(live(name)._replace(bytes_used=size) for name, size in sizes.items()))
+    _, page = broker.page(Selection(limit=10), for_clients=True)
+    assert [(row[0], row[2]) for row in page] == [("a", 1), ("b", 432)]
