@@ -8,6 +8,7 @@ is mostly free pages is vacuumed. account/passes/audit.py and container/passes/a
 from __future__ import annotations
 
 import logging
+import os
 import sqlite3
 import time
 from collections.abc import Iterator, Mapping
@@ -134,7 +135,12 @@ class DatabaseAuditor:
     def _inspect_large(self, path: str, location: Location) -> DatabaseAuditResult:
         """The audit of a large file paces itself."""
         with _LARGE_FILES.held("", LARGE_INTERVAL_S):
-            found = self.databases.threads.run(location.device_path, audit, path, location.datadir)
+            try:
+                found = self.databases.threads.run(location.device_path, audit, path, location.datadir)
+            except sqlite3.Error as error:
+                if self.databases.threads.read_short(location.device_path, os.path.exists, path):
+                    raise
+                raise NotFound(location.hash) from error  # A split has removed it meanwhile.
         self.databases.threads.check(location.device_path)
         return found
 

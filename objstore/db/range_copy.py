@@ -42,10 +42,10 @@ def fill(snapshot: str, shard: str) -> None:
         # Later rows follow all ROWIDs of the source, and not only those of this range.
         run("DELETE FROM main.sqlite_sequence WHERE name = 'object'")
         run("INSERT INTO main.sqlite_sequence SELECT name, seq FROM source.sqlite_sequence WHERE name = 'object'")
-        run(
-            "INSERT OR REPLACE INTO main.policy_stat "
-            "SELECT storage_policy_index, sum(1 - deleted), sum(size) FROM main.object GROUP BY 1"
-        )
+        # GROUP BY would sort all rows.
+        sums = "SELECT ?1, sum(1 - deleted), sum(size) FROM main.object WHERE storage_policy_index = ?1"
+        for policy in run("SELECT DISTINCT storage_policy_index FROM main.object").fetchall():
+            run(f"INSERT OR REPLACE INTO main.policy_stat {sums}", policy)
         total = 0
         for (text,) in run("SELECT CAST(name || '-' || created_at AS BLOB) FROM main.object"):
             total ^= int.from_bytes(hashlib.md5(text, usedforsecurity=False).digest())

@@ -32,12 +32,12 @@ READING_SHARE = 0.25
 
 _COUNTED = {
     True: (
-        "SELECT storage_policy_index, sum(1 - deleted), sum(object_count), sum(bytes_used) FROM container GROUP BY 1",
+        ("container", "sum(1 - deleted), sum(object_count), sum(bytes_used)"),
         "SELECT storage_policy_index, container_count, object_count, bytes_used FROM policy_stat",
         "INSERT INTO policy_stat (storage_policy_index, container_count, object_count, bytes_used) VALUES (?, ?, ?, ?)",
     ),
     False: (
-        "SELECT storage_policy_index, sum(1 - deleted), sum(size) FROM object GROUP BY 1",
+        ("object", "sum(1 - deleted), sum(size)"),
         "SELECT storage_policy_index, object_count, bytes_used FROM policy_stat",
         "INSERT INTO policy_stat (storage_policy_index, object_count, bytes_used) VALUES (?, ?, ?)",
     ),
@@ -124,7 +124,7 @@ def miscount(connection: sqlite3.Connection, datadir: str) -> str:
     """Describes the first count that differs from the rows. Returns "" if all counts are correct."""
     is_account = datadir == ACCOUNTS
     rows, stats, _ = _COUNTED[is_account]
-    counted, stored = _usage(connection, rows), _usage(connection, stats)
+    counted, stored = _counted(connection, *rows), _usage(connection, stats)
     for index in sorted(counted.keys() | stored.keys()):
         zeros = (0,) * (3 if is_account else 2)
         if counted.get(index, zeros) != stored.get(index, zeros):
@@ -140,7 +140,7 @@ def recount(connection: sqlite3.Connection, datadir: str) -> None:
     """Recomputes the counts from the rows, inside a transaction. A policy without rows keeps an entry of zeros."""
     is_account = datadir == ACCOUNTS
     rows, stats, insert = _COUNTED[is_account]
-    counted = _usage(connection, rows)
+    counted = _counted(connection, *rows)
     zeros = (0,) * (3 if is_account else 2)
     kept = {index: zeros for index in _usage(connection, stats)} | counted
     connection.execute("DELETE FROM policy_stat")
@@ -175,6 +175,15 @@ def _merge_duplicates(connection: sqlite3.Connection, kind: DatabaseKind) -> Non
     rows = [row_type(*row) for row in connection.execute(query)]
     connection.executemany(f"DELETE FROM {table} WHERE deleted IN (0, 1) AND name = ?", [(row.name,) for row in rows])
     kind.merge_rows(connection, rows)
+
+
+def _counted(connection: sqlite3.Connection, table: str, sums: str) -> Usage:
+    """Reads the table once for each policy, because GROUP BY would sort all rows in memory."""
+    found: Usage = {}
+    for (index,) in connection.execute(f"SELECT DISTINCT storage_policy_index FROM {table}").fetchall():
+        (usage,) = connection.execute(f"SELECT {sums} FROM {table} WHERE storage_policy_index IS ?", (index,))
+        found[index] = tuple(value or 0 for value in usage)
+    return found
 
 
 def _usage(connection: sqlite3.Connection, query: str) -> Usage:
