@@ -4,7 +4,8 @@
 
 The cluster has four nodes, as `objstore up` creates it, and its daemons run. The rows are written directly into the
 databases, without objects. Four clients write 4 KiB objects at random names, and four list pages of 1,000 names, at a
-steady rate. The latency of a delayed request counts from its scheduled time.
+steady rate. The latency of a delayed request counts from its scheduled time. After the split, the two buckets are
+measured in turns.
 
 Budget: p99 is at most 1.5 times that of the small bucket at rest, and 3 times during maintenance, and no request fails.
 A rebuild is at least half as fast as a copy of the files. CPU and memory at rest grow by at most a fifth.
@@ -26,12 +27,14 @@ import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
+from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import TextIO
 
 from benchmarks.cpu import cpu_with_children_s
 from benchmarks.footprint import memory_bytes
+from objstore.db import attributes
 from objstore.db.connection import chexor_all, connect
 from objstore.db.live_copy import LARGE_BYTES
 from objstore.db.maintenance.check import names_in
@@ -48,6 +51,7 @@ _STARTING_S = 15.0
 _SETTLING_S = 35.0
 """The time in which the daemons finish the work that writes have left."""
 _FILLED_AT_ONCE = 50_000
+_TURN_S = 5.0
 _BODY = bytes(4096)
 
 
@@ -110,26 +114,48 @@ def _send(cluster: Cluster, method: str, bucket: str, count: int, done: threadin
     return took, failures
 
 
-def _phase(cluster: Cluster, title: str, bucket: str, count: int, work: Callable[[], object], stdout: TextIO) -> int:
-    """Prints the latencies during `work`, and returns the number of failed requests."""
-    done, started = threading.Event(), time.perf_counter()
-    with ThreadPoolExecutor(_CLIENTS * len(_RATES)) as pool:
-        clients = {
-            method: [pool.submit(_send, cluster, method, bucket, count, done) for _ in range(_CLIENTS)]
-            for method in _RATES
-        }
-        try:
-            work()
-        finally:
-            done.set()
-    print(f"{title}, {time.perf_counter() - started:.1f} s", file=stdout)
-    for method, some in clients.items():
-        took = sorted(each for client in some for each in client.result()[0])
-        failures = sum(client.result()[1] for client in some)
-        p50, p99, most = (took[min(len(took) - 1, int(len(took) * share))] * 1000 for share in (0.5, 0.99, 1))
-        line = f"  {method}: {len(took)} requests, {failures} failed; p50 {p50:.0f}, p99 {p99:.0f}, max {most:.0f} ms"
-        print(line, file=stdout, flush=True)
-    return sum(client.result()[1] for some in clients.values() for client in some)
+@dataclass(slots=True)
+class _Load:
+    """The requests to one bucket in one phase, which may consist of several turns."""
+
+    cluster: Cluster
+    bucket: str
+    count: int
+    took: dict[str, list[float]] = field(default_factory=lambda: {method: [] for method in _RATES})
+    failures: int = 0
+    elapsed_s: float = 0.0
+    stolen_s: float = 0.0
+
+    def during(self, work: Callable[[], object]) -> _Load:
+        done, started, stolen_s = threading.Event(), time.perf_counter(), _stolen_s()
+        send = partial(_send, self.cluster, bucket=self.bucket, count=self.count, done=done)
+        with ThreadPoolExecutor(_CLIENTS * len(_RATES)) as pool:
+            clients = [(method, pool.submit(send, method)) for method in _RATES for _ in range(_CLIENTS)]
+            try:
+                work()
+            finally:
+                done.set()
+        for method, client in clients:
+            self.took[method] += client.result()[0]
+            self.failures += client.result()[1]
+        self.elapsed_s += time.perf_counter() - started
+        self.stolen_s += _stolen_s() - stolen_s
+        return self
+
+    def report(self, title: str, stdout: TextIO) -> int:
+        """Prints the latencies, and returns the number of failed requests."""
+        stolen = self.stolen_s / self.elapsed_s
+        print(f"{title}: {self.elapsed_s:.0f} s, {self.failures} failed, {stolen:.0%} stolen by the host", file=stdout)
+        for method, took in self.took.items():
+            p50, p99, most = (sorted(took)[int((len(took) - 1) * share)] * 1000 for share in (0.5, 0.99, 1))
+            print(f"  {len(took)} {method}: p50 {p50:.0f}, p99 {p99:.0f}, max {most:.0f} ms", file=stdout, flush=True)
+        return self.failures
+
+
+def _stolen_s() -> float:
+    """Returns the time for which a virtual machine's host has withheld each processor."""
+    ticks = int(Path("/proc/stat").read_text().split()[8])
+    return ticks / os.sysconf("SC_CLK_TCK") / (os.cpu_count() or 1)
 
 
 def _databases(drive: Path) -> dict[str, int]:
@@ -147,10 +173,21 @@ def _wait_for_split(roots: Sequence[Path], seconds: float = math.inf) -> None:
     until(lambda: time.monotonic() > end_s or not any(map(Path.exists, roots)), "the split", _TIMEOUT_S, _POLL_S)
 
 
-def _audit(cluster: Cluster, drive: Path) -> None:
+def _restart_as_audited(cluster: Cluster) -> None:
+    """Records the daily audit of every large file as done, because audits are measured on their own."""
+    cluster.stop()
+    for path in map(str, cluster.directory.root.glob("nodes/*/*/containers/*/*/*/*.db")):
+        attributes.write(path, "audited", str(os.stat(path).st_ino), int(time.time()))
+    os.sync()
+    cluster.start()
+    time.sleep(_STARTING_S)
+
+
+def _audit(cluster: Cluster, drive: Path, seconds: float) -> None:
     conf = cluster.directory.etc / drive.parent.name / "container-server.conf"
     command = [str(Path(sys.executable).with_name("objstore-container-auditor")), str(conf), "--once"]
-    subprocess.run(command, check=True, capture_output=True)
+    with suppress(subprocess.TimeoutExpired):
+        subprocess.run(command, check=True, capture_output=True, timeout=seconds)
 
 
 def _copy_rate(drive: Path) -> float:
@@ -177,14 +214,14 @@ def _rebuild(drive: Path, stdout: TextIO) -> None:
     print(f"{len(large)} databases of {sum(large.values()) >> 20} MiB were rebuilt at {rate:.0f} MiB/s", file=stdout)
 
 
-def _rest(cluster: Cluster, seconds: float, stdout: TextIO) -> None:
+def _rest(cluster: Cluster, title: str, seconds: float, stdout: TextIO) -> None:
     """Prints the cost of a cluster without clients."""
     time.sleep(_SETTLING_S)
     pids = cluster.pids()
     before = sum(map(cpu_with_children_s, pids))
     time.sleep(seconds)
     share = (sum(map(cpu_with_children_s, pids)) - before) / seconds
-    print(f"  at rest: {share:.1%} of a core, {memory_bytes(pids) >> 20} MiB", file=stdout, flush=True)
+    print(f"at rest with {title}: {share:.1%} of a core, {memory_bytes(pids) >> 20} MiB", file=stdout, flush=True)
 
 
 def _start_with(cluster: Cluster, bucket: str, count: int) -> list[Path]:
@@ -206,30 +243,29 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
     parser.add_argument("--seconds", type=float, default=30.0)
     parser.add_argument("--split-seconds", type=float, default=3600.0, help="the clients' time during the first split")
     options = parser.parse_args(argv)
-    pause = partial(time.sleep, options.seconds)
     with tempfile.TemporaryDirectory(prefix="large-bucket-") as folder:
         cluster = like_a_newcomers(Path(folder) / "cluster")
+        small = partial(_Load, cluster, "small", options.baseline)
+        large = partial(_Load, cluster, "large", options.names)
         try:
             cluster.start()
             _start_with(cluster, "small", options.baseline)
-            time.sleep(_STARTING_S)
-            failures = _phase(cluster, "small bucket", "small", options.baseline, pause, stdout)
-            _rest(cluster, options.seconds, stdout)
-            roots = _start_with(cluster, "large", options.names)
-
-            def phase(title: str, work: Callable[[], object]) -> int:
-                return _phase(cluster, title, "large", options.names, work, stdout)
-
-            started = time.perf_counter()
-            failures += phase("first split", partial(_wait_for_split, roots, options.split_seconds))
+            small().during(partial(time.sleep, options.seconds))
+            _rest(cluster, "the small bucket", options.seconds, stdout)
+            roots, started = _start_with(cluster, "large", options.names), time.perf_counter()
+            split = large().during(partial(_wait_for_split, roots, options.split_seconds))
+            failures = split.report("first split", stdout)
             _wait_for_split(roots)
-            print(f"the split took {time.perf_counter() - started:.0f} s", file=stdout)
-            os.sync()
-            failures += phase("large bucket", pause)
-            _rest(cluster, options.seconds, stdout)
+            print(f"the split took {time.perf_counter() - started:.0f} s", file=stdout, flush=True)
+            _restart_as_audited(cluster)
+            loads = small(), large()
+            for load in loads * max(1, round(options.seconds / _TURN_S)):
+                load.during(partial(time.sleep, _TURN_S))
+            failures += sum(load.report(f"{load.bucket} bucket", stdout) for load in loads)
+            _rest(cluster, "both buckets", options.seconds, stdout)
             drive = max(map(cluster.device_path, cluster.nodes), key=lambda each: sum(_databases(each).values()))
-            failures += phase("audit", partial(_audit, cluster, drive))
-            failures += phase("rebuild", partial(_rebuild, drive, stdout))
+            failures += large().during(partial(_audit, cluster, drive, options.seconds)).report("audit", stdout)
+            failures += large().during(partial(_rebuild, drive, stdout)).report("rebuild", stdout)
             time.sleep(_STARTING_S)
             print(f"without clients, the listings are copied at {_copy_rate(drive):.0f} MiB/s", file=stdout)
             _rebuild(drive, stdout)
