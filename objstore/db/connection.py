@@ -44,11 +44,11 @@ IDLE_S = 20.0
 CACHE_KIB = 256
 """The page cache of each handle. The kernel caches the file, and SQLite's default of 2 MiB would total 256 MiB."""
 
-SPILL_PAGES = 8192
+SPILL_PAGES = 8191
 """The number of changed pages (32 MiB) that a transaction keeps in memory.
 
 A merge of 1,000 rows changes up to 3,000 pages. With a cache of CACHE_KIB, SQLite would write them out during the
-transaction, which costs a sync every few pages and locks readers out.
+transaction, which costs a sync every few pages and locks readers out. SQLite takes a multiple of 256 to mean "never".
 """
 
 _PACED_STEPS = 50_000
@@ -145,7 +145,7 @@ def keep_changes_in_memory(connection: sqlite3.Connection) -> None:
     That commit would not be atomic, so the caller must close the connection instead.
     """
     connection.execute("PRAGMA journal_mode = MEMORY")
-    connection.execute(f"PRAGMA cache_spill = {1 << 30}")
+    connection.execute("PRAGMA cache_spill = OFF")
 
 
 @functools.cache

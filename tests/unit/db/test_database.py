@@ -9,6 +9,7 @@ import subprocess
 import sys
 import threading
 import time
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -529,3 +530,10 @@ def test_readers_that_wait_for_one_writer_share_a_transaction(tmp_path, monkeypa
     for reader in readers:
         reader.join()
     assert len(transactions) == 1 and broker.state(fresh=False).info.object_count == 1
+
+
+def test_a_large_transaction_does_not_stay_in_memory(tmp_path):
+    with closing(connect(str(tmp_path / "file"), create=True)) as connection:
+        connection.execute("BEGIN")
+        connection.execute("CREATE TABLE large AS SELECT zeroblob(40000000)")
+        assert (tmp_path / "file").stat().st_size > 0
