@@ -5,7 +5,7 @@
 The cluster has four nodes, as `objstore up` creates it, and its daemons run. The rows are written directly into the
 databases, without objects. Four clients write 4 KiB objects at random names, and four list pages of 1,000 names, at a
 steady rate. The latency of a delayed request counts from its scheduled time. After the split, the two buckets are
-measured in turns.
+measured in turns, so the background work for the large one delays both.
 
 Budget: p99 is at most 1.5 times that of the small bucket at rest, and 3 times during maintenance, and no request fails.
 A rebuild is at least half as fast as a copy of the files. CPU and memory at rest grow by at most a fifth.
@@ -250,11 +250,12 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
         try:
             cluster.start()
             _start_with(cluster, "small", options.baseline)
-            small().during(partial(time.sleep, options.seconds))
+            time.sleep(_STARTING_S)
+            failures = small().during(partial(time.sleep, options.seconds)).report("small bucket alone", stdout)
             _rest(cluster, "the small bucket", options.seconds, stdout)
             roots, started = _start_with(cluster, "large", options.names), time.perf_counter()
             split = large().during(partial(_wait_for_split, roots, options.split_seconds))
-            failures = split.report("first split", stdout)
+            failures += split.report("first split", stdout)
             _wait_for_split(roots)
             print(f"the split took {time.perf_counter() - started:.0f} s", file=stdout, flush=True)
             _restart_as_audited(cluster)
