@@ -47,8 +47,8 @@ def small_pages(monkeypatch):
 def test_every_first_page_reads_a_bounded_number_of_rows(bucket, monkeypatch):
     sizes, original = [], ContainerBroker.listing
 
-    def counted(*arguments):
-        sizes.append(len(json.loads(body := original(*arguments))))
+    def counted(*arguments, **options):
+        sizes.append(len(json.loads(body := original(*arguments, **options))))
         return body
 
     monkeypatch.setattr(ContainerBroker, "listing", counted)
