@@ -158,7 +158,7 @@ class Node:
             (folder / "swift" / file.name).symlink_to(file)
 
     def start(self, names: Iterable[str]) -> None:
-        """All at once; then wait until they are ready, or have ended."""
+        """Starts these units together, and waits until each is ready or has ended."""
         started = {name: Unit(name, self._text(name), self._folder, self._within) for name in names}
         self.units |= started
         for unit in started.values():
@@ -243,7 +243,10 @@ def units(tmp_path_factory):
         node = Node(tmp_path_factory.mktemp("units"), stack)
         # The others are ordered after it.
         node.start([AGENT])
-        node.start(FILES.keys() - {AGENT})
+        node.start([CONSOLE, *SERVERS])
+        # The daemons have a low priority, so all of them together would miss one deadline on a busy machine.
+        for first in range(0, len(DAEMONS), 4):
+            node.start(list(DAEMONS)[first : first + 4])
         node.use()
         node.wait_for_passes()
         node.stop()
