@@ -286,9 +286,9 @@ class Database:
     def flush(self, timeout_s: float = LOCK_TIMEOUT_S) -> None:
         """Merges the pending rows."""
         location = self.location
-        is_pending = self.read_in_thread(pending.size, location.pending_path)
+        is_pending, files = self.read_in_thread(lambda: (pending.size(location.pending_path), location.files()))
         # The pending file may have moved with its database.
-        if is_pending or (self._follows and self.exists and self.location is not location):
+        if is_pending or (not files and self._has_left(location)):
             self._following(self._merge_pending, timeout_s)
 
     def create(self, initialize: Callable[[sqlite3.Connection], None]) -> bool:
