@@ -7,6 +7,8 @@ import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from objstore.runtime.host.procfs import processor_ticks
+
 _TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 
 
@@ -41,9 +43,13 @@ def _times_s(pid: int) -> list[float]:
 
 def machine_cpu_s() -> float:
     """Returns the CPU seconds used on this machine since boot: user, nice, system, interrupt and steal time."""
-    fields = Path("/proc/stat").read_text().split("\n", 1)[0].split()
-    user, nice, system, _, _, *interrupts = map(int, fields[1:9])
-    return (user + nice + system + sum(interrupts)) / _TICKS_PER_S
+    ticks = processor_ticks()
+    return (sum(ticks) - ticks.idle - ticks.iowait) / _TICKS_PER_S
+
+
+def stolen_s() -> float:
+    """Returns the time for which a virtual machine's host has withheld each processor."""
+    return processor_ticks().steal / _TICKS_PER_S / (os.cpu_count() or 1)
 
 
 def by_role(pids: Mapping[str, Sequence[int]]) -> dict[str, float]:

@@ -32,9 +32,9 @@ from functools import partial
 from pathlib import Path
 from typing import TextIO
 
-from benchmarks.cpu import cpu_with_children_s
+from benchmarks.cpu import cpu_with_children_s, stolen_s
 from benchmarks.footprint import memory_bytes
-from objstore.db import attributes
+from objstore.daemon.database_auditor import key_if_large, note_pass
 from objstore.db.connection import chexor_all, connect
 from objstore.db.live_copy import LARGE_BYTES
 from objstore.db.maintenance.check import names_in
@@ -127,7 +127,7 @@ class _Load:
     stolen_s: float = 0.0
 
     def during(self, work: Callable[[], object]) -> _Load:
-        done, started, stolen_s = threading.Event(), time.perf_counter(), _stolen_s()
+        done, started, stolen_before_s = threading.Event(), time.perf_counter(), stolen_s()
         send = partial(_send, self.cluster, bucket=self.bucket, count=self.count, done=done)
         with ThreadPoolExecutor(_CLIENTS * len(_RATES)) as pool:
             clients = [(method, pool.submit(send, method)) for method in _RATES for _ in range(_CLIENTS)]
@@ -139,7 +139,7 @@ class _Load:
             self.took[method] += client.result()[0]
             self.failures += client.result()[1]
         self.elapsed_s += time.perf_counter() - started
-        self.stolen_s += _stolen_s() - stolen_s
+        self.stolen_s += stolen_s() - stolen_before_s
         return self
 
     def report(self, title: str, stdout: TextIO) -> int:
@@ -150,12 +150,6 @@ class _Load:
             p50, p99, most = (sorted(took)[int((len(took) - 1) * share)] * 1000 for share in (0.5, 0.99, 1))
             print(f"  {len(took)} {method}: p50 {p50:.0f}, p99 {p99:.0f}, max {most:.0f} ms", file=stdout, flush=True)
         return self.failures
-
-
-def _stolen_s() -> float:
-    """Returns the time for which a virtual machine's host has withheld each processor."""
-    ticks = int(Path("/proc/stat").read_text().split()[8])
-    return ticks / os.sysconf("SC_CLK_TCK") / (os.cpu_count() or 1)
 
 
 def _databases(drive: Path) -> dict[str, int]:
@@ -177,7 +171,7 @@ def _restart_as_audited(cluster: Cluster) -> None:
     """Records the daily audit of every large file as done, because audits are measured on their own."""
     cluster.stop()
     for path in map(str, cluster.directory.root.glob("nodes/*/*/containers/*/*/*/*.db")):
-        attributes.write(path, "audited", str(os.stat(path).st_ino), int(time.time()))
+        note_pass(path, key_if_large(path))
     os.sync()
     cluster.start()
     time.sleep(_STARTING_S)

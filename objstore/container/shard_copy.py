@@ -36,7 +36,7 @@ from objstore.peers.node_client import Reply
 from objstore.peers.shards import LONG_TIMEOUT_S, ShardingFailed, ShardPeers
 from objstore.replication.databases.file_transfer import DatabaseFileSender
 from objstore.runtime import green
-from objstore.runtime.concurrency.background_steps import WORKING_SHARE, BackgroundSteps
+from objstore.runtime.concurrency.background_steps import BackgroundSteps, MachineLoad
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
 from objstore.runtime.disk.errors import disk_errors
 from objstore.wire import sharding
@@ -140,7 +140,7 @@ class ShardCopier:
             return sharding.RETIRED
         (status, covered), is_long = run(device, directory.load), run(device, os.path.getsize, copy) > PACED_BYTES
         # The rows are selected by the index, so a damaged one would lose them on all replicas.
-        if problem := run(device, partial(integrity_problem, copy, share=WORKING_SHARE if is_long else 1.0)):
+        if problem := run(device, partial(integrity_problem, copy, share=MachineLoad().working_share)):
             raise ShardingFailed(path, f"this replica is damaged, and is left to the auditor: {problem}")
         if not status.counts:
             covered = run(device, shard_files.covered_rows, copy, ranges)

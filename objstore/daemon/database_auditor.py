@@ -26,7 +26,15 @@ from objstore.db.connection import Busy, identity_of
 from objstore.db.database import Database, Databases, MissingStat
 from objstore.db.live_copy import is_large
 from objstore.db.location import Location
-from objstore.db.maintenance.audit import READING_SHARE, DatabaseAuditResult, audit, miscount, recount, reindex
+from objstore.db.maintenance.audit import (
+    READING_SHARE,
+    DatabaseAuditResult,
+    audit_in_place,
+    has_healthy_copy,
+    miscount,
+    recount,
+    reindex,
+)
 from objstore.db.maintenance.vacuum import vacuum
 from objstore.runtime import green
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
@@ -118,38 +126,37 @@ class DatabaseAuditor:
         location = database.location
         database.read(self._check_stat)  # This also merges pending rows and migrates old tables.
         for path in database.files():
-            key = database.read_in_thread(_key_if_large, path)
+            key = database.read_in_thread(key_if_large, path)
             if key and not is_forced and database.read_in_thread(_has_passed_recently, path, key):
                 continue
-            found = self._inspect_large(path, location) if key else self._inspect(path, location)
+            is_healthy = key and self._has_healthy_copy(path, location)
+            found = DatabaseAuditResult() if is_healthy else self._inspect(path, location)
             if found.damage:
                 return self._repair(database, path, found.damage)
             if found.miscount:
                 return self._recount(database, path, found.miscount)
             if key:
-                self.databases.threads.run_short(location.device_path, _note_pass, path, key)
+                self.databases.threads.run_short(location.device_path, note_pass, path, key)
                 if vacuum(database):
                     return {"passed": 1, "vacuumed": 1}
         return {"passed": 1}
 
-    def _inspect_large(self, path: str, location: Location) -> DatabaseAuditResult:
-        """The audit of a large file paces itself."""
+    def _has_healthy_copy(self, path: str, location: Location) -> bool:
+        """This check paces itself. It is abandoned if the drive hangs, so that the other drives get their turn."""
         with _LARGE_FILES.held("", LARGE_INTERVAL_S):
-            try:
-                found = self.databases.threads.run(location.device_path, audit, path, location.datadir)
-            except sqlite3.Error as error:
-                if self.databases.threads.read_short(location.device_path, os.path.exists, path):
-                    raise
-                raise NotFound(location.hash) from error  # A split has removed it meanwhile.
-        self.databases.threads.check(location.device_path)
-        return found
+            return self.databases.threads.read(location.device_path, has_healthy_copy, path, location.datadir)
 
     def _inspect(self, path: str, location: Location) -> DatabaseAuditResult:
-        """Reading a small file blocks its writers, so a pause follows."""
+        """Reading the file itself blocks its writers, so a pause follows."""
         green.sleep(self.pace.wait_s(green.monotonic()))
         drive = DRIVES.find(location.device_path)
         started, outages = green.monotonic(), drive.outages if drive else 0
-        found = self.databases.threads.run(location.device_path, audit, path, location.datadir)
+        try:
+            found = self.databases.threads.run(location.device_path, audit_in_place, path, location.datadir)
+        except sqlite3.Error as error:
+            if self.databases.threads.read_short(location.device_path, os.path.exists, path):
+                raise
+            raise NotFound(location.hash) from error  # A split has removed it meanwhile.
         # Time spent waiting for a hung drive is not load, so it must not lengthen the pause.
         self.databases.threads.check(location.device_path)
         ended = green.monotonic()
@@ -190,7 +197,7 @@ class DatabaseAuditor:
         return {"recounted": 1, FAILURES: 1}
 
 
-def _key_if_large(path: str) -> str:
+def key_if_large(path: str) -> str:
     """Returns the inode of a large file, or "". A file that replaces it is therefore audited in the next pass."""
     return str(identity_of(path)[1]) if is_large(path) else ""
 
@@ -200,7 +207,7 @@ def _has_passed_recently(path: str, key: str) -> bool:
     return isinstance(passed_s, int) and 0 <= time.time() - passed_s < LARGE_INTERVAL_S
 
 
-def _note_pass(path: str, key: str) -> None:
+def note_pass(path: str, key: str) -> None:
     attributes.write(path, _AUDITED, key, int(time.time()))
 
 

@@ -124,8 +124,8 @@ def read_transaction(connection: sqlite3.Connection) -> Iterator[None]:
             connection.execute("COMMIT")
 
 
-def pace(connection: sqlite3.Connection, share: float) -> None:
-    """Makes long statements sleep every few milliseconds, so that they use at most this share of a processor.
+def pace(connection: sqlite3.Connection, share: Callable[[], float]) -> None:
+    """Makes long statements sleep every few milliseconds, so that they use at most share() of a processor.
 
     A statement keeps its locks meanwhile, so the file must be a private copy. The calling thread must run it.
     """
@@ -133,7 +133,7 @@ def pace(connection: sqlite3.Connection, share: float) -> None:
 
     def rest() -> None:
         nonlocal resumed_s
-        time.sleep((time.thread_time() - resumed_s) * (1 / share - 1))
+        time.sleep((time.thread_time() - resumed_s) * (1 / share() - 1))
         resumed_s = time.thread_time()
 
     connection.set_progress_handler(rest, _PACED_STEPS)

@@ -72,12 +72,12 @@ def audit(path: str, datadir: str) -> DatabaseAuditResult:
     Raises sqlite3.Error or Busy for failures that do not indicate damage: the file is locked, or cannot be opened at
     the moment.
     """
-    if _has_healthy_copy(path, datadir):
+    if has_healthy_copy(path, datadir):
         return DatabaseAuditResult()
-    return _audit_in_place(path, datadir)
+    return audit_in_place(path, datadir)
 
 
-def _has_healthy_copy(path: str, datadir: str) -> bool:
+def has_healthy_copy(path: str, datadir: str) -> bool:
     """Audits a copy of a large database, so that its writers do not wait. Only the original can show damage."""
     copy = f"{os.path.dirname(path)}/{uuid.uuid4().hex}.tmp"
     try:
@@ -86,7 +86,7 @@ def _has_healthy_copy(path: str, datadir: str) -> bool:
         snapshot(path, copy)
         with closing(connect(copy)) as connection:
             os.unlink(copy)  # A process that is stopped during the long check leaves no file.
-            pace(connection, READING_SHARE)
+            pace(connection, lambda: READING_SHARE)
             return not problem_in(connection) and not miscount(connection, datadir)
     except (OSError, sqlite3.Error):
         return False
@@ -95,7 +95,8 @@ def _has_healthy_copy(path: str, datadir: str) -> bool:
             os.unlink(copy)
 
 
-def _audit_in_place(path: str, datadir: str) -> DatabaseAuditResult:
+def audit_in_place(path: str, datadir: str) -> DatabaseAuditResult:
+    """Works like audit(), but makes the writers wait."""
     try:
         connection = retry_while_busy(lambda: connect(path), time.sleep)
         try:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import os
 import sqlite3
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 from objstore.core.hashing import HashSecrets
@@ -71,7 +72,7 @@ def received_file_problem(path: str, secrets: HashSecrets, hash_hex: str) -> str
         return str(error)
 
 
-def integrity_problem(path: str, *, is_quick: bool = False, share: float = 1.0) -> str:
+def integrity_problem(path: str, *, is_quick: bool = False, share: Callable[[], float] | None = None) -> str:
     """Runs SQLite's integrity check, which reads the whole file. Returns the problem, or "". Blocks.
 
     share: As for pace().
@@ -79,7 +80,7 @@ def integrity_problem(path: str, *, is_quick: bool = False, share: float = 1.0) 
     try:
         connection = retry_while_busy(lambda: connect(path), time.sleep)
         try:
-            if share < 1:
+            if share:
                 pace(connection, share)
             return retry_while_busy(lambda: problem_in(connection, is_quick=is_quick), time.sleep)
         finally:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from pathlib import Path
+from typing import NamedTuple
 
 PROC = Path("/proc")
 
@@ -21,6 +22,28 @@ def load(proc: Path = PROC) -> dict[str, object]:
     """Returns /proc/loadavg: "1m", "5m" and "15m" (floats), "tasks" ("running/all") and "processes" (the last pid)."""
     one, five, fifteen, tasks, last = (proc / "loadavg").read_text().split()[:5]
     return {"1m": float(one), "5m": float(five), "15m": float(fifteen), "tasks": tasks, "processes": int(last)}
+
+
+class ProcessorTicks(NamedTuple):
+    """The time that all processors have spent in each state, in units of 1 / SC_CLK_TCK seconds."""
+
+    user: int = 0
+    nice: int = 0
+    system: int = 0
+    idle: int = 0
+    iowait: int = 0
+    irq: int = 0
+    softirq: int = 0
+    steal: int = 0
+
+
+def processor_ticks(proc: Path = PROC) -> ProcessorTicks:
+    """Returns the first line of /proc/stat, or zeros if it cannot be read."""
+    try:
+        with open(proc / "stat", "rb") as file:
+            return ProcessorTicks(*map(int, file.readline().split()[1:9]))
+    except OSError:
+        return ProcessorTicks()
 
 
 def sockets(proc: Path = PROC) -> dict[str, int]:

@@ -6,8 +6,9 @@ import threading
 
 import pytest
 
+from objstore.daemon import database_auditor
 from objstore.daemon.pass_ import EVERYTHING, FAILURES
-from objstore.db import on_disk
+from objstore.db import live_copy, on_disk
 from objstore.db.database import Database
 from objstore.object.passes.replicate.transfer import SmallTransferLimits
 from objstore.peers.node_client import NodeClient, Timeouts
@@ -33,6 +34,7 @@ from tests.support.object_server import ObjectNode
 from tests.support.replication import Copies, make_replicator, run_pass
 from tests.support.storage_nodes import FILES, StorageNodes
 from tests.support.wsgi import call
+from tests.unit.db.maintenance.test_audit import audited, full_container
 from tests.unit.object import test_ssync as ssync
 from tests.unit.replication.databases import test_receiver as db_rpc
 
@@ -177,6 +179,18 @@ def test_rsync_of_a_database_is_stopped_when_the_receiving_drive_goes_out_of_ser
     report, requests, _ = db_sender.sent(db_sender.make_container(tmp_path), *responses, rsync=HangingRsync("h::m"))
     assert requests == ["sync", "merge_syncs", "REPLICATE"]
     assert report.fate is db_sender.PeerStatus.UNMOUNTED
+
+
+def test_the_audit_of_a_large_database_gives_up_its_turn_when_its_drive_hangs(tmp_path, hang, monkeypatch):
+    monkeypatch.setattr(live_copy, "LARGE_BYTES", 0)
+    broker = full_container(tmp_path)
+    hang.at(database_auditor, "has_healthy_copy", broker.database.location.device_path)
+    drive, audit = DRIVES.find(broker.database.location.device_path), green.spawn(audited, broker, tmp_path)
+    until(lambda: drive.problem)
+    drive._open(drive.problem)
+    with green.deadline(30):
+        assert audit.join() == [{FAILURES: 1}]
+    assert len(database_auditor._LARGE_FILES) == 0
 
 
 def unreadable(*_):

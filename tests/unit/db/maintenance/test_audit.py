@@ -1,7 +1,11 @@
 """Database audits detect corruption and correct the counts from the rows."""
 
+import itertools
 import json
+import sqlite3
+from contextlib import closing
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -10,7 +14,7 @@ from objstore.daemon import database_auditor
 from objstore.daemon.database_auditor import DatabaseAuditor
 from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import EVERYTHING, FAILURES, PassReport, PassScope
-from objstore.db import live_copy
+from objstore.db import connection, file_copy, live_copy
 from objstore.db.container.broker import ContainerBroker
 from objstore.db.maintenance.audit import audit
 from objstore.db.merge import ContainerRow
@@ -75,9 +79,9 @@ def test_a_damaged_database_goes_to_quarantine(tmp_path, what):
         case "emptied":
             path.write_bytes(b"")
         case "no stat row":
-            broker.database.write(lambda connection: connection.execute("DELETE FROM container_info"))
+            broker.database.write(lambda opened: opened.execute("DELETE FROM container_info"))
         case "no table":
-            broker.database.write(lambda connection: connection.execute("DROP TABLE policy_stat"))
+            broker.database.write(lambda opened: opened.execute("DROP TABLE policy_stat"))
     assert audited(broker, tmp_path) == [{"quarantined": 1, FAILURES: 1}]
     assert not path.exists()
     assert list((tmp_path / "sda1" / "quarantined" / "containers").iterdir())
@@ -133,7 +137,7 @@ def test_a_row_that_came_while_the_index_was_damaged_replaces_the_older_one(tmp_
 def test_counts_are_made_to_follow_the_rows(tmp_path, make, wrong):
     broker = make(tmp_path)
     before = broker.info()
-    broker.database.write(lambda connection: connection.execute(wrong))
+    broker.database.write(lambda opened: opened.execute(wrong))
     assert audited(broker, tmp_path) == [{"recounted": 1, FAILURES: 1}]
     assert broker.info() == before
     assert audited(broker, tmp_path) == [{"passed": 1}]
@@ -159,19 +163,36 @@ def test_a_read_that_spans_an_outage_of_the_drive_is_not_followed_by_a_rest(tmp_
 
     pace, broker = Pacer(1e-6), full_container(tmp_path)
     the_pass = DatabaseAuditor("x", broker.database.shared, Devices(tmp_path, False), LOGGER, pace)
-    monkeypatch.setattr(database_auditor, "audit", interrupted)
+    monkeypatch.setattr(database_auditor, "audit_in_place", interrupted)
     (job,) = the_pass.jobs(EVERYTHING)
     assert the_pass.run(job) == {"passed": 1}
     assert pace.wait_s(green.monotonic()) == 0
 
 
-def test_reading_is_followed_by_a_rest(tmp_path):
+@pytest.mark.parametrize("large_bytes", [1 << 30, 0], ids=["small", "large"])
+def test_reading_without_room_for_a_copy_is_followed_by_a_pause(tmp_path, monkeypatch, large_bytes):
+    monkeypatch.setattr(live_copy, "LARGE_BYTES", large_bytes)
+    monkeypatch.setattr(file_copy, "_FREE_FACTOR", 1 << 60)
     pace, broker = Pacer(1e-6), full_container(tmp_path)
     the_pass = DatabaseAuditor("x", broker.database.shared, Devices(tmp_path, False), LOGGER, pace)
     (job,) = the_pass.jobs(EVERYTHING)
     assert pace.wait_s(green.monotonic()) == 0
     the_pass.run(job)
     assert pace.wait_s(green.monotonic()) > 0
+
+
+@pytest.mark.parametrize(("share", "pause_s"), [(0.25, 3), (1.0, 0)])
+def test_a_paced_statement_pauses_in_proportion_to_its_work(monkeypatch, share, pause_s):
+    pauses = []
+    clock = SimpleNamespace(thread_time=lambda: next(readings), sleep=pauses.append)
+    readings = itertools.count()
+    monkeypatch.setattr(connection, "time", clock)
+    with closing(sqlite3.connect(":memory:")) as paced:
+        connection.pace(paced, lambda: share)
+        paced.execute(
+            "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 9999) SELECT max(i) FROM n"
+        )
+    assert set(pauses) == {pause_s}
 
 
 def test_scope_narrows_the_jobs(tmp_path):
@@ -213,7 +234,7 @@ def test_recon_hears_how_many_databases_lie_in_quarantine(tmp_path):
 def test_a_large_file_is_read_once_a_day_or_on_request(tmp_path, monkeypatch):
     monkeypatch.setattr(live_copy, "LARGE_BYTES", 0)
     broker, read = full_container(tmp_path), []
-    monkeypatch.setattr(database_auditor, "audit", lambda *arguments: read.append(arguments) or audit(*arguments))
+    monkeypatch.setattr(database_auditor, "has_healthy_copy", lambda *arguments: read.append(arguments) or True)
 
     def reads(scope=EVERYTHING):
         read.clear()
@@ -229,5 +250,5 @@ def test_the_auditor_vacuums(tmp_path, monkeypatch):
     monkeypatch.setattr(live_copy, "LARGE_BYTES", 0)
     broker = make_container(tmp_path)
     broker.add_many([row(f"o{number:04}" * 20) for number in range(1000)])
-    broker.database.write(lambda connection: connection.execute("DELETE FROM object"))
+    broker.database.write(lambda opened: opened.execute("DELETE FROM object"))
     assert audited(broker, tmp_path) == [{"passed": 1, "vacuumed": 1}]

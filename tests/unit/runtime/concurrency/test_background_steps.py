@@ -2,21 +2,22 @@ import pytest
 
 from objstore.runtime import green
 from objstore.runtime.concurrency import background_steps
-from objstore.runtime.concurrency.background_steps import BackgroundSteps, processor_ticks
+from objstore.runtime.concurrency.background_steps import BackgroundSteps
+from objstore.runtime.host.procfs import ProcessorTicks, processor_ticks
 
 
 @pytest.mark.parametrize(
     ("after", "step_s", "pauses"),
-    [((50, 100), 2, []), ((10, 100), 2, [3]), ((0, 0), 2, [3]), ((10, 100), 600, [30])],
-    ids=["idle", "busy", "unknown", "very long"],
+    [((50, 50), 2, []), ((10, 90), 2, [3]), ((0, 0), 2, [3]), ((10, 90), 600, [30]), ((0, 2), 0.01, [])],
+    ids=["idle", "busy", "unknown", "very long", "too short to judge"],
 )
 def test_only_a_busy_machine_causes_a_pause_before_the_next_step(monkeypatch, after, step_s, pauses):
-    ticks, now, slept, steps = [(0, 0)], [100.0], [], BackgroundSteps()
+    ticks, now, slept, steps = [ProcessorTicks()], [100.0], [], BackgroundSteps()
     monkeypatch.setattr(background_steps, "processor_ticks", lambda: ticks[-1])
     monkeypatch.setattr(green, "monotonic", lambda: now[0])
     monkeypatch.setattr(green, "sleep", slept.append)
     with steps.step():
-        ticks.append(after)
+        ticks.append(ProcessorTicks(idle=after[0], user=after[1]))
         now[0] += step_s
     assert slept == []
     with steps.step():
@@ -24,5 +25,5 @@ def test_only_a_busy_machine_causes_a_pause_before_the_next_step(monkeypatch, af
 
 
 def test_the_ticks_of_this_machine_are_known():
-    idle, total = processor_ticks()
-    assert 0 <= idle < total
+    ticks = processor_ticks()
+    assert 0 <= ticks.idle < sum(ticks)
