@@ -12,11 +12,11 @@ older counts from newer ones.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 
 from objstore.container.account_update import AccountUpdates
-from objstore.container.batch_reports import BATCH_CONTAINERS, BatchReports, summarized_stat
+from objstore.container.batch_reports import BATCH_CONTAINERS, BatchReports, Report, summarized_stat
 from objstore.container.report_state import IN_DOUBT, is_acknowledged_by_all, is_in_doubt, needs_report
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.http.headers import title
@@ -33,6 +33,8 @@ BUSY_SHARE, INTERVALS_MAX = 0.05, 15
 """A report costs as much as dozens of rows. If many containers change, the pause after a round therefore grows until
 the rounds take this share of the time, but not beyond this many intervals. The pause ends early when the changes
 stop, because waiting then saves nothing."""
+
+_Sender = Callable[[list[Report]], Iterable[ContainerBroker]]
 
 
 class CountReporter:
@@ -127,7 +129,7 @@ class CountReporter:
                 if not self._is_closed and not self._is_handoff(path.device, int(path.partition)):
                     if needs_report(info := summarized_stat(broker) or self._forward_and_read(path, broker)):
                         due[broker] = path, info
-        senders = [self._shards.report_many] if self._shards else []
+        senders: list[_Sender] = [self._shards.report_many] if self._shards else []
         for send in [*senders, self._batches.send] if self._batches else senders:
             if due and not self._is_closed:
                 with self._logging_errors(changed[0][0]):

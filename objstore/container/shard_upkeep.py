@@ -70,21 +70,26 @@ class ShardUpkeep:
         """Reports a shard's counts to all replicas of its root. Returns False if the report has to be repeated."""
         return self._report(shards.root_of(info), [(broker, info)])
 
-    def report_many(self, reports: Iterable[Report]) -> set[ContainerBroker]:
-        """Reports the shards whose account needs no report, in one request for each root, and returns them."""
+    def report_many(self, reports: Iterable[Report]) -> dict[ContainerBroker, bool]:
+        """Reports the shards whose account needs no report, in one request for each root.
+
+        Returns these shards, each with whether all replicas of its root have stored the report.
+        """
         by_root: dict[str, list[Report]] = defaultdict(list)
         for broker, info in reports:
             if not shards.is_root(info) and info.last_report[:2] == (info.put_timestamp, info.delete_timestamp):
                 by_root[shards.root_of(info)].append((broker, info))
+        results = {}
         for root, some in by_root.items():
             is_stored = self._report(root, some)
             for broker, info in some:
+                results[broker] = is_stored
                 with suppress(DomainError):
                     if is_stored:
                         broker.acknowledge(info)
                     elif info.reported_object_count != _UNKNOWN:
                         broker.reported(info.put_timestamp, info.delete_timestamp, _UNKNOWN, _UNKNOWN)
-        return {broker for some in by_root.values() for broker, _ in some}
+        return results
 
     def _report(self, root: str, reports: Sequence[Report]) -> bool:
         owners: dict[str, tuple[ContainerBroker, ShardRange]] = {}

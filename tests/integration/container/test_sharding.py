@@ -2,26 +2,32 @@
 
 import contextlib
 import os
+from collections import Counter
 from itertools import pairwise
+from pathlib import Path
 
 import pytest
 
 from objstore.container import shard_copy
+from objstore.container.batch_reports import BatchReports
 from objstore.container.passes.replicate import ContainerReplicationHooks
+from objstore.container.passes.update.daemon import ContainerUpdater, ReportContainers
 from objstore.container.report_state import needs_report
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.listing import Selection
 from objstore.core.timestamp import Timestamp
-from objstore.daemon.pass_ import DEFERRED, FAILURES
+from objstore.daemon.pass_ import DEFERRED, FAILURES, PassScope
 from objstore.db import file_copy, live_copy
 from objstore.db.connection import connect
 from objstore.db.container import retired, survey
 from objstore.db.location import CONTAINERS
 from objstore.db.maintenance.audit import DatabaseAuditResult, audit
 from objstore.db.merge import ObjectRow
+from objstore.peers.account_rows import AccountRows
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.shards import ShardingFailed
 from objstore.runtime import green
+from objstore.runtime.disk.devices import Devices
 from objstore.wire import container_info, shard_range, sharding
 from objstore.wire.consistency import backfill
 from objstore.wire.consistency.times import DIGEST, TIMES
@@ -434,6 +440,32 @@ def test_counts_become_exact_after_a_wrong_clock_a_lost_report_and_a_lagging_rep
     assert site.upkeep.report_counts(site.brokers(left)[2], site.brokers(left)[2].info())
     site.replicate(site.node(left, 0))
     eventually(lambda: site.counts() == {(12, 36)}, "the replica that has caught up has reported again")
+
+
+def test_the_updater_reports_the_shards_of_a_drive_in_one_request_to_each_replica_of_the_root(site):
+    names = site.change([ROOT], ["b", "d", "f", "g"])
+    brokers = [broker for name in names for broker in site.brokers(name)]
+    eventually(lambda: not any(needs_report(each.info()) for each in brokers), "the servers have reported")
+    for name, row in zip(names, ("a1", "c1", "e1", "f1", "z1"), strict=True):
+        site.add(name, [site.row(row)])  # No server notes these rows.
+    drive, count = Counter(each.database.location.device_path for each in brokers).most_common(1)[0]
+    rows, secrets, ring = AccountRows(site.calls), site.databases.cluster.secrets, site.databases.ring
+    shared, batches = brokers[0].database.shared, BatchReports(rows, lambda: ring, secrets)
+    devices, clock = Devices(Path(drive).parent, False), site.databases.clock
+    updater = ContainerUpdater(devices, shared, secrets, lambda: ring, rows, clock, shards=site.upkeep, batches=batches)
+    jobs = [each for batch in updater.jobs(PassScope()) for each in batch.each]
+    of_shards = tuple(job for job in jobs if job.location in {each.database.location for each in brokers})
+    job = ReportContainers("shards", os.path.basename(drive), of_shards)
+
+    def requests():
+        seen = site.nodes.asked("container", "PUT")
+        return sum(each.get("HTTP_USER_AGENT", "").startswith("test ") for each in seen)
+
+    with site.down(site.node(ROOT, 0)):
+        assert updater.run(job) == {"asked": count, FAILURES: count}
+    before = requests()
+    assert updater.run(job) == {"asked": count, "success": count}
+    assert requests() - before == 3 and site.counts() == {(10 + count, 30 + 3 * count)}
 
 
 def test_replication_writes_nothing_to_an_idle_sharded_container(site):

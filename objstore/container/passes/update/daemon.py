@@ -235,7 +235,12 @@ class ContainerUpdater:
             else:
                 self._remember(job.device, job.location, job.before, now_s)
                 counts["no_changes"] += 1
-        settled = self.batches.send((broker, info) for _, broker, info in left if not self._is_suppressed(info))
+        due = [(job, broker, info) for job, broker, info in left if not self._is_suppressed(info)]
+        settled = dict.fromkeys(self.batches.send((broker, info) for _, broker, info in due), True)
+        if self.shards is not None:
+            settled |= self.shards.report_many(
+                (broker, info) for job, broker, info in due if self._is_ordinary(job, info)
+            )
         for job, broker, info in left:
             if broker not in settled:
                 try:
@@ -243,7 +248,7 @@ class ContainerUpdater:
                 except (sqlite3.Error, OSError) as error:
                     counts.update(_failed(job, error))
             elif needs_report(info):
-                counts.update(("asked", "success"))
+                counts.update(("asked", "success" if settled[broker] else FAILURES))
             else:
                 self._remember(job.device, job.location, job.before, now_s)
                 counts.update(("asked", "again"))
