@@ -9,6 +9,7 @@ import sqlite3
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from typing import NamedTuple
 
 from objstore.container.passes.shard import planning
@@ -23,7 +24,7 @@ from objstore.db.container import shards
 from objstore.db.container.broker import read_totals
 from objstore.db.location import CONTAINERS, Location
 from objstore.db.replication.summary import container_stat_of
-from objstore.db.scanner import DatabaseScanner, UnreadableDatabase, read_file
+from objstore.db.scanner import RESULTS_MAX, DatabaseScanner, UnreadableDatabase, read_file
 from objstore.ring.local import local_devices
 from objstore.ring.model import Ring
 from objstore.runtime.clock import Clock
@@ -59,6 +60,8 @@ class RootDiscovery:
     shard_size: int
     clock: Clock
     _scanner: DatabaseScanner[LocalRoot | None] = field(init=False)
+    _never_roots: set[str] = field(default_factory=set, init=False)
+    """The hashes of shards and the like. They are not opened again, however often they change."""
 
     def __post_init__(self) -> None:
         self._scanner = DatabaseScanner(self._examine, self.clock)
@@ -82,15 +85,19 @@ class RootDiscovery:
                         yield ShardJob(f"{device}/{partition}/{location.hash}", "", root, primaries.index(device_id))
 
     def _examine(self, location: Location) -> LocalRoot | None:
+        if location.hash in self._never_roots:
+            return None
         path, stat = location.current(), container_stat_of(location)
         if path is None or (stat is not None and not 0 < self.shard_size < stat.object_count):
             return None
-        return read_file(path, self._read)
+        return read_file(path, partial(self._read, location.hash))
 
-    def _read(self, connection: sqlite3.Connection) -> LocalRoot | None:
+    def _read(self, hash_hex: str, connection: sqlite3.Connection) -> LocalRoot | None:
         info = read_totals(connection)
         # The other system accounts have shards, registers, and queues whose rows do not come from object writes.
         if info.account.startswith(SYSTEM_ACCOUNT) and info.account != BODIES_ACCOUNT:
+            if len(self._never_roots) < RESULTS_MAX:
+                self._never_roots.add(hash_hex)
             return None
         generation = shards.map_state(connection).generation
         ranges = shards.read_ranges(connection, with_deleted=True, with_own=True)
