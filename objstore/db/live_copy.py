@@ -29,6 +29,7 @@ PACED = "--paced"
 
 _MARKER, _KEPT_SUFFIX = ".copying", ".journal.tmp"
 _LOCK_TIMEOUT_S = 25.0
+_NICENESS = 5
 # These positions are specified in https://www.sqlite.org/fileformat.html.
 _COUNTER = slice(24, 28)
 _JOURNAL_MAGIC = bytes.fromhex("d9d505f920a163d7")
@@ -141,6 +142,7 @@ def _clean_up(marker: Path) -> None:
 
 
 if __name__ == "__main__":
+    os.nice(_NICENESS)
     try:
         copy(Path(sys.argv[1]), Path(sys.argv[2]), PACED in sys.argv[3:])
     except _Disturbed:

@@ -24,6 +24,7 @@ from objstore.db.live_copy import is_large
 from objstore.db.location import ACCOUNTS
 from objstore.db.maintenance.check import problem_in
 from objstore.db.merge import ContainerRow, ObjectRow
+from objstore.runtime.concurrency.background_steps import MachineLoad
 
 Usage = dict[int, tuple[int, ...]]
 
@@ -86,7 +87,8 @@ def has_healthy_copy(path: str, datadir: str) -> bool:
         snapshot(path, copy)
         with closing(connect(copy)) as connection:
             os.unlink(copy)  # A process that is stopped during the long check leaves no file.
-            pace(connection, lambda: READING_SHARE)
+            load = MachineLoad()
+            pace(connection, lambda: READING_SHARE * load.working_share())
             return not problem_in(connection) and not miscount(connection, datadir)
     except (OSError, sqlite3.Error):
         return False
