@@ -2,30 +2,36 @@
 
 A database that all responding peers have in the same state is skipped, unless it is due for upkeep. With a peer that
 provides no summaries, such as a Swift server, every database is visited.
+
+The replicas are read at different moments, so those of a container with a steady trickle of writes seldom look equal.
+Such a container is visited only once in BUSY_INTERVAL_S, or when enough rows have arrived to make a sync point lag.
 """
 
 from __future__ import annotations
 
+import math
+from collections import OrderedDict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from objstore.core.change_tokens import is_same
 from objstore.core.part_power import partition_at
 from objstore.db.database import Databases
-from objstore.db.location import ACCOUNTS
+from objstore.db.location import ACCOUNTS, Location
 from objstore.db.maintenance.reclaim import Cutoffs
 from objstore.db.replication.summary import LocalSummary
 from objstore.peers.database_replication import DatabasePeers
 from objstore.peers.failure import NodeFailure
-from objstore.replication.databases.plan import PER_DIFF, needs_exchange
+from objstore.replication.databases.plan import PER_DIFF, needs_exchange, sync_lag
 from objstore.replication.databases.summaries import LocalPartition, SummaryReader
 from objstore.replication.in_sync_cache import InSyncCache
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
-from objstore.wire.replication.database_summaries import PartitionDatabases
+from objstore.wire.replication.database_summaries import DatabaseSummary
 
 Others = Mapping[int, Sequence[ReplicaLocation]]
 """The other replicas of each partition."""
+BUSY_INTERVAL_S = 120.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +73,9 @@ class SummaryComparison:
         self._clock = clock
         self._reclaim_interval_s = reclaim_interval_s
         self._reclaimed_s: dict[tuple[str, str], float] = {}
+        self._confirmed_s: OrderedDict[tuple[str, str], float] = OrderedDict()
+        # The reclaim horizon takes no account of a postponed visit, so the delay must be small beside its margin.
+        self._busy_interval_s = min(BUSY_INTERVAL_S, reclaim_interval_s / 100)
         # A row that an account sends again replaces newer counts, so its sync points must not lag at all.
         self._lag_max = 0 if databases.kind.datadir == ACCOUNTS else PER_DIFF
 
@@ -89,25 +98,49 @@ class SummaryComparison:
         self._reclaimed_s = {key: at_s for key, at_s in self._reclaimed_s.items() if at_s > since_s}
         for local in partitions:
             remotes = [(node, theirs[node.id].get(local.number)) for node in others[local.number] if node.id in theirs]
-            visits = [
-                name
-                for name, summary in local.summaries.items()
-                if summary is None
-                or (power is not None and partition_at(name, power) != local.number)
-                or self._is_due((device_path, name), summary, cutoffs)
-                or any(self._differs(name, summary, remote) for _, remote in remotes)
-            ]
+            visits, has_postponed = [], False
+            for name, summary in local.summaries.items():
+                replicas = [None if remote is None else remote.summaries.get(name) for _, remote in remotes]
+                if (
+                    summary is None
+                    or (power is not None and partition_at(name, power) != local.number)
+                    or self._is_due((device_path, name), summary, cutoffs)
+                ):
+                    visits.append(name)
+                elif any(
+                    needs_exchange(summary.shared, dict(summary.points), each, self._lag_max) for each in replicas
+                ):
+                    if self._may_wait(device_path, local.number, name, summary, replicas):
+                        has_postponed = True
+                    else:
+                        visits.append(name)
             stamps = [(node, remote.stamp) for node, remote in remotes if remote is not None]
             # The visits supply the tokens of peers without summaries.
-            is_whole = len(remotes if visits else stamps) == len(others[local.number])
+            is_whole = not has_postponed and len(remotes if visits else stamps) == len(others[local.number])
             found.partitions.append(ComparedPartition(local, visits, stamps if is_whole else None))
             found.skipped += len(local.summaries) - len(visits)
             found.equal_replicas += (len(local.summaries) - len(visits)) * len(remotes)
         return found
 
-    def _differs(self, name: str, summary: LocalSummary, remote: PartitionDatabases | None) -> bool:
-        theirs = None if remote is None else remote.summaries.get(name)
-        return needs_exchange(summary.shared, dict(summary.points), theirs, self._lag_max)
+    def note_confirmed(self, location: Location) -> None:
+        """Records that all other replicas have just confirmed the rows of a database."""
+        now_s, key, confirmed_s = self._clock.monotonic(), (location.device_path, location.hash), self._confirmed_s
+        confirmed_s.pop(key, None)
+        while confirmed_s and now_s - next(iter(confirmed_s.values())) >= self._busy_interval_s:
+            confirmed_s.popitem(last=False)
+        confirmed_s[key] = now_s
+
+    def _may_wait(
+        self, device_path: str, partition: int, name: str, summary: LocalSummary, others: list[DatabaseSummary | None]
+    ) -> bool:
+        """Returns whether writes during the comparison can explain a difference, and the last visit is recent."""
+        age_s = self._clock.monotonic() - self._confirmed_s.get((device_path, name), -math.inf)
+        return (
+            self._lag_max > 0
+            and age_s < self._busy_interval_s
+            and all(each is not None and sync_lag(dict(summary.points), each) <= self._lag_max for each in others)
+            and self._reader.has_changed(device_path, partition, name, summary)
+        )
 
     def _is_due(self, key: tuple[str, str], summary: LocalSummary, cutoffs: Cutoffs) -> bool:
         """Returns whether a database needs a visit even if all replicas are equal."""

@@ -104,7 +104,12 @@ def needs_exchange(
     """
     if remote is None or remote.digest != local.digest:
         return True
-    return remote.max_row - max(points.get(remote.replica, 0), 0) > lag_max
+    return sync_lag(points, remote) > lag_max
+
+
+def sync_lag(points: Mapping[int, int], remote: DatabaseSummary) -> int:
+    """Returns the number of a peer's ROWIDs that follow the local sync point for it."""
+    return remote.max_row - max(points.get(remote.replica, 0), 0)
 
 
 def may_send_rows(own: ShardRange | None, has_other_ranges: bool) -> bool:

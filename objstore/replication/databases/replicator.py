@@ -528,6 +528,8 @@ class DatabaseReplicator:
             self._count(report, place, counts)
             if report.fate is PeerStatus.UNMOUNTED:
                 self._send_to_handoff(database, state, handoffs, place, counts)
+        if is_primary and statuses.count(PeerStatus.CONFIRMED) == len(others):
+            self._comparison.note_confirmed(location)
         counts["equal"] += is_primary and len(stamps) == len(others)
         is_reclaimed = is_reclaimable and may_reclaim(statuses, len(others))
         is_handed_back = not is_primary and may_remove_handoff(statuses, len(others), self.options.handoff_delete)

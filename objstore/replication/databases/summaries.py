@@ -95,6 +95,16 @@ class SummaryReader:
                     found[-1].summaries.update(threads.read(device_path, self._read_again, unmerged))
         return found
 
+    def has_changed(self, device_path: str, partition: int, hash_hex: str, summary: LocalSummary) -> bool:
+        """Returns whether a database has changed since it had this summary. Raises DeviceUnavailable or OSError."""
+        location = Location(device_path, self._databases.kind.datadir, str(partition), hash_hex)
+
+        def look() -> bool:
+            now = self._summary(location, on_disk.file_signature(location))
+            return bool(records.size(location.pending_path)) if now is None else now.shared != summary.shared
+
+        return self._databases.threads.read(device_path, look)
+
     def _is_done(self, found: list[LocalPartition], partitions: Sequence[int], until_s: float) -> bool:
         is_enough = sum(len(each.summaries) for each in found) >= RESPONSE_DATABASES
         return len(found) == len(partitions) or (bool(found) and (is_enough or self._clock.monotonic() >= until_s))

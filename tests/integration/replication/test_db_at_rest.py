@@ -1,6 +1,7 @@
 """Database replicators in an idle cluster: the requests that they skip, and the changes that they still detect."""
 
 import contextlib
+import itertools
 import os
 import shutil
 import time
@@ -10,6 +11,7 @@ import pytest
 
 from objstore.daemon.pass_ import FAILURES, PassReport
 from objstore.db.connection import connect
+from objstore.peers.database_replication import DatabasePeers
 from objstore.ring.model import Ring
 from objstore.runtime.disk import change_tokens
 from objstore.wire.replication.change_tokens import CONTENT_TYPE
@@ -114,6 +116,34 @@ def test_a_database_that_vanished_from_a_disk_is_back_after_one_pass_of_every_no
     for position in (2, 0, 1):
         nodes.run(place(containers, position))
     assert containers.names_in(2, "c0") == ["a", "b"]
+
+
+@pytest.mark.parametrize("reason", ["the writes end", "time passes", "a replica is lost", "many rows arrive"])
+def test_a_container_that_changes_during_each_comparison_waits_for_its_visit(containers, nodes, monkeypatch, reason):
+    brokers, node = [containers.broker(position, "c0") for position in range(3)], place(containers, 0)
+    numbers, summaries = itertools.count(), DatabasePeers.summaries
+
+    def write(count=1):
+        written = rows(*(f"n{next(numbers)}" for _ in range(count)))
+        for broker in filter(lambda each: each.exists, brokers):
+            broker.add_many(written)
+
+    def has_repaired():
+        brokers[0].add_many(rows(name := f"missed{next(numbers)}"))
+        nodes.run(node)
+        return name in containers.names_in(1, "c0")
+
+    monkeypatch.setattr(DatabasePeers, "summaries", lambda *arguments: write() or summaries(*arguments))
+    assert [has_repaired(), has_repaired(), has_repaired()] == [True, False, False]
+    if reason == "the writes end":
+        monkeypatch.setattr(DatabasePeers, "summaries", summaries)
+    elif reason == "time passes":
+        nodes.replicators[node]._comparison._busy_interval_s = 0
+    elif reason == "a replica is lost":
+        shutil.rmtree(directory(brokers[2]))
+    else:
+        write(1001)
+    assert has_repaired()
 
 
 def test_a_change_that_nobody_noted_is_found(containers, nodes):
