@@ -147,7 +147,7 @@ class ShardCopier:
         steps = BackgroundSteps()
         for shard in ranges:
             if shard.name not in status.counts:
-                with steps.step() if is_long else nullcontext():
+                with steps.step(device) if is_long else nullcontext():
                     counts = {**status.counts, shard.name: self._deliver(database, copy, shard)}
                 status = CopyStatus(sharding.RUNNING, counts)
                 run(device, directory.save, status, covered)

@@ -57,6 +57,7 @@ from objstore.db.pending.group_commit import AppendGroups
 from objstore.db.pending.tail import Tail, Tails
 from objstore.db.quarantine import quarantine
 from objstore.runtime import green
+from objstore.runtime.concurrency.background_steps import BackgroundSteps
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import is_exhausted
@@ -120,6 +121,7 @@ class Databases:
         self.threads = DeviceThreads(THREADS_PER_DEVICE)
         self.writers = KeyedLock()
         self.gates = KeyedLock()
+        self.large_arrivals = BackgroundSteps()
         self.merging: set[str] = set()
         self.syncs_directory = leaves_directory_unsynced()
         self._known: dict[tuple[str, str, str], Database] = {}

@@ -11,6 +11,7 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -37,6 +38,8 @@ RANGES_BYTES_MAX = 64 * 1024 * 1024
 """The largest response to `get_shard_ranges`, enough for about 100,000 ranges, and to a request for summaries."""
 BACKFILL_TIMEOUT_S = 30.0
 """The timeout of a backfill request. The peer pushes databases for some seconds, and then finishes the last one."""
+TURN_WAIT_S = 20.0
+"""How long a sender waits for its turn. It is less than BACKFILL_TIMEOUT_S."""
 FILE_TIMEOUT_S = 300.0
 """The timeout for a peer that checks and merges a whole file."""
 
@@ -193,6 +196,14 @@ class DatabasePeers:
     ) -> CallSucceeded | DatabaseMissing | NodeFailure:
         """Makes the peer merge its rows into the file in its tmp/, which then replaces its database."""
         return self._execute(place, ["rsync_then_merge", temporary, final_name], FILE_TIMEOUT_S)
+
+    def turn(self, place: DatabaseLocation) -> AbstractContextManager[bool]:
+        """Returns a context manager that holds the turn for sending a large file to the peer's drive.
+
+        It gives False if other senders have kept the drive busy for TURN_WAIT_S. Only objstore's servers have turns.
+        """
+        headers = [("Content-Type", wire.TURN_TYPE)]
+        return self._client.held_open(place.node, "REPLICATE", place.path, headers, TURN_WAIT_S)
 
     def upload(
         self, place: DatabaseLocation, temporary: str, offset: int, data: bytes

@@ -15,13 +15,14 @@ See doc/formats/rings.md and doc/formats/servers.md.
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Protocol
 
 from objstore.http.client.api import ConnectFailed, ConnectionPool, PeerBroken, PeerError, PeerTimedOut
 from objstore.http.client.write_channels import WriteChannel
-from objstore.http.status import is_success
+from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.exchange import BackendCaller, BackendExchange, BackendRequest, wait_for_completed
 from objstore.peers.failure import NodeFailure, name_of
 from objstore.ring.model import ReplicaLocation
@@ -32,6 +33,7 @@ BODY_TIMEOUT_FACTOR = 6
 """The time for a whole body, as a multiple of answer_s. A peer that trickles data must not hold a daemon forever."""
 REFUSAL_S = 0.1
 """A connection that fails sooner than this was refused by a node that is up."""
+_LAST_BYTE = b"\n"
 _BODILESS = frozenset({"GET", "HEAD"})
 
 Address = tuple[str, int]
@@ -156,6 +158,26 @@ class NodeClient:
             for exchange in waiting:
                 exchange.abort(PeerBroken(f"{method} was abandoned"))
         return [result for result in results if result is not None]
+
+    @contextmanager
+    def held_open(
+        self, node: ReplicaLocation, method: str, path: str, headers: Headers, wait_s: float
+    ) -> Iterator[bool]:
+        """Sends a request whose body, one byte, follows only at the end of the block.
+
+        The block begins with 100 Continue, any other response or a failure. It gets False if wait_s has passed first.
+        """
+        lines = [*self._lines(node, method, headers, _LAST_BYTE), ("Expect", "100-continue")]
+        request = BackendRequest(method, path, lines)
+        exchange = self._caller.start(node, request, interim=True, use_replication=self._use_replication)
+        try:
+            yield bool(wait_for_completed([exchange], green.monotonic() + wait_s))
+            if exchange.head is not None and exchange.head.status == HTTPStatus.CONTINUE:
+                with suppress(PeerError):
+                    exchange.connection.send(_LAST_BYTE, self._timeouts.answer_s)
+                    exchange.connection.read_head(self._timeouts.answer_s)
+        finally:
+            exchange.abort(PeerBroken(f"{method} has ended"))
 
     def _skipped(self, node: ReplicaLocation) -> NodeFailure | None:
         if self._unresponsive is not None and self._unresponsive.is_unresponsive(node.replication_address):

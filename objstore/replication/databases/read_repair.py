@@ -193,7 +193,9 @@ class DatabaseRepairHandlers:
         place = DatabaseLocation(node, int(partition), database.location.hash)
         for _ in range(_ROUNDS_MAX):
             # The peer may have lost rows since the last push, so use its own sync point instead of ours.
-            report = self.sender.send(database, state, place, is_handoff=True, is_urgent=is_urgent)
+            report = self.sender.send(
+                database, state, place, is_handoff=True, is_urgent=is_urgent, is_awaited=is_for_read
+            )
             # The shards have all acknowledged rows of a retired database.
             if report.has_ranges_only and (is_for_read or state.managed.is_retired):
                 return PeerStatus.CONFIRMED

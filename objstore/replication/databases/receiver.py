@@ -75,6 +75,10 @@ def replicate(
     device_path = devices.path(device)
     if (piece := FilePiece.of(request.header)) is not None:
         return upload.receive(databases, device_path, reserve, piece, request)
+    if request.header("content-type") == wire.TURN_TYPE:
+        with databases.large_arrivals.step(device_path):
+            request.body.read(1)
+        return plain(HTTPStatus.NO_CONTENT)
     name, arguments = _call(request)
     operation = _OPERATIONS.get(name)
     if operation is None or (name in _CONTAINERS_ONLY and databases.kind.datadir == ACCOUNTS):

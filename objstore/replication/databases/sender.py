@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import os
 import sqlite3
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
@@ -53,7 +53,6 @@ from objstore.replication.databases.plan import (
     plan,
 )
 from objstore.runtime.clock import Clock
-from objstore.runtime.concurrency.background_steps import BackgroundSteps
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
 from objstore.wire.request import of_policy
 
@@ -114,7 +113,7 @@ class SendResult:
 
 @dataclass(frozen=True, slots=True)
 class DatabaseSender:
-    """A drive sends one large file at a time, so that its threads and the processors stay free for clients."""
+    """A drive sends one large file at a time and receives one, so that threads and processors stay free for clients."""
 
     peers: DatabasePeers
     files: DatabaseFileSender
@@ -122,7 +121,6 @@ class DatabaseSender:
     clock: Clock
     limits: RowLimits = RowLimits()
     _turns: KeyedLock = field(default_factory=KeyedLock)
-    _steps: BackgroundSteps = field(default_factory=BackgroundSteps)
 
     def send(
         self,
@@ -134,6 +132,7 @@ class DatabaseSender:
         may_create: bool = True,
         is_far: bool = False,
         is_urgent: bool = False,
+        is_awaited: bool = False,
         reclaimed_before: Timestamp = ZERO,
     ) -> SendResult:
         """Brings the peer up to `state`, which the caller has just read from the database.
@@ -141,14 +140,18 @@ class DatabaseSender:
         is_handoff: Whether to ignore the outgoing sync point, and rely only on what the peer reports.
         may_create: Whether to create the database on a peer that lacks it.
         is_urgent: Whether to report POSTPONED instead of sending a large file or many rows.
+        is_awaited: Whether a client waits, so that a large file is sent without the peer's turn.
         reclaimed_before: The time before which the caller has reclaimed the removals of metadata.
         """
         exchange = _Exchange(self, database, state, place, is_handoff, is_far, is_urgent, reclaimed_before)
         try:
             with suppress(_NeedsTurn):
                 return exchange.run(may_create)
-            with self._turns.held(database.location.device_path, _QUEUED_S), self._steps.step():
-                return exchange.run_in_turn(may_create)
+            with (
+                self._turns.held(database.location.device_path, _QUEUED_S),
+                nullcontext(True) if is_awaited else self.peers.turn(place) as has_turn,
+            ):
+                return exchange.run_in_turn(may_create) if has_turn else SendResult(PeerStatus.POSTPONED)
         except TransferInProgress:
             return SendResult(PeerStatus.POSTPONED)
         except DomainError as error:  # The local file is locked, full or has just been quarantined.
@@ -283,19 +286,19 @@ class _Exchange:
     def _exchange_ranges(self, response: SyncResponse) -> str:
         """Exchanges shard ranges in both directions. Returns the error, or ""."""
         peers, place = self.sender.peers, self.place
-        if response.shard_max_row >= 0:
-            theirs = peers.shard_ranges(place)
-            if not isinstance(theirs, list):
-                return theirs.reason if isinstance(theirs, NodeFailure) else "the peer no longer has shard ranges"
-            # The counts of a busy root change all the time. A handoff that took them would never be unchanged.
-            generation = next((each.timestamp for each in theirs if each.name == MARKER), None)
-            if theirs and not (
-                self.is_handoff and generation == self.state.managed.generation and not self._has_rows()
-            ):
-                ContainerBroker(self.database).merge_shard_ranges(theirs, self.reclaimed_before)
-        ours = self.database.read(
-            lambda connection: shards.read_ranges(connection, with_deleted=True, with_own=True), fresh=False
+        theirs = peers.shard_ranges(place) if response.shard_max_row >= 0 else []
+        if not isinstance(theirs, list):
+            return theirs.reason if isinstance(theirs, NodeFailure) else "the peer no longer has shard ranges"
+        read_ours = partial(
+            self.database.read, partial(shards.read_ranges, with_deleted=True, with_own=True), fresh=False
         )
+        if (ours := read_ours()) == theirs:
+            return ""
+        # The counts of a busy root change all the time. A handoff that took them would never be unchanged.
+        generation = next((each.timestamp for each in theirs if each.name == MARKER), None)
+        if theirs and not (self.is_handoff and generation == self.state.managed.generation and not self._has_rows()):
+            ContainerBroker(self.database).merge_shard_ranges(theirs, self.reclaimed_before)
+            ours = read_ours()
         if not ours:
             return ""
         reply = peers.merge_shard_ranges(place, ours, self.state.id)

@@ -6,30 +6,36 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from objstore.runtime import green
+from objstore.runtime.concurrency.keyed_lock import KeyedLock
 from objstore.runtime.host.procfs import processor_ticks
 
 WORKING_SHARE = 0.4
 """The share of the time in which the work runs on a busy machine."""
 _IDLE_SHARE_MIN = 0.25
 _PAUSE_MAX_S = 30.0
-_MEASURED_S = 0.2
+_QUEUED_S = 3600.0
+_MEASURED_S = 0.1
 """The kernel counts in steps of 10 ms, so a shorter interval says little."""
 
 
 class BackgroundSteps:
-    """The steps follow each other at once for as long as the processors have time left."""
+    """The steps of one drive run one at a time, and without a pause for as long as the processors have time left."""
 
     def __init__(self) -> None:
-        self._resume_s = 0.0
+        self._turns = KeyedLock()
+        self._resume_s: dict[str, float] = {}
 
     @contextmanager
-    def step(self) -> Iterator[None]:
-        if (pause_s := self._resume_s - green.monotonic()) > 0:
-            green.sleep(pause_s)
-        started_s, load = green.monotonic(), MachineLoad()
-        yield
-        ended_s = green.monotonic()
-        self._resume_s = ended_s + min((ended_s - started_s) * (1 / load.working_share() - 1), _PAUSE_MAX_S)
+    def step(self, device: str) -> Iterator[None]:
+        """Raises LockTimeout."""
+        with self._turns.held(device, _QUEUED_S):
+            if (pause_s := self._resume_s.pop(device, 0.0) - green.monotonic()) > 0:
+                green.sleep(pause_s)
+            started_s, load = green.monotonic(), MachineLoad()
+            yield
+            ended_s = green.monotonic()
+            pause_s = (ended_s - started_s) * (1 / load.working_share() - 1)
+            self._resume_s[device] = ended_s + min(pause_s, _PAUSE_MAX_S)
 
 
 class MachineLoad:

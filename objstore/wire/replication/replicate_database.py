@@ -21,6 +21,10 @@ sender therefore first asks which rows are needed. This is an extension; other s
                                                      < 200 with the indexes of the rows that the receiver does not have
                                                        between those two of its own ROWIDs
 
+A drive receives one large file at a time. The sender asks for its turn with a body of one byte of TURN_TYPE and
+`Expect: 100-continue`. The turn lasts from 100 Continue until that byte arrives, or the connection ends. This is an
+extension; other servers send 100 Continue at once, and finally 400.
+
 Without rsync, a file is sent in pieces. This is an extension; other servers return 400.
 
     > REPLICATE /device/partition/hash
@@ -53,6 +57,8 @@ OF_ALL = 7
 """The number of STATE fields that are always present. Only containers have the others, if there are several
 policies."""
 
+TURN_TYPE = "application/x-objstore-turn"
+"""The type of a request that holds a drive's turn for a large file, from 100 Continue until its body has arrived."""
 FILE_TYPE = "application/octet-stream"
 _FILE, _OFFSET = "x-backend-db-file", "x-backend-db-offset"
 _TEMPORARY = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9_.-]{0,199}\Z")

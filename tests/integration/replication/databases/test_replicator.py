@@ -4,6 +4,7 @@ import contextlib
 import os
 import shutil
 from array import array
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -13,6 +14,7 @@ from objstore.daemon.pass_ import EVERYTHING, FAILURES, PassScope
 from objstore.db import live_copy
 from objstore.db.merge import ContainerRow
 from objstore.http.client.api import request
+from objstore.peers import database_replication
 from objstore.peers.database_replication import DatabaseLocation
 from objstore.replication.databases.file_transfer import DatabaseFileSender
 from objstore.replication.databases.plan import PeerStatus
@@ -64,6 +66,41 @@ def test_large_files_are_sent_in_turn_and_once_and_with_the_rows_that_arrive_mea
     reports = bounded_map(2, lambda _: sender.send(first.database, state, place), range(2))
     assert {report.fate for report in reports} == {PeerStatus.BEHIND, PeerStatus.CONFIRMED}
     assert len(sent) == 1 and containers.names_in(1) == ["a", "b", "late"]
+
+
+def test_two_replicas_send_a_large_file_only_once(containers, monkeypatch):
+    monkeypatch.setattr(live_copy, "LARGE_BYTES", 0)
+    (nodes, partition), brokers, sent = containers.order(), containers.make_all(count=2), []
+    send_file = DatabaseFileSender.send
+    monkeypatch.setattr(DatabaseFileSender, "send", lambda *each, **more: sent.append(1) or send_file(*each, **more))
+    place = DatabaseLocation(nodes[2], partition, brokers[0].database.location.hash)
+    for broker in brokers:
+        broker.add_many(rows("a", "b"))
+    sends = [
+        partial(containers.replicator(nodes[at].id).sender.send, brokers[at].database, containers.state(at), place)
+        for at in range(2)
+    ]
+    reports = bounded_map(2, lambda send: send(), sends)
+    assert {report.fate for report in reports} == {PeerStatus.BEHIND, PeerStatus.CONFIRMED}
+    assert len(sent) == 1 and containers.names_in(2) == ["a", "b"]
+
+
+@pytest.mark.parametrize("way_out", ["the holder ends", "the holder fails", "a client waits"])
+def test_a_large_file_waits_while_the_drive_receives_another(containers, monkeypatch, way_out):
+    monkeypatch.setattr(live_copy, "LARGE_BYTES", 0)
+    (own, peer, *_), partition = containers.order()
+    database, sender = containers.make(0).database, containers.replicator(own.id).sender
+    place = DatabaseLocation(peer, partition, database.location.hash)
+    send = partial(sender.send, database, containers.state(0), place)
+    with contextlib.suppress(ZeroDivisionError), sender.peers.turn(replace(place, hash="0" * 32)) as has_turn:
+        with monkeypatch.context() as patch:
+            patch.setattr(database_replication, "TURN_WAIT_S", 0.05)
+            assert has_turn and send().fate is PeerStatus.POSTPONED and not containers.broker(1).exists
+        if way_out == "a client waits":
+            assert send(is_awaited=True).files == 1
+        elif way_out == "the holder fails":
+            raise ZeroDivisionError
+    assert send().fate is not PeerStatus.POSTPONED and containers.broker(1).exists
 
 
 @pytest.mark.parametrize("position", [0, 1], ids=["its original", "a third replica"])

@@ -189,9 +189,7 @@ def test_a_paced_statement_pauses_in_proportion_to_its_work(monkeypatch, share, 
     monkeypatch.setattr(connection, "time", clock)
     with closing(sqlite3.connect(":memory:")) as paced:
         connection.pace(paced, lambda: share)
-        paced.execute(
-            "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 9999) SELECT max(i) FROM n"
-        )
+        paced.execute("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 9999) SELECT max(i) FROM n")
     assert set(pauses) == {pause_s}
 
 

@@ -16,11 +16,12 @@ def test_only_a_busy_machine_causes_a_pause_before_the_next_step(monkeypatch, af
     monkeypatch.setattr(background_steps, "processor_ticks", lambda: ticks[-1])
     monkeypatch.setattr(green, "monotonic", lambda: now[0])
     monkeypatch.setattr(green, "sleep", slept.append)
-    with steps.step():
+    with steps.step("d1"):
         ticks.append(ProcessorTicks(idle=after[0], user=after[1]))
         now[0] += step_s
-    assert slept == []
-    with steps.step():
+    with steps.step("d2"):
+        assert slept == []
+    with steps.step("d1"):
         assert slept == pytest.approx(pauses)
 
 
