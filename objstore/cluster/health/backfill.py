@@ -71,8 +71,8 @@ class BackfillCounter:
     ) -> Iterator[tuple[str, Device, frozenset[str]]]:
         """Yields the name of a ring, a drive and its stale partitions there. The arguments are those of by_drive()."""
         failed = failed_drives.read(self._cache)
-        for name, ring, device, store, stationary in self._ring_drives(servers, rings):
-            if device.device not in failed and only in ("", device.device):
+        for name, ring, device, store, stationary in self._ring_drives(servers, rings, only):
+            if device.device not in failed:
                 sync_state = store.ballot(device.device)
                 if sync_state is not None:
                     yield name, device, stationary - sync_state.under(ring.partition_count)
@@ -81,13 +81,12 @@ class BackfillCounter:
         self, servers: Iterable[ServerFile], rings: Mapping[Path, Mapping[str, Ring]], drive: str
     ) -> Iterator[PartitionStates]:
         """Yields the state of one drive in each of its rings. The other arguments are those of by_drive()."""
-        for name, ring, device, store, stationary in self._ring_drives(servers, rings):
-            if device.device == drive:
-                state = store.ballot(drive)
-                in_sync = stationary if state is None else state.under(ring.partition_count)
-                arriving = frozenset(str(each) for each, move in ring.moves.items() if move.destination == device.id)
-                arrived = (state or NONE).arrived_under(ring.version)
-                yield PartitionStates(name, in_sync, stationary - in_sync, arriving - arrived)
+        for name, ring, device, store, stationary in self._ring_drives(servers, rings, drive):
+            state = store.ballot(drive)
+            in_sync = stationary if state is None else state.under(ring.partition_count)
+            arriving = frozenset(str(each) for each, move in ring.moves.items() if move.destination == device.id)
+            arrived = (state or NONE).arrived_under(ring.version)
+            yield PartitionStates(name, in_sync, stationary - in_sync, arriving - arrived)
 
     def is_backfilled(self, servers: Iterable[ServerFile], rings: Mapping[Path, Mapping[str, Ring]]) -> bool:
         """Returns whether the drives' own records show that each has every partition that these rings assign to it.
@@ -102,13 +101,14 @@ class BackfillCounter:
         return True
 
     def _ring_drives(
-        self, servers: Iterable[ServerFile], rings: Mapping[Path, Mapping[str, Ring]]
+        self, servers: Iterable[ServerFile], rings: Mapping[Path, Mapping[str, Ring]], only: str = ""
     ) -> Iterator[tuple[str, Ring, Device, SyncStateStore, frozenset[str]]]:
         """Yields each of the node's drives in each ring, with its sync state and its partitions that are not moving."""
         for server in servers:
             for name, ring, device in _server_drives(server, rings):
-                store = self._store_of(server.devices, _datadir(name))
-                yield name, ring, device, store, self._assigned_to((server.swift_dir, name, device.id), ring)
+                if only in ("", device.device):  # Finding a drive's partitions takes a search of the whole ring.
+                    store = self._store_of(server.devices, _datadir(name))
+                    yield name, ring, device, store, self._assigned_to((server.swift_dir, name, device.id), ring)
 
     def _store_of(self, drives: Path, datadir: str) -> SyncStateStore:
         if (drives, datadir) not in self._stores:
