@@ -1,8 +1,8 @@
 """Error limiting: the proxy skips failing drives for a while. Each worker keeps its own counts.
 
 A drive is skipped after more than `limit` errors without an error-free interval, or after a single 507, until
-`interval_s` after its last error. Its requests go to the next replica in order, and replication later returns the data
-that handoffs have stored for it.
+`interval_s` after its last error, or until it serves a write whose quorum needs it. Its requests go to the next replica
+in order, and replication later returns the data that handoffs have stored for it.
 
 A server that times out is skipped at once, but only until it responds again (peers/unresponsive.py). A frozen node thus
 delays one request by half a second, instead of delaying ten.
@@ -43,6 +43,9 @@ class ErrorLimiter:
         was_limited = self.is_limited(node)
         self._errors[_key(node)] = (self._limit + 1, self._clock.monotonic())
         return not was_limited
+
+    def forget(self, node: ReplicaLocation) -> None:
+        self._errors.pop(_key(node), None)
 
     def note_full(self, node: ReplicaLocation) -> bool:
         """Notes a full drive, which is not skipped. Returns True at most once in each interval."""

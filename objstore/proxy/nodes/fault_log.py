@@ -43,6 +43,10 @@ class FaultLog:
         """Records a 100 Continue, which shows that the drive has space."""
         self._errors.note_space(node)
 
+    def recovered(self, node: ReplicaLocation) -> None:
+        """Records that an error-limited drive has served a write whose quorum needed it."""
+        self._errors.forget(node)
+
     def refused(self, node: ReplicaLocation, status: int, headers: Container[str] = ()) -> None:
         """Records a 5xx response.
 

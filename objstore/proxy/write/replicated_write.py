@@ -108,7 +108,13 @@ class ReplicatedWrite:
         self.times = times
         self.quorum = WriteQuorum(replica_count, fragment_quorum, **rules)
         self.replicas = WriteSlots(
-            caller, faults, plan, replica_count, use_replication=use_replication, has_indexes=fragment_quorum > 0
+            caller,
+            faults,
+            plan,
+            replica_count,
+            use_replication=use_replication,
+            has_indexes=fragment_quorum > 0,
+            is_strong=self.quorum.is_strong,
         )
         self.replies: list[WriteReply] = []
         """The final responses, except 5xx."""
@@ -303,7 +309,10 @@ class ReplicatedWrite:
                 break
             if found in DECIDED:
                 # Wait briefly for the rest, unless other servers have already filled their slots.
-                if all(replicas.state(exchange.slot) in SERVED for exchange in replicas.active):
+                if all(
+                    replicas.state(each.slot) in SERVED and each.node not in replicas.recalled
+                    for each in replicas.active
+                ):
                     break
                 give_up_s = handoff_at_s = min(give_up_s, green.monotonic() + post_quorum_s)
             for exchange in replicas.wait_completed(handoff_at_s):
@@ -348,6 +357,8 @@ class ReplicatedWrite:
     def record(self, exchange: BackendExchange) -> None:
         """Processes an exchange that has completed."""
         replicas, slot, head = self.replicas, exchange.slot, exchange.head
+        if exchange.node in replicas.recalled and head is not None and head.status < HTTPStatus.INTERNAL_SERVER_ERROR:
+            self._faults.recovered(exchange.node)
         if head is not None and head.status < HTTPStatus.OK:
             return self._record_interim(exchange, head)
         body = exchange.read_body(self.times.answer_s) if head is not None else None

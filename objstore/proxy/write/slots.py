@@ -44,9 +44,16 @@ class WriteSlots:
         *,
         use_replication: bool = False,
         has_indexes: bool = False,
+        is_strong: bool = False,
     ) -> None:
-        """With has_indexes, each slot stands for a fragment index, so a primary can fill only its own."""
+        """With has_indexes, each slot stands for a fragment index, so a primary can fill only its own.
+
+        is_strong: Handoffs do not count, so a slot that has one may still need its primary.
+        """
         self._has_indexes = has_indexes
+        self._is_strong = is_strong
+        self.recalled: list[ReplicaLocation] = []
+        """The error-limited primaries that resort() has tried for their own slots."""
         self.count = count
         self.active: list[BackendExchange] = []
         """The exchanges that have not completed."""
@@ -141,11 +148,11 @@ class WriteSlots:
         """Allows error-limited replicas as handoffs, and tries them for vacant slots. Returns True if one was
         reached."""
         skipped, self._error_limited, count = self._error_limited, (), len(self.active)
-        if self._has_indexes:
-            for node in [node for node in skipped if node.index is not None]:
+        for node in [node for node in skipped if node.index is not None]:
+            if self._has_indexes or (self._is_strong and not self._faults.is_silent(node)):
+                self.recalled.append(node)
                 self._dispatch(node.index or 0, node)
-            skipped = (node for node in skipped if node.index is None)
-        self._handoffs = chain(self._handoffs, skipped)
+        self._handoffs = chain(self._handoffs, (node for node in skipped if node not in self.recalled))
         self.send_to_handoffs(sorted(self.in_states(SlotState.VACANT)))
         return len(self.active) > count
 

@@ -6,6 +6,7 @@ from contextlib import closing
 
 import pytest
 
+from objstore.config.cluster import load_cluster
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.proxy.app import app_factory
 from objstore.ring.formats.ring_file import load, save
@@ -60,6 +61,22 @@ def restart(nodes, numbers):
 def nodes(tmp_path):
     with StorageNodes(tmp_path, nodes=4, consistency="strong", error_suppression_limit="1000") as running:
         yield running
+
+
+@pytest.mark.parametrize("request_of", ["small", "streamed", "delete"])
+def test_a_primary_that_has_returned_is_used_at_once_if_only_handoffs_are_left(tmp_path, request_of):
+    with StorageNodes(tmp_path, nodes=6, consistency="strong") as nodes:
+        proxy = nodes.proxy()
+        assert (proxy.put(CONTAINER).status, proxy.put(PATH, body=b"old").status) == (201, 201)
+        ring, errors = load(nodes.directory / "object.ring.gz"), proxy.app._services.errors
+        limited = ring.primaries(ring.partition(load_cluster(nodes.directory).secrets.digest("AUTH_a", "c", "o")))[:2]
+        for node in limited:
+            errors.suppress(node)
+        if request_of == "delete":
+            assert proxy.delete(PATH).status == 204
+        else:
+            assert proxy.put(PATH, body=bytes(5 << 20 if request_of == "streamed" else 5)).status == 201
+        assert not any(map(errors.is_limited, limited))
 
 
 @pytest.fixture
