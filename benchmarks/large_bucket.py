@@ -48,8 +48,8 @@ _TIMEOUT_S = 7200.0
 _POLL_S = 0.2
 _STARTING_S = 15.0
 """The time in which the daemons make their first passes."""
-_SETTLING_S = 35.0
-"""The time in which the daemons finish the work that writes have left."""
+_SETTLING_S = 70.0
+"""The time in which the daemons finish the work that writes have left, which takes two passes."""
 _FILLED_AT_ONCE = 50_000
 _TURN_S = 5.0
 _BODY = bytes(4096)
