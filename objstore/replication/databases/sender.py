@@ -147,11 +147,12 @@ class DatabaseSender:
         try:
             with suppress(_NeedsTurn):
                 return exchange.run(may_create)
-            with (
-                self._turns.held(database.location.device_path, _QUEUED_S),
-                nullcontext(True) if is_awaited else self.peers.turn(place) as has_turn,
-            ):
-                return exchange.run_in_turn(may_create) if has_turn else SendResult(PeerStatus.POSTPONED)
+            # The peer's turn comes first, so that waiting for it holds up no other file of this drive.
+            with nullcontext(True) if is_awaited else self.peers.turn(place) as has_turn:
+                if not has_turn:
+                    return SendResult(PeerStatus.POSTPONED)
+                with self._turns.held(database.location.device_path, _QUEUED_S):
+                    return exchange.run_in_turn(may_create)
         except TransferInProgress:
             return SendResult(PeerStatus.POSTPONED)
         except DomainError as error:  # The local file is locked, full or has just been quarantined.
