@@ -45,7 +45,9 @@ def connect(nodes, proxy, kinds=("object", "container")):
 
 
 def http_writes(nodes):
-    return [(kind, method) for kind, _, method, *_ in nodes.seen if kind != "account" and method in ("PUT", "DELETE")]
+    """Returns the writes of objects and of their rows. Reports of counts are left out, because a timer sends them."""
+    of_objects = (each for each in nodes.seen if each[3].count("/") >= 5)
+    return [(kind, method) for kind, _, method, *_ in of_objects if method in ("PUT", "DELETE")]
 
 
 def listed(proxy):
