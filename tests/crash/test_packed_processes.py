@@ -72,25 +72,30 @@ def test_no_acknowledged_write_is_lost_or_missed(tmp_path):
     def start(role):
         return subprocess.Popen([sys.executable, "-m", __name__, tmp_path, role], cwd=Path(__file__).parents[2])
 
+    def wait_for(condition):
+        deadline = time.monotonic() + 120
+        while not condition():
+            assert time.monotonic() < deadline and all(each.poll() is None for each in processes.values())
+            time.sleep(0.005)
+
     (tmp_path / "acknowledged").write_bytes(bytes(_VERSION.size * NAMES))
     store(make_packed_engine(tmp_path), "first", b"")
     indexes = list(log_directory(tmp_path).glob("index-*.db"))
     versions, processes = Acknowledged(tmp_path).versions, {role: start(role) for role in ROLES}
     try:
         for _ in range(KILLS):
-            goal, deadline = sum(versions) + WRITES_BETWEEN_KILLS, time.monotonic() + 120
-            while sum(versions) < goal:
-                assert time.monotonic() < deadline and all(each.poll() is None for each in processes.values())
-                time.sleep(0.005)
+            goal = sum(versions) + WRITES_BETWEEN_KILLS
+            wait_for(lambda goal=goal: sum(versions) >= goal)
             role = random.choice(ROLES)
             processes[role].kill()
             assert processes[role].wait() == -signal.SIGKILL
             processes[role] = start(role)
+        # On a busy machine, the compactor may have been killed each time before it had removed the first volume.
+        wait_for(lambda: not volumes(tmp_path)[0].name.startswith("00000001"))
     finally:
         for process in processes.values():
             process.kill()
             process.wait()
-    assert not volumes(tmp_path)[0].name.startswith("00000001"), "nothing was compacted"
     assert list(log_directory(tmp_path).glob("index-*.db")) == indexes, "the index was rebuilt"
     remove_index(tmp_path)
     maintain(engine := make_packed_engine(tmp_path))
