@@ -12,7 +12,7 @@ import pytest
 
 from objstore.client.errors import ClientError
 from objstore.copying.comparison import missing_from
-from objstore.copying.stores import MeteredSource, TargetFacts
+from objstore.copying.stores import MeteredSource, Outcome, TargetFacts
 from objstore.copying.targets import open_target
 from objstore.copying.version import Stamped
 from objstore.core.body_checksum import Checksum
@@ -120,8 +120,14 @@ def test_parts_etags_and_checksums_are_kept(copy):
     large, sizes = source.put("k", parts=PARTS), []
     small = source.put("small", b"small", checksum=Checksum("crc32", crc))
     with copy.opened() as target:
-        assert all(each.is_done for each in target.apply([large, small], MeteredSource(source, sizes.append)))
-    assert sum(sizes) == large.size_bytes + 5
+        for change in (large, small):
+            # SeaweedFS can return 500 for the first writes to a bucket. The copier would try again too.
+            for _ in range(5):
+                sizes.clear()
+                (result,) = target.apply([change], MeteredSource(source, sizes.append))
+                if result.outcome is not Outcome.UNAVAILABLE:
+                    break
+            assert result.is_done and sum(sizes) == change.size_bytes, result
     answer = ok(copy.client.get(copy.path()))
     assert (answer.body, answer.headers["etag"]) == (b"".join(PARTS), f'"{large.etag}"')
     shown = copy.client.ask("HEAD", copy.path("small"), headers={"x-amz-checksum-mode": "ENABLED"}).headers
