@@ -256,7 +256,11 @@ def test_failover_and_failback_under_load_lose_no_acknowledged_write_setting_or_
         assert buckets_of(client) == ["disputed", "only-first", "only-second", "plain", "versions"]
         assert client.get("/only-first/o").status == client.get("/disputed/late").status == 200
         assert (client.ask("GET", "/plain?policy").status, client.ask("GET", "/plain?tagging").status) == (404, 200)
-    assert history(here, "versions", has_ids=True) == history(there, "versions", has_ids=True)
+    # Each of the two writers may have been between a version and its link at the crash. That version is not copied.
+    stored, copied = (history(client, "versions", has_ids=True) for client in (here, there))
+    ids = {(row["key"], row["id"]) for row in copied}
+    assert [row for row in stored if (row["key"], row["id"]) in ids] == copied
+    assert len(stored) - len(copied) <= 2
 
 
 def test_an_object_stays_deleted_if_its_bucket_is_kept_after_a_forced_failover(sites):

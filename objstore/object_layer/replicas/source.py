@@ -13,7 +13,7 @@ from dataclasses import replace
 from functools import lru_cache
 from typing import Any
 
-from objstore.copying.stores import SourceUnavailable
+from objstore.copying.stores import SourceUnavailable, WriteUnfinished
 from objstore.copying.version import ObjectVersion, VersionKind, VersionPart
 from objstore.core.body_checksum import SIZES, Checksum
 from objstore.core.encryption import SEALED_BODY, needs_customer_key
@@ -172,7 +172,7 @@ class _KeyReader:
         # An id can be far ahead of the clock, if it follows a replica.
         seen_s = clock.monotonic() - _first_seen_s(version_of(self._key.path, at), clock.monotonic)
         if max(clock.now().seconds - at.seconds - upload_s, seen_s) < _COMMIT_S_MAX:
-            raise SourceUnavailable("the write of the version has not ended yet")
+            raise WriteUnfinished("the write of the version has not ended yet")
         return None
 
     def _is_committed(self, at: Timestamp, is_marker: bool, current: CurrentObject) -> bool:

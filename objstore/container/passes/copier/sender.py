@@ -23,6 +23,7 @@ from objstore.copying.stores import (
     Source,
     SourceUnavailable,
     Target,
+    WriteUnfinished,
 )
 from objstore.copying.version import ObjectVersion
 from objstore.core.bucket_replication.progress import Nomination, ReplicationFlow
@@ -43,6 +44,7 @@ from objstore.wire.row_feed import LARGE_BYTES, lane_of
 
 BATCH_KEYS = 64
 UNSEEN = ChangeResult(Outcome.UNAVAILABLE, "the object's replicas do not have the change of its row")
+UNFINISHED = ChangeResult(Outcome.UNAVAILABLE, "the write of the version has not ended yet")
 POSTPONED = ChangeResult(Outcome.UNAVAILABLE, "")
 """The key belongs to another node, or is being sent at present."""
 _UNEXPECTED = ChangeResult(Outcome.REFUSED, "an unexpected error has occurred; see the log of container-copier")
@@ -168,6 +170,8 @@ class FlowSender:
                     version = deletion_of(nomination, has_versions=len(databases) > 1)
                 else:
                     return UNSEEN
+        except WriteUnfinished:
+            return UNFINISHED
         except (SourceUnavailable, ReplicationUnavailable) as error:
             return ChangeResult(Outcome.UNAVAILABLE, str(error))
         except Exception:  # The job boundary: one object that cannot be interpreted must not hold up the others.
