@@ -20,10 +20,18 @@ _PREFIX = "user.objstore."
 def read(path: str, name: str, key: str) -> Any:
     """Returns the value that was stored with this key, as parsed JSON, or None."""
     try:
-        stored_key, value = json.loads(os.getxattr(path, _PREFIX + name))
-    except (OSError, TypeError, ValueError):
+        stored_key, value = json.loads(stored(path, name))
+    except (TypeError, ValueError):
         return None
     return value if stored_key == key else None
+
+
+def stored(path: str, name: str) -> bytes:
+    """Returns the attribute with its key, or b"" if there is none."""
+    try:
+        return os.getxattr(path, _PREFIX + name)
+    except OSError:
+        return b""
 
 
 def write(path: str, name: str, key: str, value: object) -> bool:

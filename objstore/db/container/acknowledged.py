@@ -27,6 +27,11 @@ def read(path: str, replica_id: str, policy_index: int) -> Report | None:
     return None
 
 
+def fingerprint(path: str) -> bytes:
+    """Returns a value that changes with the stored report, or b"" if there is none. It does not open the database."""
+    return attributes.stored(path, _NAME)
+
+
 def write(path: str, replica_id: str, policy_index: int, report: Report) -> bool:
     """Stores a report, and returns whether that succeeded."""
     return attributes.write(path, _NAME, f"{replica_id} {policy_index}", report)

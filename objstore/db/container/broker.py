@@ -60,6 +60,11 @@ _OF_POLICY = " AND storage_policy_index = ?"
 _ALL_POLICIES = "SELECT coalesce(sum(object_count), 0), coalesce(sum(bytes_used), 0) FROM policy_stat"
 _HAS_OTHERS = "SELECT 1 FROM policy_stat WHERE object_count > 0 AND storage_policy_index != ?"
 
+_SET_REPORTED = (
+    "UPDATE container_info SET reported_put_timestamp = ?, reported_delete_timestamp = ?, "
+    "reported_object_count = ?, reported_bytes_used = ?"
+)
+
 
 class ContainerStat(NamedTuple):
     """The row of the container_stat view: the columns of container_info, and the counts of the container's policy."""
@@ -448,36 +453,39 @@ class ContainerBroker:
         """Records that all replicas of the account have these values, which info() has returned.
 
         The updater skips the container until they change. A deletion is committed, because the removal of the database
-        depends on it. So is any report of a database whose columns are already in use (acknowledged.py).
+        depends on it. Any other report clears the columns if they are in use, so that the next one needs no commit.
         """
         database = self.database
         report = info.put_timestamp, info.delete_timestamp, info.object_count, info.bytes_used
+        replica = info.id, info.storage_policy_index
 
-        def store() -> bool:
-            path, replica = database.location.current(), (info.id, info.storage_policy_index)
-            if path is None or info.last_report not in (acknowledged.NEVER, acknowledged.read(path, *replica)):
+        def store(*, is_committing: bool = False) -> bool:
+            if (path := database.location.current()) is None:
                 return False
-            return acknowledged.write(path, *replica, report)
+            is_visible = is_committing or info.last_report in (acknowledged.NEVER, acknowledged.read(path, *replica))
+            return is_visible and acknowledged.write(path, *replica, report)
 
+        def change(connection: sqlite3.Connection) -> None:
+            if store(is_committing=True):
+                connection.execute(_SET_REPORTED, acknowledged.NEVER)
+            else:
+                self._commit_report(report, connection)
+
+        if info.delete_timestamp > info.put_timestamp:
+            return self.reported(*report)
         with disk_errors(database.location.device):
-            is_live = info.delete_timestamp <= info.put_timestamp
-            is_stored = is_live and database.shared.threads.run_short(database.location.device_path, store)
+            is_stored = database.shared.threads.run_short(database.location.device_path, store)
         if not is_stored:
-            self.reported(*report)
+            database.write(change)
 
     def reported(self, put: str, delete: str, object_count: int, bytes_used: int) -> None:
         """Commits values to the reported_* columns. They replace those that acknowledge() has recorded."""
+        self.database.write(partial(self._commit_report, (put, delete, object_count, bytes_used)))
 
-        def change(connection: sqlite3.Connection) -> None:
-            for path in self.database.location.files():
-                acknowledged.remove(path)
-            connection.execute(
-                "UPDATE container_info SET reported_put_timestamp = ?, reported_delete_timestamp = ?, "
-                "reported_object_count = ?, reported_bytes_used = ?",
-                (put, delete, object_count, bytes_used),
-            )
-
-        self.database.write(change)
+    def _commit_report(self, report: acknowledged.Report, connection: sqlite3.Connection) -> None:
+        for path in self.database.location.files():
+            acknowledged.remove(path)
+        connection.execute(_SET_REPORTED, report)
 
 
 def with_last_report(info: ContainerStat, path: str | None) -> ContainerStat:

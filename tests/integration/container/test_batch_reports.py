@@ -61,6 +61,23 @@ def test_the_updater_sends_one_request_to_each_replica(world):
     assert world.is_reported() and world.requests() == (3, 0)
 
 
+def test_the_updater_leaves_a_container_to_its_server_for_as_long_as_that_reports(world):
+    def counts_after(name, *, is_reported):
+        for broker in world.brokers.values():
+            broker.add(row(name))
+            if is_reported:
+                broker.acknowledge(broker.info())
+                broker.add(row(f"after {name}"))
+        report = make_runner(world.updater).run_once()
+        assert ("container_updater_settled" in world.updater.finished(report)) != is_reported
+        return report.counts
+
+    for name, is_reported in (("a", False), ("b", False), ("c", True), ("d", True), ("e", False)):
+        expected = {"left_to_server": 3} if is_reported else {"asked": 3, "success": 3}
+        assert counts_after(name, is_reported=is_reported) == expected
+    assert world.accounts.broker(0).info().object_count == 3 * 8
+
+
 def test_the_server_sends_one_request_to_each_replica(world):
     reporter = CountReporter(None, None, interval_s=0.01, logger=LOGGER, batches=world.batches)
     for name, broker in world.brokers.items():

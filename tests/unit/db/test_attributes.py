@@ -143,14 +143,22 @@ def test_an_acknowledgement_is_withdrawn(broker, change):
     assert is_in_doubt(broker.info())
 
 
-@pytest.mark.parametrize("reason", ["deleted", "columns in use", "no attributes"])
+def test_an_acknowledgement_clears_the_columns_so_that_the_next_one_needs_no_commit(broker):
+    broker.reported(NOW.internal, "0", 5, 5)
+    broker.acknowledge(broker.info())
+    # Swift's updater would miss the counts' return to the former values if the columns kept them.
+    assert is_in_doubt(broker.database.read(read_info)) and not needs_report(broker.info())
+    broker.add(row("a"))
+    info, content = broker.info(), Path(path_of(broker)).read_bytes()
+    broker.acknowledge(info)
+    assert Path(path_of(broker)).read_bytes() == content and not needs_report(broker.info())
+
+
+@pytest.mark.parametrize("reason", ["deleted", "no attributes"])
 def test_some_acknowledgements_are_committed(broker, monkeypatch, reason):
     broker.acknowledge(broker.info())
     if reason == "deleted":
         broker.delete(time_of(5))
-    elif reason == "columns in use":
-        # Swift's updater would miss the counts' return to these values if the columns kept them.
-        broker.reported(NOW.internal, "0", 5, 5)
     else:
         for name in ("getxattr", "setxattr", "removexattr"):
             monkeypatch.setattr(os, name, refuse)

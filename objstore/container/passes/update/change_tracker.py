@@ -50,6 +50,7 @@ class DatabaseChangeTracker:
         self._signatures: dict[str, FileSignature] = {}
         self._due_s: dict[str, tuple[float, float]] = {}
         self._quiet: dict[str, _Quiet] = {}
+        self._reports: dict[str, int] = {}
 
     def quiet(self, partition_path: str, stamp: bytes, now_s: float) -> tuple[str, ...] | None:
         """Returns the databases of a partition that can be skipped, or None if it has to be checked.
@@ -101,10 +102,18 @@ class DatabaseChangeTracker:
                 wait_s = max(self._again_s, 0 if is_first else age_s * (AGE_FACTOR - 1)) * AGE_FACTOR**rank
                 self._due_s[location.directory] = now_s, min(now_s + wait_s, pending[1] if pending else math.inf)
 
+    def note_report(self, location: Location, fingerprint: bytes) -> bool:
+        """Records a database's last acknowledged report. Returns whether it follows another one that was recorded."""
+        known = self._reports.pop(location.directory, None)
+        if fingerprint and len(self._reports) < self._limit:
+            self._reports[location.directory] = hash(fingerprint)
+        return bool(fingerprint) and known not in (None, hash(fingerprint))
+
     def forget_others(self, directories: set[str]) -> None:
         """Forgets the databases that a complete pass did not find."""
         for directory in self._signatures.keys() - directories:
             del self._signatures[directory]
             self._due_s.pop(directory, None)
+        self._reports = {directory: each for directory, each in self._reports.items() if directory in directories}
         for place in [place for place, known in self._quiet.items() if not directories.issuperset(known.directories)]:
             del self._quiet[place]

@@ -3,7 +3,8 @@
 The container server reports changes within seconds (container/reporter.py). This pass finds the reports that were lost
 because a process exited or an account server was down. A job is a few databases that have changed since they were last
 found up to date. The report goes to all primaries of the account, and the database records it when all have
-acknowledged. If no majority acknowledges, the account is skipped for a while.
+acknowledged. If no majority acknowledges, the account is skipped for a while. A container that its server has reported
+since the last pass is left to that server, because a second reporter would merge its pending rows a second time.
 
 An acknowledged report is repeated at growing intervals, more often by the container's first primary than by the others.
 The reason is that an account replicator may overwrite a fresh report with another replica's older counts. Older counts
@@ -21,6 +22,7 @@ import sqlite3
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 from objstore.config.settings import reads
@@ -45,6 +47,7 @@ from objstore.daemon.interleave import interleaved
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.db import on_disk
 from objstore.db.connection import IDLE_CONNECTIONS_PER_PASS
+from objstore.db.container import acknowledged
 from objstore.db.container.broker import KIND, ContainerBroker, ContainerStat
 from objstore.db.database import Database, Databases
 from objstore.db.location import CONTAINERS, Location
@@ -74,6 +77,7 @@ If ten thousand containers were created in an hour, all of them become due in th
 """
 _CLEAN_PASS_KEY = "container_updater_settled"
 """The recon key for the start time of the last pass that left no work undone."""
+_LEFT_TO_SERVER = "left_to_server"
 
 
 @dataclass(frozen=True, slots=True)
@@ -219,9 +223,12 @@ class ContainerUpdater:
         assert self.batches is not None, "else there is no such job"
         counts: Counter[str] = Counter()
         now_s, left = self.clock.now().seconds, []
-        locations = [job.location for job in batch.each]
-        stats = self.databases.threads.read(locations[0].device_path, lambda: list(map(container_stat_of, locations)))
-        for job, stat in zip(batch.each, stats, strict=True):
+        read = partial(self.databases.threads.read, batch.each[0].location.device_path)
+        found = read(lambda: [(container_stat_of(job.location), _last_report(job)) for job in batch.each])
+        for job, (stat, report) in zip(batch.each, found, strict=True):
+            if self.seen.note_report(job.location, report) and (stat is None or needs_report(stat)):
+                counts[_LEFT_TO_SERVER] += 1
+                continue
             broker = ContainerBroker(Database(self.databases, job.location))
             try:
                 info = stat or read_stat(broker)
@@ -252,6 +259,9 @@ class ContainerUpdater:
             else:
                 self._remember(job.device, job.location, job.before, now_s)
                 counts.update(("asked", "again"))
+        # The next pass must not take these reports for the server's.
+        for job, report in read(lambda: [(job, _last_report(job)) for job, _, _ in left]):
+            self.seen.note_report(job.location, report)
         return counts
 
     def _is_ordinary(self, job: ReportContainer, info: ContainerStat) -> bool:
@@ -263,7 +273,7 @@ class ContainerUpdater:
         return self._suppressed_until.get(info.account, 0.0) > self.clock.monotonic()
 
     def finished(self, report: PassReport) -> Mapping[str, object]:
-        is_clean = report.is_complete and not report.counts.get("suppressed")
+        is_clean = report.is_complete and not (report.counts.get("suppressed") or report.counts.get(_LEFT_TO_SERVER))
         return {
             "container_updater_sweep": report.elapsed_s,
             **({_CLEAN_PASS_KEY: report.started_s} if is_clean else {}),
@@ -365,6 +375,10 @@ def factory(surroundings: DaemonContext[ContainerUpdaterSettings]) -> ContainerU
 def _failed(job: ReportContainer, error: Exception) -> Counts:
     _log.warning("container=%s error=%r: not reported to its account", job.key, error)
     return {FAILURES: 1}
+
+
+def _last_report(job: ReportContainer) -> bytes:
+    return acknowledged.fingerprint(job.location.new_path)
 
 
 def _is_abandoned(location: Location, now_s: float) -> bool:
