@@ -2,8 +2,9 @@
 here.
 
 A native thread discovers jobs in batches, so that walking a drive does not block the event loop. `concurrency` green
-threads run them. Between two passes the runner sleeps for the rest of the interval, with a jitter of 10 %, so that the
-nodes of a cluster do not run in step. A pass that failed entirely is retried with exponential back-off, up to
+threads run them. Between two passes the runner sleeps for the rest of the interval, with a jitter of 10 %. The first
+interval is shortened at random, so that daemons which have started together do not run at the same time ever after. A
+pass that failed entirely is retried with exponential back-off, up to
 BACK_OFF_MAX_S.
 
 A drive that is out of service (runtime/disk/drive_health.py) does not hold up the others. A job that waits for that
@@ -59,6 +60,7 @@ BACKLOG = 512
 BACK_OFF_MAX_S = 600.0
 FIRST_PASS_MAX_S = 10.0
 """The first pass starts after a random delay of at most this time, or of the interval if that is shorter."""
+_FIRST_JITTER, _JITTER = (0.1, 1.1), (0.9, 1.1)
 BRIEF_S = 1.0
 PROGRESS_INTERVAL_S = 10.0
 PAUSE_MIN_S = 0.05
@@ -148,19 +150,15 @@ class Runner(Generic[J]):
         """Runs passes until stop() is called."""
         self._cpu_pace = Pacer(self._schedule.cpu_percent / 100, CPU_SAVED_S)
         self._pause(self._uniform(0.0, min(self._schedule.interval_s, FIRST_PASS_MAX_S)))
+        jitter = self._uniform(*_FIRST_JITTER)
         while not self._is_stopping:
             started = self._clock.monotonic()
             self.run_once(scope)
             if self._has_lost_drive:
                 continue
-            self._pause(
-                pause_s(
-                    self._schedule.interval_s,
-                    self._clock.monotonic() - started,
-                    self.failed_in_a_row,
-                    self._uniform(0.9, 1.1),
-                )
-            )
+            elapsed_s = self._clock.monotonic() - started
+            self._pause(pause_s(self._schedule.interval_s, elapsed_s, self.failed_in_a_row, jitter))
+            jitter = self._uniform(*_JITTER)
 
     def run_once(self, scope: PassScope = EVERYTHING) -> PassReport:
         """Runs one pass over the scope and returns its report. Errors of the pass and its jobs are logged, not
@@ -460,7 +458,7 @@ def pause_s(interval_s: float, elapsed_s: float, failed_in_a_row: int, jitter: f
 
     failed_in_a_row: The number of consecutive passes that failed entirely, including this one. Each doubles the
     interval, up to BACK_OFF_MAX_S or the configured interval, whichever is longer.
-    jitter: A factor close to 1.
+    jitter: A factor for the interval.
     """
     if failed_in_a_row:
         longest = max(interval_s, BACK_OFF_MAX_S)
