@@ -9,9 +9,11 @@ from objstore.runtime import green
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
 from objstore.runtime.host.procfs import processor_ticks
 
-WORKING_SHARE = 0.4
+WORKING_SHARE = 0.25
 """The share of the time in which the work runs on a busy machine."""
 _IDLE_SHARE_MIN = 0.25
+_GROWTH = 0.1
+"""The share grows by this much with each measurement, so that a short lull does not lead to a saturated machine."""
 _PAUSE_MAX_S = 30.0
 _QUEUED_S = 3600.0
 _MEASURED_S = 0.1
@@ -49,5 +51,5 @@ class MachineLoad:
         if (now_s := green.monotonic()) - self._since_s >= _MEASURED_S:
             before, self._ticks, self._since_s = self._ticks, processor_ticks(), now_s
             is_idle = self._ticks.idle - before.idle > _IDLE_SHARE_MIN * (sum(self._ticks) - sum(before))
-            self._share = 1.0 if is_idle else WORKING_SHARE
+            self._share = min(self._share + _GROWTH, 1.0) if is_idle else WORKING_SHARE
         return self._share

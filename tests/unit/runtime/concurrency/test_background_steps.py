@@ -2,13 +2,13 @@ import pytest
 
 from objstore.runtime import green
 from objstore.runtime.concurrency import background_steps
-from objstore.runtime.concurrency.background_steps import BackgroundSteps
+from objstore.runtime.concurrency.background_steps import BackgroundSteps, MachineLoad
 from objstore.runtime.host.procfs import ProcessorTicks, processor_ticks
 
 
 @pytest.mark.parametrize(
     ("after", "step_s", "pauses"),
-    [((50, 50), 2, []), ((10, 90), 2, [3]), ((0, 0), 2, [3]), ((10, 90), 600, [30]), ((0, 2), 0.01, [])],
+    [((50, 50), 2, []), ((10, 90), 2, [6]), ((0, 0), 2, [6]), ((10, 90), 600, [30]), ((0, 2), 0.01, [])],
     ids=["idle", "busy", "unknown", "very long", "too short to judge"],
 )
 def test_only_a_busy_machine_causes_a_pause_before_the_next_step(monkeypatch, after, step_s, pauses):
@@ -23,6 +23,17 @@ def test_only_a_busy_machine_causes_a_pause_before_the_next_step(monkeypatch, af
         assert slept == []
     with steps.step("d1"):
         assert slept == pytest.approx(pauses)
+
+
+def test_the_share_drops_at_once_and_recovers_gradually(monkeypatch):
+    ticks, now = [ProcessorTicks()], [100.0]
+    monkeypatch.setattr(background_steps, "processor_ticks", lambda: ticks[0])
+    monkeypatch.setattr(green, "monotonic", lambda: now[0])
+    load, shares = MachineLoad(), []
+    for idle in (50, 0, 50, 50, 0):
+        ticks[0], now[0] = ProcessorTicks(idle=ticks[0].idle + idle, user=ticks[0].user + 50), now[0] + 1
+        shares.append(load.working_share())
+    assert shares == pytest.approx([1, 0.25, 0.35, 0.45, 0.25])
 
 
 def test_the_ticks_of_this_machine_are_known():
