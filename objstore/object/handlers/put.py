@@ -76,7 +76,7 @@ class PutHandler:
         replaced = self._check_existing(request, upload, stored)
         if isinstance(replaced, Response):
             return replaced
-        body = PutBody(self._context, request, upload, replaced.later)
+        body = PutBody(self._context, request, upload, {**replaced.later, **sync_headers})
         with self._context.change(request, upload.address.device) as change:
             with body.intake:
                 received = body.receive()

@@ -52,7 +52,7 @@ class FragmentPut:
         if refusal is not None:
             return refusal
         later = {LATER: versions.latest.internal} if versions.latest > upload.timestamp else {}
-        body = PutBody(context, request, upload, later | versions.headers())
+        body = PutBody(context, request, upload, later | versions.headers() | sync_headers)
         is_committed = not body.has_second_phase and not is_prepare_only(request.header)
         with context.change(request, address.device) as change:
             with body.intake:

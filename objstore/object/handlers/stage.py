@@ -32,8 +32,10 @@ class StageHandler:
             return plain(HTTPStatus.CONFLICT, "The object has a later timestamp")
         if request.header(USES_RESERVE):
             address = DeletionAddress(*address)
+        sync_headers = context.sync_headers(address)
         writer = context.threads.run_short(address.device, engine.stage, address, framing.length, framing.boundary)
-        body = PutBody(context, request, PutParameters(path, address, ZERO, "", framing.length, None), {}, writer)
+        upload = PutParameters(path, address, ZERO, "", framing.length, None)
+        body = PutBody(context, request, upload, sync_headers, writer)
         with body.intake:
             received = body.receive()
             if isinstance(received, Response):

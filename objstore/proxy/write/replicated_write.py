@@ -421,6 +421,8 @@ class ReplicatedWrite:
         """Handles a 100 Continue."""
         slot = exchange.slot
         self._faults.continued(exchange.node)
+        if self.quorum.is_strong and STALE in head.headers:
+            self.replicas.resort()  # Its final response will not count, and no replica can be added by then.
         earlier = self._ready.get(slot)
         if earlier is not None and (self._counts(earlier) or not self._counts(exchange)):
             # A slow replica has responded after its handoff. The slot needs only one copy.

@@ -8,6 +8,7 @@ import pytest
 
 from objstore.config.cluster import load_cluster
 from objstore.consistency.in_sync_replicas import InSyncReplicas
+from objstore.consistency.sync_state import NONE, SyncStateStore
 from objstore.proxy.app import app_factory
 from objstore.ring.formats.ring_file import load, save
 from objstore.ring.model import HASH_BITS, ReplicaLocation, Ring, RingHeader
@@ -63,13 +64,20 @@ def nodes(tmp_path):
         yield running
 
 
+@pytest.mark.parametrize("has_stale", [False, True], ids=["two limited", "one limited, one stale"])
 @pytest.mark.parametrize("request_of", ["small", "streamed", "delete"])
-def test_a_primary_that_has_returned_is_used_at_once_if_only_handoffs_are_left(tmp_path, request_of):
+def test_a_primary_that_has_returned_is_used_at_once_if_the_quorum_needs_it(
+    tmp_path, monkeypatch, request_of, has_stale
+):
     with StorageNodes(tmp_path, nodes=6, consistency="strong") as nodes:
         proxy = nodes.proxy()
         assert (proxy.put(CONTAINER).status, proxy.put(PATH, body=b"old").status) == (201, 201)
         ring, errors = load(nodes.directory / "object.ring.gz"), proxy.app._services.errors
-        limited = ring.primaries(ring.partition(load_cluster(nodes.directory).secrets.digest("AUTH_a", "c", "o")))[:2]
+        digest = load_cluster(nodes.directory).secrets.digest("AUTH_a", "c", "o")
+        limited = list(ring.primaries(ring.partition(digest))[:2])
+        if has_stale:
+            states = {(limited.pop().name, "objects"): NONE}
+            monkeypatch.setattr(SyncStateStore, "ballot", lambda self, drive: states.get((drive, self._datadir)))
         for node in limited:
             errors.suppress(node)
         if request_of == "delete":
