@@ -11,6 +11,7 @@ import pytest
 
 from objstore.cli.cluster.status import EXIT_CODES, format_daemon_row, health_lines, watch
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.health import backfill
 from objstore.cluster.health.diagnosis import cause_indexes, step_for
 from objstore.cluster.health.drive_state import count_async_pendings, inspect_drive
 from objstore.cluster.health.rules import ClusterHealth, HealthProblem, OtherNodes, health_problems, overall_health
@@ -71,6 +72,15 @@ def test_a_stale_drive_is_named_with_its_number_of_stale_partitions(directory):
     votes = SyncStateStore(drive.parent, directory.cache("n2"), "objects", SystemClock())
     votes.write(Fs(), "d1", SyncState(frozenset(map(str, range(10))), 16))
     assert [disk.stale_partitions for disk in gathered(directory).disks] == [0, 2 * 16 + 6, 0]
+
+
+def test_status_searches_each_ring_once_for_each_drive(directory, monkeypatch):
+    (directory.nodes / "n3" / "d2").mkdir()
+    assert objstore("drive", "add", directory.root, "n3", "d2", "--yes")[0] == 0
+    searched = []
+    monkeypatch.setattr(backfill, "partitions_of", lambda rows, device: searched.append(device) or ())
+    assert len(gathered(directory).disks) == 4
+    assert 0 < len(searched) <= 3 * 4
 
 
 def test_a_drained_disk_is_known_as_one(directory):
