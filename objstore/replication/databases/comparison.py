@@ -4,20 +4,20 @@ A database that all responding peers have in the same state is skipped, unless i
 provides no summaries, such as a Swift server, every database is visited.
 
 The replicas are read at different moments, so those of a container with a steady trickle of writes seldom look equal.
-Such a container is visited only once in BUSY_INTERVAL_S, or when enough rows have arrived to make a sync point lag.
+The visit of such a container waits for up to BUSY_INTERVAL_S, unless enough rows have arrived to make a sync point lag,
+or a peer has just returned and has probably missed writes.
 """
 
 from __future__ import annotations
 
 import math
-from collections import OrderedDict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from objstore.core.change_tokens import is_same
 from objstore.core.part_power import partition_at
 from objstore.db.database import Databases
-from objstore.db.location import ACCOUNTS, Location
+from objstore.db.location import ACCOUNTS
 from objstore.db.maintenance.reclaim import Cutoffs
 from objstore.db.replication.summary import LocalSummary
 from objstore.peers.database_replication import DatabasePeers
@@ -31,7 +31,7 @@ from objstore.wire.replication.database_summaries import DatabaseSummary
 
 Others = Mapping[int, Sequence[ReplicaLocation]]
 """The other replicas of each partition."""
-BUSY_INTERVAL_S = 120.0
+BUSY_INTERVAL_S = 300.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,14 +52,16 @@ class ComparedPartitions:
     """The result of a comparison.
 
     failures: The peers that did not respond, by drive ID. The databases are compared with the others.
-    skipped: The number of databases that need no visit.
+    skipped: The number of databases that need no visit, now or later.
     equal_replicas: The number of remote replicas that were found equal to those.
+    postponed: The number of busy databases whose visit is left to a later pass.
     """
 
     partitions: list[ComparedPartition] = field(default_factory=list)
     failures: dict[int, NodeFailure] = field(default_factory=dict)
     skipped: int = 0
     equal_replicas: int = 0
+    postponed: int = 0
 
 
 class SummaryComparison:
@@ -73,14 +75,22 @@ class SummaryComparison:
         self._clock = clock
         self._reclaim_interval_s = reclaim_interval_s
         self._reclaimed_s: dict[tuple[str, str], float] = {}
-        self._confirmed_s: OrderedDict[tuple[str, str], float] = OrderedDict()
+        self._deadlines_s: dict[tuple[str, str], float] = {}
+        self._failed_s: dict[int, float] = {}
         # The reclaim horizon takes no account of a postponed visit, so the delay must be small beside its margin.
         self._busy_interval_s = min(BUSY_INTERVAL_S, reclaim_interval_s / 100)
         # A row that an account sends again replaces newer counts, so its sync points must not lag at all.
         self._lag_max = 0 if databases.kind.datadir == ACCOUNTS else PER_DIFF
 
     def compare(
-        self, device_path: str, others: Others, peers: DatabasePeers, cutoffs: Cutoffs, power: int | None = None
+        self,
+        device_path: str,
+        others: Others,
+        peers: DatabasePeers,
+        cutoffs: Cutoffs,
+        power: int | None = None,
+        *,
+        may_postpone: bool = True,
     ) -> ComparedPartitions:
         """Compares the first of these partitions, or all if they are small. Raises DeviceUnavailable or OSError.
 
@@ -91,14 +101,17 @@ class SummaryComparison:
         for node, numbers in _by_node({each.number: others[each.number] for each in partitions}):
             response = peers.summaries(node, numbers)
             if isinstance(response, NodeFailure):
-                found.failures[node.id] = response
+                found.failures[node.id], self._failed_s[node.id] = response, self._clock.monotonic()
             else:
                 theirs[node.id] = response
         since_s = self._clock.monotonic() - self._reclaim_interval_s
         self._reclaimed_s = {key: at_s for key, at_s in self._reclaimed_s.items() if at_s > since_s}
+        self._deadlines_s = {key: at_s for key, at_s in self._deadlines_s.items() if at_s > since_s}
+        recent_s = self._clock.monotonic() - self._busy_interval_s
         for local in partitions:
             remotes = [(node, theirs[node.id].get(local.number)) for node in others[local.number] if node.id in theirs]
-            visits, has_postponed = [], False
+            visits, postponed = [], 0
+            is_steady = all(self._failed_s.get(node.id, -math.inf) < recent_s for node in others[local.number])
             for name, summary in local.summaries.items():
                 replicas = [None if remote is None else remote.summaries.get(name) for _, remote in remotes]
                 if (
@@ -110,34 +123,35 @@ class SummaryComparison:
                 elif any(
                     needs_exchange(summary.shared, dict(summary.points), each, self._lag_max) for each in replicas
                 ):
-                    if self._may_wait(device_path, local.number, name, summary, replicas):
-                        has_postponed = True
-                    else:
-                        visits.append(name)
+                    if (
+                        may_postpone
+                        and is_steady
+                        and self._may_wait((device_path, name), local.number, summary, replicas)
+                    ):
+                        postponed += 1
+                        continue
+                    visits.append(name)
+                self._deadlines_s.pop((device_path, name), None)
             stamps = [(node, remote.stamp) for node, remote in remotes if remote is not None]
             # The visits supply the tokens of peers without summaries.
-            is_whole = not has_postponed and len(remotes if visits else stamps) == len(others[local.number])
+            is_whole = not postponed and len(remotes if visits else stamps) == len(others[local.number])
             found.partitions.append(ComparedPartition(local, visits, stamps if is_whole else None))
-            found.skipped += len(local.summaries) - len(visits)
-            found.equal_replicas += (len(local.summaries) - len(visits)) * len(remotes)
+            skipped = len(local.summaries) - len(visits) - postponed
+            found.skipped += skipped
+            found.equal_replicas += skipped * len(remotes)
+            found.postponed += postponed
         return found
 
-    def note_confirmed(self, location: Location) -> None:
-        """Records that all other replicas have just confirmed the rows of a database."""
-        now_s, key, confirmed_s = self._clock.monotonic(), (location.device_path, location.hash), self._confirmed_s
-        confirmed_s.pop(key, None)
-        while confirmed_s and now_s - next(iter(confirmed_s.values())) >= self._busy_interval_s:
-            confirmed_s.popitem(last=False)
-        confirmed_s[key] = now_s
-
     def _may_wait(
-        self, device_path: str, partition: int, name: str, summary: LocalSummary, others: list[DatabaseSummary | None]
+        self, key: tuple[str, str], partition: int, summary: LocalSummary, others: list[DatabaseSummary | None]
     ) -> bool:
-        """Returns whether writes during the comparison can explain a difference, and the last visit is recent."""
-        age_s = self._clock.monotonic() - self._confirmed_s.get((device_path, name), -math.inf)
+        """Returns whether writes during the comparison can explain a difference, and the visit is not overdue."""
+        (device_path, name), now_s = key, self._clock.monotonic()
+        # The deadlines depend on the hash, so that the shards of a busy bucket are not all visited in one pass.
+        deadline_s = self._deadlines_s.setdefault(key, now_s + self._busy_interval_s * (int(name[-1], 16) + 1) / 16)
         return (
             self._lag_max > 0
-            and age_s < self._busy_interval_s
+            and now_s < deadline_s
             and all(each is not None and sync_lag(dict(summary.points), each) <= self._lag_max for each in others)
             and self._reader.has_changed(device_path, partition, name, summary)
         )

@@ -202,6 +202,7 @@ class DatabaseReplicator:
     tracker: HorizonTracker | None = None
     _agreements: dict[str, InSyncCache] = field(default_factory=dict, init=False)
     _cached_ring: Ring | None = field(default=None, init=False)
+    _is_once: bool = field(default=False, init=False)
     _scrubber: Scrubber[bool] = field(init=False)
     _comparison: SummaryComparison = field(init=False)
     _further: deque[Iterator[ReplicateJob]] = field(default_factory=deque, init=False)
@@ -213,6 +214,7 @@ class DatabaseReplicator:
     def jobs(self, scope: PassScope) -> Iterator[ReplicateJob]:
         ring, datadir = self.ring(), self.databases.kind.datadir
         self._further.clear()
+        self._is_once = scope.is_once
         if ring is not self._cached_ring:  # The new ring may name different replicas.
             self._cached_ring = ring
             self._agreements.clear()
@@ -383,7 +385,9 @@ class DatabaseReplicator:
         others = {number: list(_others(iter(_members(ring, number)), here)) for number in job.partitions}
         try:
             cutoffs = Cutoffs.of(now, self._age_s(now))
-            found = self._comparison.compare(job.path, others, self.sender.peers, cutoffs, ring.part_power)
+            found = self._comparison.compare(
+                job.path, others, self.sender.peers, cutoffs, ring.part_power, may_postpone=not self._is_once
+            )
         except (OSError, DomainError) as error:
             return self.run(UnreadableDatabasesJob(job.key, job.device, str(error)))
         for failure in found.failures.values():
@@ -400,6 +404,7 @@ class DatabaseReplicator:
                 progress.conclude(local.stamp)
         self._further.append(self._summary_jobs(job.device, job.path, job.partitions[len(found.partitions) :]))
         counts = dict.fromkeys(("success", "no_change"), found.equal_replicas)
+        counts |= {"postponed": found.postponed} if found.postponed else {}
         return {**counts, "skipped": found.skipped, FAILURES: len(found.failures)}
 
     def _visits(
@@ -422,7 +427,7 @@ class DatabaseReplicator:
                 with suppress(OSError):
                     self.databases.threads.run(device, agreements.save, self._cache_path(self.memory, device))
         counts = report.counts
-        attempted = report.job_count + counts.get("skipped", 0)
+        attempted = report.job_count + counts.get("skipped", 0) + counts.get("postponed", 0)
         stats = {"attempted": attempted, "start": report.started_s, "failure": counts.get(FAILURES, 0)}
         return {
             "replication_time": report.elapsed_s,
@@ -528,8 +533,6 @@ class DatabaseReplicator:
             self._count(report, place, counts)
             if report.fate is PeerStatus.UNMOUNTED:
                 self._send_to_handoff(database, state, handoffs, place, counts)
-        if is_primary and statuses.count(PeerStatus.CONFIRMED) == len(others):
-            self._comparison.note_confirmed(location)
         counts["equal"] += is_primary and len(stamps) == len(others)
         is_reclaimed = is_reclaimable and may_reclaim(statuses, len(others))
         is_handed_back = not is_primary and may_remove_handoff(statuses, len(others), self.options.handoff_delete)

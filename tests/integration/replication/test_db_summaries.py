@@ -3,19 +3,22 @@
 import contextlib
 import json
 import shutil
+from itertools import count
 from pathlib import Path
 
 import pytest
 
-from objstore.daemon.pass_ import FAILURES
+from objstore.daemon.pass_ import FAILURES, PassScope
 from objstore.db.maintenance import reclaim
 from objstore.db.merge import ContainerRow
 from objstore.db.sync_points import sync_point
 from objstore.peers import recent_timeouts
 from objstore.replication.databases import comparison, summaries
+from objstore.runtime.clock import SystemClock
 from objstore.wire.replication import database_summaries
 from tests.support.clock import SimClock
 from tests.support.database_replicas import Replicas, at, rows, run_pass
+from tests.support.passes import make_runner
 from tests.support.storage_nodes import StorageNodes
 
 NAMES = [f"c{number}" for number in range(6)]
@@ -139,6 +142,31 @@ def test_sync_points_of_equal_containers_lag_by_a_bounded_number_of_rows(contain
     assert containers.broker(1, "c0").database.read(lambda connection: sync_point(connection, sender)) == 3
     containers.replicate(0, "c0")
     assert not visited(nodes)
+
+
+@pytest.mark.parametrize("end", ["quiet", "overdue", "peer failed", "single pass"])
+def test_the_visit_of_a_container_that_changes_during_the_comparison_is_postponed(containers, nodes, monkeypatch, end):
+    order, clock, later, failing = containers.order("c0")[0], SystemClock(), count(), []
+    replicator = containers.replicator(order[0].id)
+    first(containers).add_many(rows("b"))
+
+    def write(kind, node, environ):
+        first(containers).add_many(rows(f"later {next(later)}"))
+        return node in failing
+
+    nodes.refuses = write
+    for _ in range(2):
+        counts = run_pass(replicator)
+        assert (counts["postponed"], visited(nodes)) == (1, set())
+        assert counts["no_change"] == 2 * counts["skipped"]
+    if end == "quiet":
+        nodes.refuses = lambda *_: False
+    elif end == "overdue":
+        monkeypatch.setattr(replicator.clock, "monotonic", lambda: clock.monotonic() + comparison.BUSY_INTERVAL_S)
+    elif end == "peer failed":
+        failing.append(order[2].id)
+    make_runner(replicator).run_once(PassScope(is_once=end == "single pass"))
+    assert "b" in containers.names_in(1, "c0")
 
 
 def test_a_stale_account_replica_does_not_send_counts_that_all_replicas_had(nodes):
