@@ -6,6 +6,7 @@ missing accounts and Swift's servers are handled.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -61,16 +62,40 @@ class BatchReports:
         for broker, info in reports:
             # Shards and deleted containers with rows have rules of their own.
             is_plain = is_root(info) and not (info.delete_timestamp > info.put_timestamp and info.object_count)
-            if is_plain and self.secrets.hash_path(info.account, info.container) == broker.database.location.hash:
+            if is_plain and self._is_in_place(broker, info):
                 by_account.setdefault(info.account, []).append((broker, info))
         return {broker for account, some in by_account.items() if len(some) > 1 for broker in self._send(account, some)}
 
-    def _send(self, account: str, reports: Sequence[Report]) -> list[ContainerBroker]:
+    def announce(self, reports: Iterable[Report]) -> list[Report]:
+        """Reports new shards to their account. Returns all reports, in which those shards now need only their root."""
+        found, by_account = dict(reports), defaultdict[str, list[Report]](list)
+        for broker, info in found.items():
+            if (
+                not is_root(info)
+                and is_in_doubt(info)
+                and info.put_timestamp > info.delete_timestamp
+                and self._is_in_place(broker, info)
+            ):
+                by_account[info.account].append((broker, info))
+        for account, some in by_account.items():
+            if len(some) > 1 and self._is_acknowledged(account, some):
+                for broker, info in some:
+                    found[broker] = info._replace(
+                        reported_put_timestamp=info.put_timestamp, reported_delete_timestamp=info.delete_timestamp
+                    )
+        return list(found.items())
+
+    def _is_in_place(self, broker: ContainerBroker, info: ContainerStat) -> bool:
+        return self.secrets.hash_path(info.account, info.container) == broker.database.location.hash
+
+    def _is_acknowledged(self, account: str, reports: Sequence[Report]) -> bool:
         ring = self.ring()
         partition = ring.partition(self.secrets.digest(account))
         updates = {info.container: update_of(info) for _, info in reports}
-        is_acknowledged = self.rows.report_many(ring.primaries(partition), partition, account, updates)
-        settled = []
+        return self.rows.report_many(ring.primaries(partition), partition, account, updates)
+
+    def _send(self, account: str, reports: Sequence[Report]) -> list[ContainerBroker]:
+        is_acknowledged, settled = self._is_acknowledged(account, reports), []
         for broker, info in reports:
             with suppress(DomainError):
                 if is_acknowledged:

@@ -14,6 +14,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 
 from objstore.container.account_update import AccountUpdates
 from objstore.container.batch_reports import BATCH_CONTAINERS, BatchReports, Report, summarized_stat
@@ -129,7 +130,7 @@ class CountReporter:
                 if not self._is_closed and not self._is_handoff(path.device, int(path.partition)):
                     if needs_report(info := summarized_stat(broker) or self._forward_and_read(path, broker)):
                         due[broker] = path, info
-        senders: list[_Sender] = [self._shards.report_many] if self._shards else []
+        senders: list[_Sender] = [partial(self._report_shards, self._shards)] if self._shards else []
         for send in [*senders, self._batches.send] if self._batches else senders:
             if due and not self._is_closed:
                 with self._logging_errors(changed[0][0]):
@@ -139,6 +140,9 @@ class CountReporter:
             with self._logging_errors(path):
                 if not self._is_closed:
                     self.report(path, broker)
+
+    def _report_shards(self, shards: ShardUpkeep, reports: list[Report]) -> Iterable[ContainerBroker]:
+        return shards.report_many(self._batches.announce(reports) if self._batches else reports)
 
     def _forward_and_read(self, path: BackendPath, broker: ContainerBroker) -> ContainerStat:
         """Forwards the rows of a retired container. The replicator finishes what fails here."""

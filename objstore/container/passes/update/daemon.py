@@ -245,9 +245,8 @@ class ContainerUpdater:
         due = [(job, broker, info) for job, broker, info in left if not self._is_suppressed(info)]
         settled = dict.fromkeys(self.batches.send((broker, info) for _, broker, info in due), True)
         if self.shards is not None:
-            settled |= self.shards.report_many(
-                (broker, info) for job, broker, info in due if self._is_ordinary(job, info)
-            )
+            ordinary = [(broker, info) for job, broker, info in due if self._is_ordinary(job, info)]
+            settled |= self.shards.report_many(self.batches.announce(ordinary))
         for job, broker, info in left:
             if broker not in settled:
                 try:
@@ -260,7 +259,7 @@ class ContainerUpdater:
                 self._remember(job.device, job.location, job.before, now_s)
                 counts.update(("asked", "again"))
         # The next pass must not take these reports for the server's.
-        for job, report in read(lambda: [(job, _last_report(job)) for job, _, _ in left]):
+        for job, report in read(lambda: [(each, _last_report(each)) for each, _, _ in left]):
             self.seen.note_report(job.location, report)
         return counts
 
