@@ -27,7 +27,7 @@ from objstore.db.container.broker import ContainerBroker
 from objstore.db.database import Database
 from objstore.db.file_copy import PACED_BYTES, snapshot
 from objstore.db.live_copy import is_large
-from objstore.db.maintenance.check import integrity_problem
+from objstore.db.maintenance.check import copy_problem
 from objstore.dbserver.server import DatabaseServer
 from objstore.http.status import HTTPStatus
 from objstore.peers.database_replication import CallSucceeded, DatabaseLocation
@@ -36,7 +36,7 @@ from objstore.peers.node_client import Reply
 from objstore.peers.shards import LONG_TIMEOUT_S, ShardingFailed, ShardPeers
 from objstore.replication.databases.file_transfer import DatabaseFileSender
 from objstore.runtime import green
-from objstore.runtime.concurrency.background_steps import BackgroundSteps, MachineLoad
+from objstore.runtime.concurrency.background_steps import BackgroundSteps
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
 from objstore.runtime.disk.errors import disk_errors
 from objstore.wire import sharding
@@ -140,7 +140,7 @@ class ShardCopier:
             return sharding.RETIRED
         (status, covered), is_long = run(device, directory.load), run(device, os.path.getsize, copy) > PACED_BYTES
         # The rows are selected by the index, so a damaged one would lose them on all replicas.
-        if problem := run(device, partial(integrity_problem, copy, share=MachineLoad().working_share)):
+        if problem := run(device, copy_problem, copy):
             raise ShardingFailed(path, f"this replica is damaged, and is left to the auditor: {problem}")
         if not status.counts:
             covered = run(device, shard_files.covered_rows, copy, ranges)

@@ -24,14 +24,14 @@ def has_room_for_copy(path: str) -> bool:
 
 
 def run_program(program: str, source: str, target: str, *options: str, expected: int = 0) -> int:
-    """Runs a module that copies in a child process, and returns 0 or the expected exit code. Raises OSError."""
+    """Runs a module in a child process, and returns 0 or the expected exit code. Raises OSError."""
     command = [sys.executable, "-I", "-S", program, source, target, *options]
     # A pipe would need select(), which is green in this process and unusable in a native thread.
     with tempfile.TemporaryFile(dir=os.path.dirname(target)) as errors:
         code = subprocess.call(command, stdin=subprocess.DEVNULL, stdout=errors, stderr=errors)
         if code not in (0, expected):
             errors.seek(0)
-            raise OSError(f"the copier exited with {code}: {errors.read(500).decode(errors='replace').strip()}")
+            raise OSError(f"the child process exited with {code}: {errors.read(500).decode(errors='replace').strip()}")
     return code
 
 

@@ -30,6 +30,7 @@ PACED = "--paced"
 _MARKER, _KEPT_SUFFIX = ".copying", ".journal.tmp"
 _LOCK_TIMEOUT_S = 25.0
 _NICENESS = 5
+_PIECE_BYTES, _PAUSE_MAX_S = 2 << 20, 1.0
 # These positions are specified in https://www.sqlite.org/fileformat.html.
 _COUNTER = slice(24, 28)
 _JOURNAL_MAGIC = bytes.fromhex("d9d505f920a163d7")
@@ -67,7 +68,8 @@ def keep_journal(connection: sqlite3.Connection, path: str) -> None:
 def copy(source: Path, target: Path, is_paced: bool = False) -> None:
     """Writes a consistent copy. Raises _Disturbed, OSError or sqlite3.Error.
 
-    is_paced: Syncs the copy in pieces. The kernel would write a long-lived one at once, and delay every other sync.
+    is_paced: Syncs the copy in pieces, and leaves the drive to others for half of the time. The kernel would write a
+    long-lived copy at once, and delay every other sync.
     """
     uri = f"{source.absolute().as_uri()}?mode=rw"
     with (
@@ -91,11 +93,13 @@ def copy(source: Path, target: Path, is_paced: bool = False) -> None:
                 connection.execute("ROLLBACK")
 
         first, size, earlier = state()
-        done, step = 0, LARGE_BYTES if is_paced else size
+        done, step, began_s = 0, _PIECE_BYTES if is_paced else size, time.monotonic()
         while done < size and (count := os.sendfile(copied.fileno(), original.fileno(), done, min(step, size - done))):
             done += count
             if is_paced:
                 os.fdatasync(copied.fileno())
+                time.sleep(min(time.monotonic() - began_s, _PAUSE_MAX_S))
+                began_s = time.monotonic()
         last, _, journals = state()
         counters = set()
         for journal in sorted(journals - earlier, reverse=True):

@@ -10,11 +10,12 @@ from __future__ import annotations
 import os
 import sqlite3
 import time
-from collections.abc import Callable
 from pathlib import Path
 
 from objstore.core.hashing import HashSecrets
-from objstore.db.connection import Busy, connect, pace, retry_while_busy
+from objstore.db import copy_check
+from objstore.db.connection import Busy, connect, retry_while_busy
+from objstore.db.file_copy import run_program
 from objstore.db.live_copy import is_large
 
 _SIDE_FILES = ("-journal", "-wal", "-shm")
@@ -72,21 +73,27 @@ def received_file_problem(path: str, secrets: HashSecrets, hash_hex: str) -> str
         return str(error)
 
 
-def integrity_problem(path: str, *, is_quick: bool = False, share: Callable[[], float] | None = None) -> str:
-    """Runs SQLite's integrity check, which reads the whole file. Returns the problem, or "". Blocks.
-
-    share: As for pace().
-    """
+def integrity_problem(path: str, *, is_quick: bool = False) -> str:
+    """Runs SQLite's integrity check, which reads the whole file. Returns the problem, or "". Blocks."""
     try:
         connection = retry_while_busy(lambda: connect(path), time.sleep)
         try:
-            if share:
-                pace(connection, share)
             return retry_while_busy(lambda: problem_in(connection, is_quick=is_quick), time.sleep)
         finally:
             connection.close()
     except (sqlite3.Error, Busy) as error:
         return str(error)
+
+
+def copy_problem(path: str) -> str:
+    """Works like integrity_problem() for a private copy, and gives way to clients if that is large. Raises OSError."""
+    if not is_large(path):
+        return integrity_problem(path)
+    try:
+        run_program(copy_check.__file__, path, path)
+    except OSError as error:
+        return str(error)
+    return ""
 
 
 def problem_in(connection: sqlite3.Connection, *, is_quick: bool = False) -> str:
