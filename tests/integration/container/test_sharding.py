@@ -12,7 +12,7 @@ from objstore.container import shard_copy
 from objstore.container.batch_reports import BatchReports
 from objstore.container.passes.replicate import ContainerReplicationHooks
 from objstore.container.passes.update.daemon import ContainerUpdater, ReportContainers
-from objstore.container.report_state import needs_report
+from objstore.container.report_state import IN_DOUBT, needs_report
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.listing import Selection
 from objstore.core.timestamp import Timestamp
@@ -26,6 +26,7 @@ from objstore.db.merge import ObjectRow
 from objstore.peers.account_rows import AccountRows
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.shards import ShardingFailed
+from objstore.ring.formats.ring_file import load
 from objstore.runtime import green
 from objstore.runtime.disk.devices import Devices
 from objstore.wire import container_info, shard_range, sharding
@@ -273,7 +274,9 @@ def test_no_copy_is_made_without_a_quorum_of_the_source_or_of_a_destination(site
         assert site.copy(ROOT, found).counts == {found[0].name: [5, 15], found[1].name: [5, 15]}
 
 
-def test_a_replica_with_a_damaged_index_is_not_copied(site):
+@pytest.mark.parametrize("large_bytes", [0, live_copy.LARGE_BYTES], ids=["child process", "thread"])
+def test_a_replica_with_a_damaged_index_is_not_copied(site, monkeypatch, large_bytes):
+    monkeypatch.setattr(live_copy, "LARGE_BYTES", large_bytes)
     assert site.proxy.get(f"/v1/{ROOT}").status == 200
     path = site.brokers(ROOT)[0].database.current()
     with contextlib.closing(connect(path)) as connection:
@@ -442,14 +445,16 @@ def test_counts_become_exact_after_a_wrong_clock_a_lost_report_and_a_lagging_rep
     eventually(lambda: site.counts() == {(12, 36)}, "the replica that has caught up has reported again")
 
 
-def test_the_updater_reports_the_shards_of_a_drive_in_one_request_to_each_replica_of_the_root(site):
+@pytest.mark.parametrize("are_new", [False, True])
+def test_the_updater_reports_the_shards_of_a_drive_in_one_request_to_each_replica_of_the_root(site, are_new):
     names = site.change([ROOT], ["b", "d", "f", "g"])
     brokers = [broker for name in names for broker in site.brokers(name)]
     eventually(lambda: not any(needs_report(each.info()) for each in brokers), "the servers have reported")
     for name, row in zip(names, ("a1", "c1", "e1", "f1", "z1"), strict=True):
         site.add(name, [site.row(row)])  # No server notes these rows.
     drive, count = Counter(each.database.location.device_path for each in brokers).most_common(1)[0]
-    rows, secrets, ring = AccountRows(site.calls), site.databases.cluster.secrets, site.databases.ring
+    rows, secrets = AccountRows(site.calls), site.databases.cluster.secrets
+    ring = load(site.nodes.directory / "account.ring.gz")
     shared, batches = brokers[0].database.shared, BatchReports(rows, lambda: ring, secrets)
     devices, clock = Devices(Path(drive).parent, False), site.databases.clock
     updater = ContainerUpdater(devices, shared, secrets, lambda: ring, rows, clock, shards=site.upkeep, batches=batches)
@@ -463,6 +468,8 @@ def test_the_updater_reports_the_shards_of_a_drive_in_one_request_to_each_replic
 
     with site.down(site.node(ROOT, 0)):
         assert updater.run(job) == {"asked": count, FAILURES: count}
+    for broker in brokers if are_new else ():
+        broker.reported(*IN_DOUBT)
     before = requests()
     assert updater.run(job) == {"asked": count, "success": count}
     assert requests() - before == 3 and site.counts() == {(10 + count, 30 + 3 * count)}
