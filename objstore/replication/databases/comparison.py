@@ -5,7 +5,8 @@ provides no summaries, such as a Swift server, every database is visited.
 
 The replicas are read at different moments, so those of a container with a steady trickle of writes seldom look equal.
 The visit of such a container waits for up to BUSY_INTERVAL_S, unless enough rows have arrived to make a sync point lag,
-or a peer has just returned and has probably missed writes.
+or a peer has just returned and has probably missed writes. Each comparison merges the pending rows of all replicas, so
+the container's partition is also left out of the next few passes, for as long as it keeps changing.
 """
 
 from __future__ import annotations
@@ -77,6 +78,7 @@ class SummaryComparison:
         self._reclaimed_s: dict[tuple[str, str], float] = {}
         self._deadlines_s: dict[tuple[str, str], float] = {}
         self._failed_s: dict[int, float] = {}
+        self._busy: dict[tuple[str, int], tuple[bytes, float]] = {}
         # The reclaim horizon takes no account of a postponed visit, so the delay must be small beside its margin.
         self._busy_interval_s = min(BUSY_INTERVAL_S, reclaim_interval_s / 100)
         # A row that an account sends again replaces newer counts, so its sync points must not lag at all.
@@ -140,7 +142,18 @@ class SummaryComparison:
             found.skipped += skipped
             found.equal_replicas += skipped * len(remotes)
             found.postponed += postponed
+            if postponed and not visits:
+                pause_s = self._busy_interval_s * (local.number % 4 + 1) / 8
+                self._busy[device_path, local.number] = local.stamp, self._clock.monotonic() + pause_s
         return found
+
+    def is_left_out(self, device_path: str, partition: int, stamp: bytes) -> bool:
+        """Returns whether a partition with this change token is too busy for a comparison in this pass."""
+        known, until_s = self._busy.pop((device_path, partition), (stamp, -math.inf))
+        if is_same(stamp, known) or self._clock.monotonic() >= until_s:
+            return False
+        self._busy[device_path, partition] = stamp, until_s
+        return True
 
     def _may_wait(
         self, key: tuple[str, str], partition: int, summary: LocalSummary, others: list[DatabaseSummary | None]

@@ -263,7 +263,8 @@ class DatabaseReplicator:
         equal: list[int] = []
         others: list[int] = []
         for partition, stamp in zip(sorted(primaries), self._stamps(path, sorted(primaries)), strict=True):
-            (equal if agreements.holds(partition, stamp) else others).append(partition)
+            if scope.is_once or not self._comparison.is_left_out(path, partition, stamp):
+                (equal if agreements.holds(partition, stamp) else others).append(partition)
         if equal:
             walk = self._scrubber.walk(
                 f"{path}/{datadir}", equal, self._scrub_check(path, agreements), is_written=bool(others)

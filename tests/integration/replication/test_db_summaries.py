@@ -19,7 +19,7 @@ from objstore.wire.replication import database_summaries
 from tests.support.clock import SimClock
 from tests.support.database_replicas import Replicas, at, rows, run_pass
 from tests.support.passes import make_runner
-from tests.support.storage_nodes import StorageNodes
+from tests.support.storage_nodes import StorageNodes, eventually
 
 NAMES = [f"c{number}" for number in range(6)]
 
@@ -155,18 +155,26 @@ def test_the_visit_of_a_container_that_changes_during_the_comparison_is_postpone
         return node in failing
 
     nodes.refuses = write
-    for _ in range(2):
-        counts = run_pass(replicator)
-        assert (counts["postponed"], visited(nodes)) == (1, set())
-        assert counts["no_change"] == 2 * counts["skipped"]
+    counts = run_pass(replicator)
+    assert (counts["postponed"], visited(nodes)) == (1, set())
+    assert counts["no_change"] == 2 * counts["skipped"]
+    if end != "peer failed":
+        assert not run_pass(replicator).get("postponed") and not visited(nodes)
     if end == "quiet":
         nodes.refuses = lambda *_: False
     elif end == "overdue":
         monkeypatch.setattr(replicator.clock, "monotonic", lambda: clock.monotonic() + comparison.BUSY_INTERVAL_S)
     elif end == "peer failed":
         failing.append(order[2].id)
-    make_runner(replicator).run_once(PassScope(is_once=end == "single pass"))
-    assert "b" in containers.names_in(1, "c0")
+        replicator = containers.replicator(order[0].id)
+
+    def is_repaired():
+        make_runner(replicator).run_once(PassScope(is_once=end == "single pass"))
+        return "b" in containers.names_in(1, "c0")
+
+    if end == "quiet":  # A change token needs a second to become stable.
+        eventually(is_repaired, "the replica has the row")
+    assert is_repaired()
 
 
 def test_a_stale_account_replica_does_not_send_counts_that_all_replicas_had(nodes):
