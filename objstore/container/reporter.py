@@ -25,6 +25,7 @@ from objstore.core.names import BackendPath
 from objstore.db.container.broker import ContainerBroker, ContainerStat
 from objstore.http.status import is_success
 from objstore.runtime import green
+from objstore.runtime.concurrency.background_steps import MachineLoad
 from objstore.wire.account_update import OVERRIDE_DELETED
 from objstore.wire.update_targets import UpdateTarget
 
@@ -35,6 +36,7 @@ BUSY_SHARE, INTERVALS_MAX = 0.05, 15
 the rounds take this share of the time, but not beyond this many intervals. The pause ends early when the changes
 stop, because waiting then saves nothing."""
 
+_REST_MAX_S = 0.2
 _Sender = Callable[[list[Report]], Iterable[ContainerBroker]]
 
 
@@ -61,6 +63,8 @@ class CountReporter:
     ) -> None:
         self._batches = batches
         self._has_new_change = False
+        self._load: MachineLoad | None = None
+        self._rested_s = 0.0
         self._shards = shards
         self._is_handoff = is_handoff
         self._updates = updates
@@ -103,15 +107,16 @@ class CountReporter:
         self._is_closed = True
 
     def _run(self) -> None:
-        round_s = 0.0
+        round_s = self._rested_s = 0.0
         try:
             while self._noted:
-                self._pause(pause_s(self._interval_s, round_s))
+                self._pause(max(self._interval_s, pause_s(self._interval_s, round_s) - self._rested_s))
                 noted, self._noted, began_s = self._noted, {}, green.monotonic()
+                self._load, self._rested_s = MachineLoad(), 0.0
                 changed = list(noted.values())
                 for start in range(0, len(changed), BATCH_CONTAINERS):
                     self._report_some(changed[start : start + BATCH_CONTAINERS])
-                round_s = green.monotonic() - began_s
+                round_s = green.monotonic() - began_s - self._rested_s
         finally:
             self._is_running = False
 
@@ -123,13 +128,23 @@ class CountReporter:
             green.sleep(min(left_s, self._interval_s))
             left_s -= self._interval_s
 
+    def _rest(self, busy_s: float) -> None:
+        """While clients write to a busy machine, takes some of the next pause now, so that merges do not bunch up."""
+        share = self._load.working_share() if self._load and self._noted else 1.0
+        rest_s = min(busy_s * (1 / share - 1), _REST_MAX_S)
+        if rest_s > 0 and self._rested_s < self._interval_s * (INTERVALS_MAX - 1):
+            self._rested_s += rest_s
+            green.sleep(rest_s)
+
     def _report_some(self, changed: Sequence[tuple[BackendPath, ContainerBroker]]) -> None:
         due: dict[ContainerBroker, tuple[BackendPath, ContainerStat]] = {}
         for path, broker in changed:
+            began_s = green.monotonic()
             with self._logging_errors(path):
                 if not self._is_closed and not self._is_handoff(path.device, int(path.partition)):
                     if needs_report(info := summarized_stat(broker) or self._forward_and_read(path, broker)):
                         due[broker] = path, info
+            self._rest(green.monotonic() - began_s)
         senders: list[_Sender] = [partial(self._report_shards, self._shards)] if self._shards else []
         for send in [*senders, self._batches.send] if self._batches else senders:
             if due and not self._is_closed:

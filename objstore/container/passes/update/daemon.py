@@ -22,7 +22,6 @@ import sqlite3
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
-from functools import partial
 from pathlib import Path
 
 from objstore.config.settings import reads
@@ -223,8 +222,8 @@ class ContainerUpdater:
         assert self.batches is not None, "else there is no such job"
         counts: Counter[str] = Counter()
         now_s, left = self.clock.now().seconds, []
-        read = partial(self.databases.threads.read, batch.each[0].location.device_path)
-        found = read(lambda: [(container_stat_of(job.location), _last_report(job)) for job in batch.each])
+        read, device = self.databases.threads.read, batch.each[0].location.device_path
+        found = read(device, lambda: [(container_stat_of(job.location), _last_report(job)) for job in batch.each])
         for job, (stat, report) in zip(batch.each, found, strict=True):
             if self.seen.note_report(job.location, report) and (stat is None or needs_report(stat)):
                 counts[_LEFT_TO_SERVER] += 1
@@ -259,7 +258,7 @@ class ContainerUpdater:
                 self._remember(job.device, job.location, job.before, now_s)
                 counts.update(("asked", "again"))
         # The next pass must not take these reports for the server's.
-        for job, report in read(lambda: [(each, _last_report(each)) for each, _, _ in left]):
+        for job, report in read(device, lambda: [(each, _last_report(each)) for each, _, _ in left]):
             self.seen.note_report(job.location, report)
         return counts
 
