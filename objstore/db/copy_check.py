@@ -9,12 +9,23 @@ from __future__ import annotations
 import os
 import sqlite3
 import sys
+import threading
+import time
 from contextlib import closing
 
 _NICENESS = 10
 
+
+def _end_with(parent: int) -> None:
+    """The check can take minutes, and must not outlive a server that has stopped."""
+    while os.getppid() == parent:
+        time.sleep(0.5)
+    os._exit(1)
+
+
 if __name__ == "__main__":
     os.nice(_NICENESS)
+    threading.Thread(target=_end_with, args=(os.getppid(),), daemon=True).start()
     try:
         with closing(sqlite3.connect(sys.argv[1])) as connection:
             (found,) = connection.execute("PRAGMA integrity_check(1)").fetchone()
