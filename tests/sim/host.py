@@ -315,6 +315,15 @@ def install() -> None:
     _install_addresses()
     _install_files()
     _install_looks()
+    _install_load()
+
+
+def _install_load() -> None:
+    """Background work must not depend on the load of the real machine. The simulated one is idle."""
+    from objstore.runtime.concurrency import background_steps
+    from objstore.runtime.host.procfs import ProcessorTicks
+
+    background_steps.processor_ticks = lambda: ProcessorTicks(idle=int(HOST.now_s * 100))
 
 
 def _install_unreported() -> None:

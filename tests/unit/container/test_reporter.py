@@ -1,6 +1,7 @@
 """Changed counts reach the account exactly once, without the updater."""
 
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -186,3 +187,32 @@ def test_each_pause_follows_the_last_round_and_no_change_is_lost(tmp_path, monke
     reports.note(path, broker)
     tasks.pop()()
     assert (pauses, rounds_s, tasks) == (expected_s, [], [])
+
+
+@pytest.mark.parametrize(
+    ("share", "is_written", "rests"), [(0.25, True, [0.15] * 3), (1.0, True, []), (0.25, False, [])]
+)
+def test_merges_are_spread_while_clients_write_to_a_busy_machine(tmp_path, monkeypatch, share, is_written, rests):
+    clock, tasks, slept = SimClock(), [], []
+    scheduler = SimpleNamespace(spawn=tasks.append, sleep=slept.append, monotonic=clock.monotonic)
+    monkeypatch.setattr("objstore.container.reporter.green", scheduler)
+    monkeypatch.setattr("objstore.container.reporter.MachineLoad.working_share", lambda self: share)
+    path, info = BackendPath("sda1", "7", "AUTH_v", "c"), make_container(tmp_path).info()
+    reports = CountReporter(None, None, interval_s=2, logger=LOGGER)
+
+    def note(name):
+        reports.note(path, Mock(**{"database.location.directory": name}))
+
+    def merge(broker):
+        clock.advance(0.05)
+        if is_written:
+            note("later")
+        if broker.database.location.directory == "c":
+            reports.close()
+        return info
+
+    monkeypatch.setattr("objstore.container.reporter.summarized_stat", merge)
+    for name in "abc":
+        note(name)
+    tasks.pop()()
+    assert [each for each in slept if each < 1] == pytest.approx(rests)

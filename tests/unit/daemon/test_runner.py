@@ -10,7 +10,7 @@ from objstore.daemon import runner as runner_module
 from objstore.daemon.backlog import Backlog
 from objstore.daemon.interleave import interleaved
 from objstore.daemon.pass_ import EVERYTHING, PassJob, PassScope
-from objstore.daemon.runner import BACK_OFF_MAX_S, BACKLOG, PAUSE_MIN_S, pause_s
+from objstore.daemon.runner import BACK_OFF_MAX_S, BACKLOG, PAUSE_MIN_S, Runner, Schedule, pause_s
 from objstore.daemon.settings import Rate
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
@@ -333,3 +333,17 @@ def test_every_job_is_told_to_statsd():
         heard = [server.event(), server.event()]
     assert [event["container-updater.successes"] for event in heard] == ["2|c", "2|c"]
     assert all("container-updater.timing" in event for event in heard)
+
+
+@pytest.mark.parametrize(("chosen", "expected"), [(min, [0, 10, 90, 90]), (max, [10, 110, 110, 110])])
+def test_only_the_first_interval_can_be_much_shorter(monkeypatch, chosen, expected):
+    runner, pauses = Runner(ListedPass([]), Schedule(100.0), SimClock(), uniform=chosen), []
+
+    def pause(seconds):
+        pauses.append(seconds)
+        if len(pauses) == len(expected):
+            runner.stop()
+
+    monkeypatch.setattr(runner, "_pause", pause)
+    runner.run_forever()
+    assert pauses == pytest.approx(expected)
