@@ -14,7 +14,7 @@ from typing import Any
 from objstore.account.passes.reap import AccountReaper
 from objstore.consistency import in_sync_replicas, write_quorum
 from objstore.consistency.quorum import quorum_size
-from objstore.consistency.sync_state import SyncStateStore
+from objstore.consistency.sync_state import SyncState, SyncStateStore
 from objstore.consistency.write_quorum import WriteQuorum
 from objstore.container.account_update import AccountUpdates
 from objstore.container.passes.notify import delivery
@@ -217,7 +217,7 @@ def _promises_forgotten() -> None:
 
 def _a_vote_for_an_emptied_disk() -> None:
     """Every replica counts as in sync, whatever has happened to its drive."""
-    SyncStateStore.has = lambda *_: True
+    SyncState.covers = SyncStateStore.has = lambda *_: True
 
 
 def _a_quorum_less() -> None:
