@@ -134,11 +134,13 @@ def test_a_container_that_changes_during_each_comparison_waits_for_its_visit(con
         return name in containers.names_in(1, "c0")
 
     monkeypatch.setattr(DatabasePeers, "summaries", lambda *arguments: write() or summaries(*arguments))
-    assert [has_repaired(), has_repaired(), has_repaired()] == [True, False, False]
+    assert [has_repaired(), has_repaired(), has_repaired()] == [False, False, False]
+    comparison = nodes.replicators[node]._comparison
+    comparison._busy.clear()  # The time for which the partition is left out of the comparisons has passed.
     if reason == "the writes end":
         monkeypatch.setattr(DatabasePeers, "summaries", summaries)
     elif reason == "time passes":
-        nodes.replicators[node]._comparison._busy_interval_s = 0
+        comparison._deadlines_s = dict.fromkeys(comparison._deadlines_s, time.monotonic())
     elif reason == "a replica is lost":
         shutil.rmtree(directory(brokers[2]))
     else:
