@@ -90,12 +90,17 @@ class ObjectContext:
     @cached_property
     def staging_engines(self) -> Mapping[int, StagingEngine]:
         """The engine of each policy that takes staged bodies, by the policy's index."""
-        engines = {policy.index: self.engines[policy.index] for policy in self.policies if policy.has_write_batches}
-        return {index: engine for index, engine in engines.items() if isinstance(engine, StagingEngine)}
+        batched = {policy.index for policy in self.policies if policy.has_write_batches}
+        return {index: engine for index, engine in self._resuming_engines.items() if index in batched}
+
+    @cached_property
+    def _resuming_engines(self) -> Mapping[int, StagingEngine]:
+        """While a conversion reloads the servers, a body may have been staged by a worker with the other engine."""
+        return {index: engine for index, engine in self.engines.items() if isinstance(engine, StagingEngine)}
 
     def resume(self, address: ObjectAddress, staged: StagedBody) -> Writer:
         """Works like StagingEngine.resume(), and verifies the body. It runs in a thread of the drive."""
-        engine = self.staging_engines.get(address.policy_index)
+        engine = self._resuming_engines.get(address.policy_index)
         writer = None if engine is None else engine.resume(address, staged)
         if writer is not None and (writer.size, writer.crc32c) == (staged.size, staged.crc):
             return writer

@@ -5,7 +5,7 @@ from hashlib import md5
 
 import pytest
 
-from objstore.core.policy import ErasureScheme
+from objstore.core.policy import ErasureScheme, Policy
 from objstore.core.timestamp import Timestamp
 from objstore.http.client import write_channels
 from objstore.object.context import ObjectContext
@@ -181,6 +181,18 @@ def test_a_body_does_not_replace_one_that_has_just_been_stored_with_its_timestam
         proxy.put(CONTAINER)
         assert proxy.put(PATH, {"X-Timestamp": stamp.internal}, body=BODY).status != 201
         assert proxy.get(PATH).body == rival
+
+
+def test_servers_that_begin_to_convert_the_policy_store_a_body_that_is_already_staged(
+    nodes, after_staging, monkeypatch
+):
+    def reload():
+        monkeypatch.setattr(Policy, "has_write_batches", False)
+        monkeypatch.setattr(ObjectContext, "staging_engines", property(ObjectContext.staging_engines.func))
+
+    after_staging(reload)
+    put(connected_proxy(nodes))
+    assert (count(nodes, "STAGE"), len(data_files(nodes)), staged_files(nodes)) == (3, 3, [])
 
 
 def test_a_write_whose_staged_bodies_are_gone_stores_nothing(nodes, after_staging):
