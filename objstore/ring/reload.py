@@ -69,6 +69,10 @@ class ReloadingRing:
             self._refresh(self._ring)
         return self._ring
 
+    def expire(self) -> None:
+        """Makes the next access check the file."""
+        self._checked_s = -math.inf
+
     def find(self) -> Ring | None:
         """Returns the current ring, or None while there is no valid one. A missing ring is retried once per
         interval."""

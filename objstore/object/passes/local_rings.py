@@ -79,8 +79,12 @@ class ObjectRings:
         self.reload()
 
     def reload(self) -> Mapping[int, Ring]:
-        """Returns the current rings by policy index. A pass must begin with this, or it would miss a new drive."""
+        """Returns the rings that are in the files now, by policy index.
+
+        A pass must begin with this. It would otherwise miss a new drive, or hand back what that drive has received.
+        """
         for policy in self.policies:
+            self._files[policy.index].expire()
             if (ring := self._newest(policy.index)) is not None:
                 self.seen[policy.index], self._states[policy.index] = ring, ring.power_state
         return dict(self.seen)

@@ -6,6 +6,8 @@ import weakref
 
 import pytest
 
+from objstore.core.policy import Policy
+from objstore.object.passes.local_rings import ObjectRings
 from objstore.ring.formats.ring_file import RingFileError, save
 from objstore.ring.reload import ReloadingRing
 from tests.support.clock import SimClock
@@ -100,3 +102,11 @@ def test_followers_of_a_file_share_its_ring_only_while_they_use_it(path, clock):
 def test_a_shared_ring_must_still_pass_each_check(path):
     ring = ReloadingRing(path)
     assert ring.find() is not None and ReloadingRing(path, problem_of=lambda _: "too few replicas").find() is None
+
+
+def test_a_pass_over_objects_begins_with_the_ring_that_is_in_the_file(tmp_path):
+    save(make_ring(version=1), tmp_path / "object.ring.gz")
+    rings = ObjectRings(tmp_path, [Policy(0, "gold")])
+    save(make_ring(version=2), tmp_path / "object.ring.gz")
+    assert rings.current(0).version == 1
+    assert rings.reload()[0].version == 2
