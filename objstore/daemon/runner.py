@@ -1,11 +1,9 @@
-"""The runner, which executes a Pass once or repeatedly. All looping, intervals, pacing, back-off and reporting are
-here.
+"""The runner, which executes a Pass once or repeatedly. It does all looping, pacing, back-off and reporting.
 
 A native thread discovers jobs in batches, so that walking a drive does not block the event loop. `concurrency` green
 threads run them. Between two passes the runner sleeps for the rest of the interval, with a jitter of 10 %. The first
 interval is shortened at random, so that daemons which have started together do not run at the same time ever after. A
-pass that failed entirely is retried with exponential back-off, up to
-BACK_OFF_MAX_S.
+pass that failed entirely is retried with exponential back-off, up to BACK_OFF_MAX_S.
 
 A drive that is out of service (runtime/disk/drive_health.py) does not hold up the others. A job that waits for that
 drive is left running and counts as a failure. If job discovery waits for it, the pass is aborted and restarted without

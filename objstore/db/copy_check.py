@@ -1,7 +1,7 @@
 """Runs SQLite's integrity check on a private copy of a large database, with a low priority.
 
-SQLite before 3.41 reads all pages in one step, which cannot be paced. This module is therefore the program of a child
-process, and imports only the standard library.
+SQLite 3.40 reads all pages without calling the progress handler, so the check cannot be paced. This module is therefore
+the program of a child process, and imports only the standard library.
 """
 
 from __future__ import annotations
@@ -13,6 +13,8 @@ import threading
 import time
 from contextlib import closing
 
+DAMAGED = 3
+"""The exit code if the file fails the check. Any other failure says nothing about the file."""
 _NICENESS = 10
 
 
@@ -30,5 +32,6 @@ if __name__ == "__main__":
         with closing(sqlite3.connect(sys.argv[1])) as connection:
             (found,) = connection.execute("PRAGMA integrity_check(1)").fetchone()
     except sqlite3.Error as error:
-        found = error
-    sys.exit(None if found == "ok" else str(found))
+        is_damaged = error.sqlite_errorcode & 0xFF in (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB)
+        sys.exit(DAMAGED if is_damaged else str(error))
+    sys.exit(0 if found == "ok" else DAMAGED)

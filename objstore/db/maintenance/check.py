@@ -89,11 +89,8 @@ def copy_problem(path: str) -> str:
     """Works like integrity_problem() for a private copy, and gives way to clients if that is large. Raises OSError."""
     if not is_large(path):
         return integrity_problem(path)
-    try:
-        run_program(copy_check.__file__, path, path)
-    except OSError as error:
-        return str(error)
-    return ""
+    is_damaged = run_program(copy_check.__file__, path, path, expected=copy_check.DAMAGED)
+    return "it fails SQLite's integrity check" if is_damaged else ""
 
 
 def problem_in(connection: sqlite3.Connection, *, is_quick: bool = False) -> str:

@@ -11,7 +11,7 @@ from objstore.db import live_copy
 from objstore.db.connection import connect
 from objstore.db.file_copy import snapshot
 from objstore.db.maintenance import audit
-from objstore.db.maintenance.check import integrity_problem
+from objstore.db.maintenance.check import copy_problem, integrity_problem
 from objstore.db.rows import merge_object_rows
 from tests.support.damage import damage, zeroed
 from tests.support.databases import make_container, row
@@ -97,6 +97,18 @@ def test_a_child_process_copies_a_large_file_and_reports_its_errors(broker, tmp_
     assert content(tmp_path / "copy") == content(path_of(broker))
     with pytest.raises(OSError, match="Is a directory"):
         snapshot(str(path_of(broker)), str(path_of(broker).parent))
+
+
+def test_the_check_of_a_large_copy_tells_damage_from_its_own_failure(broker, monkeypatch, tmp_path):
+    monkeypatch.setattr(live_copy, "LARGE_BYTES", 0)
+    snapshot(str(path_of(broker)), copy := str(tmp_path / "copy"))
+    assert copy_problem(copy) == ""
+    damage(copy, "object", zeroed, leaves=1)
+    assert "integrity check" in copy_problem(copy)
+    Path(copy).write_bytes(b"no database" * 1000)
+    assert "integrity check" in copy_problem(copy)
+    with pytest.raises(OSError, match="unable to open"):
+        copy_problem(str(path_of(broker).parent))
 
 
 def test_writers_continue_during_the_audit_of_a_large_database(broker, monkeypatch):
