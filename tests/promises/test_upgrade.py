@@ -5,6 +5,7 @@ doc/operations/upgrade.md says the steps.
 
 import json
 import random
+import re
 import threading
 import time
 from collections import Counter
@@ -141,7 +142,13 @@ def filled(machine, user):
         patience_s=5 * PATIENCE_S,
     )
     until(lambda: is_counted(machine, user), "the account has all counts", patience_s=5 * PATIENCE_S, poll_s=1)
-    return answers.settled(machine, lambda cluster: answers.questions(cluster, user))
+    recorded = answers.settled(machine, lambda cluster: answers.questions(cluster, user))
+    # The oldest release leaves versions out of the sizes in an account's listing. A container's HEAD has the right one.
+    versioned = {asked.target.rpartition("/")[2] for asked, reply in recorded if "x-versions-enabled" in reply.headers}
+    for row in next(reply.body for asked, reply in recorded if re.fullmatch(r"/v1/[^/]+\?format=json", asked.target)):
+        if row["name"] in versioned:
+            del row["bytes"]
+    return recorded
 
 
 def is_counted(machine, user):
