@@ -26,6 +26,8 @@ from objstore.storage.outbox.intent_markers import changed_ns
 from objstore.storage.replicas import ObjectReplica
 
 REPLICATION_LOCK = ".lock-replication"
+_UNFINISHED_PICKLE = f".{PICKLE}."
+"""The prefix of a file that Fs.replace_file() leaves in a crash. Its writer holds the partition's lock."""
 
 
 def remove_confirmed(
@@ -79,17 +81,18 @@ def remove_partition(fs: Fs, partition_path: str) -> bool:
     Raises LockTimeout or OSError.
     """
     own = (PICKLE, INVALID, REPLICATION_LOCK, LOCK)
-    if set(_listed(partition_path)) - set(own):
+    if not all(name in own or name.startswith(_UNFINISHED_PICKLE) for name in _listed(partition_path)):
         return False
     try:
         with fs.lock(f"{partition_path}/{LOCK}", LOCK_TIMEOUT_S):
-            if set(_listed(partition_path)) - set(own):
+            others = set(_listed(partition_path)) - set(own)
+            if not all(name.startswith(_UNFINISHED_PICKLE) for name in others):
                 return False
             # Remove the hashes first, durably. Without them, everything that remains is rehashed. If they outlived
             # hashes.invalid, the hashes of removed objects would be trusted.
             fs.unlink(f"{partition_path}/{PICKLE}")
             fs.sync_directory(partition_path)
-            for name in own[1:]:
+            for name in (*others, *own[1:]):
                 fs.unlink(f"{partition_path}/{name}")
             return fs.remove_directory(partition_path)
     except FileNotFoundError:

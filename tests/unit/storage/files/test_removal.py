@@ -79,6 +79,15 @@ def test_a_partition_with_anything_unknown_in_it_stays(tmp_path, engine):
     assert not remove_partition(Fs(), place(tmp_path))
 
 
+def test_a_crash_during_a_write_of_the_hashes_does_not_keep_an_empty_partition(tmp_path, engine):
+    put(engine, ADDRESS, at=NOW)
+    remove(tmp_path, inventory(place(tmp_path), ADDRESS.suffix))
+    with pytest.raises(PowerCut):
+        RecordingFs(1).replace_file(f"{place(tmp_path)}/hashes.pkl", b"")
+    assert any("hashes.pkl." in name for name in os.listdir(place(tmp_path)))
+    assert remove_partition(Fs(), place(tmp_path))
+
+
 def test_data_goes_before_its_post_and_side_files_last():
     data, meta = "1700000000.00000.data", "1700000001.00000.meta"
     side = f".{data}.{'a' * 32}"
