@@ -196,7 +196,10 @@ class DatabaseQuorumRead:
         return False
 
     def _request_again(self, primary: int, *, was_in_sync: bool) -> bool:
-        """Sets the result from a new request. Returns False if the member fails, or has just become stale."""
+        """Sets the result from a new request. Returns False if the member fails, or has just become stale.
+
+        A member without the database fails too. Another one has reported it, so this one has just lost it.
+        """
         calls = self._calls
         if not calls.send(calls.nodes[primary], calls.request):
             return False
@@ -204,6 +207,8 @@ class DatabaseQuorumRead:
             for exchange in calls.wait():
                 self._record(exchange)
         if self._first is None or (was_in_sync and primary not in self.voters.indexes):
+            return False
+        if self._digests.get(primary) == NO_DATABASE and any(each != NO_DATABASE for each in self._reported.values()):
             return False
         self._respond(self._first)
         return True

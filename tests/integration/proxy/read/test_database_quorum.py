@@ -8,6 +8,7 @@ import pytest
 from objstore.db.connection import connect
 from objstore.db.database import STALE_READ_WAIT_S
 from objstore.peers.exchange import BackendRequest
+from objstore.proxy.read.primary_calls import PrimaryCalls
 from objstore.proxy.write.update_targets import plan_without_targets
 from objstore.runtime import green
 from tests.support.storage_nodes import Away, eventually
@@ -71,6 +72,25 @@ def test_a_replica_without_the_container_hides_nothing(strong_nodes, machines, p
         machines[0].put(f"{CONTAINER}/o", body=b"a")
     strong_nodes.unplug(primaries[1])
     assert {tuple(names(machines[1])) for _ in range(4)} == {("o",)}
+
+
+def test_a_replica_that_loses_its_database_after_a_repair_does_not_hide_the_container(
+    strong_nodes, machines, primaries, monkeypatch
+):
+    push, lost = PrimaryCalls.try_repair_push, []
+
+    def push_and_lose(calls, source, targets, headers):
+        is_repaired = push(calls, source, targets, headers)
+        if not lost:
+            lost.extend(strong_nodes.device_root(calls.nodes[targets[0]].id).glob("*/containers/*/*/*/*.db"))
+            lost[0].unlink()
+        return is_repaired
+
+    for number, missing in enumerate(primaries):
+        with Away(strong_nodes, missing, "containers"):
+            assert machines[0].put(f"{CONTAINER}/o{number}", body=b"a").status == 201
+    monkeypatch.setattr(PrimaryCalls, "try_repair_push", push_and_lose)
+    assert names(machines[0]) == ["o0", "o1", "o2"] and lost
 
 
 def test_without_a_majority_there_is_no_listing(strong_nodes, machines, primaries):
