@@ -18,7 +18,7 @@ from tests.support.storage_nodes import StorageNodes, eventually
 ROOT = "AUTH_a/c"
 PATH = f"/v1/{ROOT}"
 CHANGES = {
-    "root": (None, 12, 11),
+    "root": (None, 12, 10),
     "split": (["00"], 13, 14),
     "merge": (["00", "01", "05"], 12, 15),
 }
@@ -92,27 +92,33 @@ def test_another_node_finishes_the_change_and_the_stalled_one_does_no_harm(tmp_p
                 world.split(ROOT, bounds)
             before = {each.name for each in world.map(ROOT).listed}
             primaries = [node.id for node in world.peers.place(ROOT)[1]]
-            daemon, effects, has_stalled, may_continue = world.daemons[primaries[0]], itertools.count(1), [], []
+            daemon, effects = world.daemons[primaries[0]], itertools.count(1)
+            has_stalled, may_continue, has_ended = [], [], []
 
             def stall():
                 if next(effects) == effect_count:
                     has_stalled.append(True)
                     eventually(lambda: may_continue, "the other nodes have finished", 120)
 
+            def has_other_shards():
+                return {each.name for each in world.map(ROOT).listed} != before
+
             def run_first():
-                while not has_stalled:
+                while not has_stalled and not (has_other_shards() and world.map(ROOT).is_settled):
                     world.run(without=set(range(nodes.node_count)) - {primaries[0]})
                     green.sleep(0.01)
+                has_ended.append(True)
 
             def is_changed():
                 world.settle(without=primaries[:1])
-                return {each.name for each in world.map(ROOT).listed} != before
+                return has_other_shards()
 
             wrapped = {name: Interrupted(getattr(world, name), stall) for name in ("peers", "registers")}
             daemon.steps = replace(world.steps, **wrapped)
             with writing(proxy, fixed):
                 first = green.spawn(run_first)
-                eventually(lambda: has_stalled, "the first node has stalled", 120)
+                eventually(lambda: has_stalled or has_ended, "the first node has stalled", 120)
+                assert has_stalled, f"the change has only {next(effects) - 1} requests with an effect"
                 nodes.unplug(effect_count % nodes.node_count)
                 eventually(is_changed, "another node has finished the change", 120)
                 world.finish(ROOT)
