@@ -159,6 +159,7 @@ def test_state_files_and_strangers_on_a_disk_do_no_harm(scene, cluster):
     pending = device / "async_pending" / "abc"
     pending.mkdir(parents=True, exist_ok=True)
     (pending / ("0" * 29 + "abc-1700000000.00000")).write_bytes(b"\x80\x02cos\nsystem\n.")
+    (device / "containers").mkdir(exist_ok=True)  # The drive may have no replica of any container.
     (device / "containers" / "stranger").write_bytes(b"a file among partitions")
     for cache in (cluster.directory.cache("n2")).glob("*.recon"):
         cache.write_bytes(b"{")

@@ -21,7 +21,7 @@ from objstore.daemon import recon
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk.fs import Fs
-from tests.support.cluster import objstore
+from tests.support.cluster import objstore, until
 
 NOW_S = 1_800_000_000.0
 
@@ -114,7 +114,10 @@ def test_a_stalling_disk_costs_only_its_own_facts():
 
 
 def test_copies_on_disks_that_are_slow_to_answer_are_not_counted_as_lost(directory):
+    before = set(threading.enumerate())
     facts = gather(directory, processes(), (), deadline_s=0)
+    # An abandoned inspection would fail in a later test, when the directory has been removed.
+    until(lambda: set(threading.enumerate()) <= before, "the inspections have ended")
     assert (facts.copies, len(facts.disks) + len(facts.unknown)) == ((), 3)
 
 
