@@ -272,6 +272,9 @@ class DatabaseReplicator:
             suspects = {partition for partition, _ in walk}
             unchanged = tuple(partition for partition in equal if partition not in suspects)
             yield DatabaseTokenCheckJob(f"{device}/{datadir}: unchanged", device, path, unchanged, tuple(suspects))
+        elif not others:
+            # All partitions are busy. A pass without any job would hold up a ring change (health/convergence.py).
+            yield DatabaseTokenCheckJob(f"{device}/{datadir}: unchanged", device, path, (), ())
         yield from self._summary_jobs(device, path, others)
 
     def _summary_jobs(self, device: str, path: str, partitions: Sequence[int]) -> Iterator[DatabaseSummaryJob]:

@@ -160,6 +160,8 @@ def test_the_visit_of_a_container_that_changes_during_the_comparison_is_postpone
     assert counts["no_change"] == 2 * counts["skipped"]
     if end != "peer failed":
         assert not run_pass(replicator).get("postponed") and not visited(nodes)
+        first(containers).add_many(rows("busy"))
+        assert list(replicator.jobs(PassScope())), "a pass without jobs is no evidence for the step of a ring change"
     if end == "quiet":
         nodes.refuses = lambda *_: False
     elif end == "overdue":
