@@ -59,7 +59,10 @@ class Mount:
         with open(self.image, "wb") as image:
             image.truncate(self._size_bytes)
         # Without a journal and lazy table initialization, nothing writes to the file system in the background.
-        _run([str(maker), "-q", "-O", "^has_journal", "-E", "lazy_itable_init=0", "-m", "0", str(self.image)])
+        quiet = ["-O", "^has_journal", "-E", "lazy_itable_init=0"]
+        # Blocks have the size that they have on a drive. With the 1 KiB that mkfs gives a small image, SQLite allocates
+        # only a part of each page that it maps (doc/formats/packed.md).
+        _run([str(maker), "-q", "-b", "4096", *quiet, "-m", "0", str(self.image)])
 
     def mount(self) -> None:
         if self._kind == "tmpfs":
