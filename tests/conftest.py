@@ -84,6 +84,16 @@ def pytest_collection_finish():
     gc.freeze()
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport():
+    """Adds the processes that died to the report of a failure, because CI keeps no log of a cluster."""
+    report = yield
+    clusters = sys.modules.get("tests.support.cluster")
+    if report.failed and clusters and (deaths := clusters.process_deaths()):
+        report.sections.append(("Processes that died", "\n".join(deaths[-20:])))
+    return report
+
+
 @pytest.fixture
 def idle_time():
     """Makes timeouts count only idle time, for tests whose peers are green threads of this process."""

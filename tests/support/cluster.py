@@ -21,6 +21,7 @@ import subprocess
 import sys
 import time
 import warnings
+import weakref
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
@@ -48,6 +49,7 @@ TODAY = (sys.executable, "-m", "objstore.cli.main")
 _NODES_FROM = 10
 """The proxy uses the first port of the block. The ports of the nodes start at this offset."""
 _ROOT = Path(__file__).parents[2]
+_started: weakref.WeakSet[Cluster] = weakref.WeakSet()
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +88,15 @@ def is_alive(pid: int) -> bool:
     except (FileNotFoundError, ProcessLookupError):
         return False
     return stat.rpartition(")")[2].split()[0] != "Z"
+
+
+def process_deaths() -> list[str]:
+    """Returns what the supervisors of the existing clusters have reported about processes that died."""
+    lines = []
+    for cluster in _started:
+        with suppress(OSError):
+            lines += [f"{cluster.directory.root}: {line}" for line in cluster.output().splitlines() if "died (" in line]
+    return lines
 
 
 def objstore(*arguments: object, environ: Mapping[str, str] | None = None) -> tuple[int, str, str]:
@@ -195,6 +206,7 @@ class Cluster:
         """Starts the supervisor without waiting for it, for tests of start-up failures."""
         assert self._process is None or self._process.poll() is not None, "running already"
         words = [*self._up, self.directory.root, *options]
+        _started.add(self)
         with open(self.output_file, "wb") as output, warnings.catch_warnings():
             if self.program == TODAY and not self.within:
                 self._process = warm.start(words, output.fileno())
