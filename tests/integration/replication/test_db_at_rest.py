@@ -1,7 +1,6 @@
 """Database replicators in an idle cluster: the requests that they skip, and the changes that they still detect."""
 
 import contextlib
-import itertools
 import os
 import shutil
 import time
@@ -11,7 +10,6 @@ import pytest
 
 from objstore.daemon.pass_ import FAILURES, PassReport
 from objstore.db.connection import connect
-from objstore.peers.database_replication import DatabasePeers
 from objstore.ring.model import Ring
 from objstore.runtime.disk import change_tokens
 from objstore.wire.replication.change_tokens import CONTENT_TYPE
@@ -116,36 +114,6 @@ def test_a_database_that_vanished_from_a_disk_is_back_after_one_pass_of_every_no
     for position in (2, 0, 1):
         nodes.run(place(containers, position))
     assert containers.names_in(2, "c0") == ["a", "b"]
-
-
-@pytest.mark.parametrize("reason", ["the writes end", "time passes", "a replica is lost", "many rows arrive"])
-def test_a_container_that_changes_during_each_comparison_waits_for_its_visit(containers, nodes, monkeypatch, reason):
-    brokers, node = [containers.broker(position, "c0") for position in range(3)], place(containers, 0)
-    numbers, summaries = itertools.count(), DatabasePeers.summaries
-
-    def write(count=1):
-        written = rows(*(f"n{next(numbers)}" for _ in range(count)))
-        for broker in filter(lambda each: each.exists, brokers):
-            broker.add_many(written)
-
-    def has_repaired():
-        brokers[0].add_many(rows(name := f"missed{next(numbers)}"))
-        nodes.run(node)
-        return name in containers.names_in(1, "c0")
-
-    monkeypatch.setattr(DatabasePeers, "summaries", lambda *arguments: write() or summaries(*arguments))
-    assert [has_repaired(), has_repaired(), has_repaired()] == [False, False, False]
-    comparison = nodes.replicators[node]._comparison
-    comparison._busy.clear()  # The time for which the partition is left out of the comparisons has passed.
-    if reason == "the writes end":
-        monkeypatch.setattr(DatabasePeers, "summaries", summaries)
-    elif reason == "time passes":
-        comparison._deadlines_s = dict.fromkeys(comparison._deadlines_s, time.monotonic())
-    elif reason == "a replica is lost":
-        shutil.rmtree(directory(brokers[2]))
-    else:
-        write(1001)
-    assert has_repaired()
 
 
 def test_a_change_that_nobody_noted_is_found(containers, nodes):

@@ -144,31 +144,46 @@ def test_sync_points_of_equal_containers_lag_by_a_bounded_number_of_rows(contain
     assert not visited(nodes)
 
 
-@pytest.mark.parametrize("end", ["quiet", "overdue", "peer failed", "single pass"])
-def test_the_visit_of_a_container_that_changes_during_the_comparison_is_postponed(containers, nodes, monkeypatch, end):
-    order, clock, later, failing = containers.order("c0")[0], SystemClock(), count(), []
-    replicator = containers.replicator(order[0].id)
-    first(containers).add_many(rows("b"))
+def write_during_comparisons(containers, failing=()):
+    """Gives the first replica of c0 the row "b", and another row whenever a peer gets a request."""
+    later = count()
 
     def write(kind, node, environ):
         first(containers).add_many(rows(f"later {next(later)}"))
         return node in failing
 
-    nodes.refuses = write
+    first(containers).add_many(rows("b"))
+    containers.nodes.refuses = write
+
+
+@pytest.mark.parametrize("reason", ["a peer fails", "a replica is lost", "many rows arrive"])
+def test_a_busy_container_is_visited_at_once_if_writes_cannot_explain_the_difference(containers, reason):
+    order = containers.order("c0")[0]
+    write_during_comparisons(containers, [order[2].id] if reason == "a peer fails" else ())
+    if reason == "a replica is lost":
+        shutil.rmtree(containers.broker(2, "c0").database.location.directory)
+    elif reason == "many rows arrive":
+        for position in range(3):
+            containers.broker(position, "c0").add_many(rows(*map(str, range(comparison.PER_DIFF + 1))))
+    run_pass(containers.replicator(order[0].id))
+    assert "b" in containers.names_in(1, "c0")
+
+
+@pytest.mark.parametrize("end", ["quiet", "overdue", "single pass"])
+def test_the_visit_of_a_container_that_changes_during_the_comparison_is_postponed(containers, nodes, monkeypatch, end):
+    replicator, clock = containers.replicator(containers.order("c0")[0][0].id), SystemClock()
+    write_during_comparisons(containers)
     counts = run_pass(replicator)
     assert (counts["postponed"], visited(nodes)) == (1, set())
     assert counts["no_change"] == 2 * counts["skipped"]
-    if end != "peer failed":
-        assert not run_pass(replicator).get("postponed") and not visited(nodes)
-        first(containers).add_many(rows("busy"))
-        assert list(replicator.jobs(PassScope())), "a pass without jobs is no evidence for the step of a ring change"
+    assert not run_pass(replicator).get("postponed") and not visited(nodes)
+    first(containers).add_many(rows("busy"))
+    only_busy = PassScope(partitions=frozenset({int(first(containers).database.location.partition)}))
+    assert list(replicator.jobs(only_busy)), "a pass without jobs is no evidence for the step of a ring change"
     if end == "quiet":
         nodes.refuses = lambda *_: False
     elif end == "overdue":
         monkeypatch.setattr(replicator.clock, "monotonic", lambda: clock.monotonic() + comparison.BUSY_INTERVAL_S)
-    elif end == "peer failed":
-        failing.append(order[2].id)
-        replicator = containers.replicator(order[0].id)
 
     def is_repaired():
         make_runner(replicator).run_once(PassScope(is_once=end == "single pass"))
