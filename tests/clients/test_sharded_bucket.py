@@ -1,4 +1,4 @@
-"""boto3 uses every feature of one bucket while its listings are split and merged. A real MinIO gets its replicas."""
+"""boto3 uses every feature of one bucket while its listings are split and merged, and while the rings grow."""
 
 import json
 import sqlite3
@@ -14,6 +14,7 @@ from tests.clients import s3, tools
 from tests.clients.drivers import Command
 from tests.clients.test_first_pages import MINIO
 from tests.clients.test_replication_clients import REMOTE, replicate
+from tests.cluster.test_power_growth import KINDS, STATES, states
 from tests.s3.client import Client
 from tests.s3.minio import running_minio
 from tests.s3.signing import Signer
@@ -99,4 +100,36 @@ def test_a_bucket_keeps_every_feature_through_splits_and_merges(tmp_path):
         boto3("check")
         code, usage, _ = cluster.objstore("usage", cluster.directory.root, "--json")
         assert code == 0 and "photos" in usage and ".shards_" not in usage
+        cluster.assert_no_traceback()
+
+
+@pytest.mark.parametrize("policy", ["main:3", "main:2+2"])
+def test_a_bucket_is_split_and_used_while_the_partition_power_rises(tmp_path, policy):
+    cluster = Cluster(tmp_path / "cluster", part_power=3, policies=[policy], reads_drives=True, combines_daemons=True)
+    small_shards.configure(cluster, 10)
+    cluster.wait_for_slow_nodes()
+    for kind in KINDS:
+        cluster.configure(f"{kind}-replicator", "interval", 3, kind=kind)
+    cluster.configure("object-reconstructor", "interval", 3, kind="object")
+
+    def boto3(step, *words):
+        Command(tools.python_with("s3"), s3.environ(cluster)).output([str(SCRIPT), step, str(tmp_path / "m"), *words])
+
+    def has_grown():
+        boto3("overwrite")
+        return states(cluster) == {STATES[-1]}
+
+    with Webhook() as hook, cluster:
+        boto3("create", cluster.objstore("events", "add", cluster.directory.root, "hook", hook.url)[1].strip())
+        boto3("grow")
+        assert objstore("snapshot", "create", "photos", "monday", "--cluster", cluster.directory.root)[0] == 0
+        assert objstore("ring", "power", cluster.directory.root, 4, "--yes")[0] == 0
+        boto3("change")
+        until(has_grown, "the power is 4", PATIENCE_S, 1)
+        until(lambda: "photos" in shard_counts(cluster), "the bucket is split", PATIENCE_S, 2)
+        keys = json.loads((tmp_path / "m").read_text())["versions"].keys()
+        until(lambda: {unquote_plus(key) for _, key in summary(hook.records)} >= keys, "every key has an event", 120, 1)
+        cluster.kill_node("n1")
+        boto3("read_versions")
+        boto3("read_snapshot", "photos--monday-s3alias")
         cluster.assert_no_traceback()

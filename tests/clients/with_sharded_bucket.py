@@ -74,6 +74,23 @@ def change():
         model["versions"][key] = [[done["VersionId"], md5(key.encode())]]
 
 
+def overwrite():
+    """Gives one key a new version, and another one a version that is uploaded in parts."""
+    count = sum(map(len, model["versions"].values()))
+    put(f"kept/{count % 24:02}")
+    key, body = f"kept/large-{count % 3}", os.urandom(1_200_000)
+    upload = {"Key": key, "UploadId": s3.create_multipart_upload(**B, Key=key)["UploadId"]}
+    parts = [{"PartNumber": 1, "ETag": s3.upload_part(**B, **upload, PartNumber=1, Body=body)["ETag"]}]
+    done = s3.complete_multipart_upload(**B, **upload, MultipartUpload={"Parts": parts})
+    model["versions"].setdefault(key, []).insert(0, [done["VersionId"], md5(body)])
+
+
+def read_versions():
+    for key, versions in model["versions"].items():
+        for version, digest in versions:
+            assert not digest or md5(s3.get_object(**B, Key=key, VersionId=version)["Body"].read()) == digest
+
+
 def read_snapshot(alias):
     assert contents(alias) == list(model["snapshot"].items())
 
