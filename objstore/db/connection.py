@@ -193,10 +193,13 @@ def is_full(error: sqlite3.Error) -> bool:
     return _code(error) == sqlite3.SQLITE_FULL
 
 
+def cannot_open(error: sqlite3.Error) -> bool:
+    return _code(error) & 0xFF == sqlite3.SQLITE_CANTOPEN
+
+
 def is_missing(error: sqlite3.Error) -> bool:
     """Returns whether the file could not be opened, or was moved while a handle was open."""
-    code = _code(error)
-    return code & 0xFF == sqlite3.SQLITE_CANTOPEN or code == sqlite3.SQLITE_READONLY_DBMOVED
+    return cannot_open(error) or _code(error) == sqlite3.SQLITE_READONLY_DBMOVED
 
 
 def is_corrupt(error: sqlite3.Error) -> bool:

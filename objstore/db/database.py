@@ -39,6 +39,7 @@ from objstore.db.connection import (
     Busy,
     Handle,
     Handles,
+    cannot_open,
     connect,
     is_busy,
     is_corrupt,
@@ -387,8 +388,11 @@ class Database:
         """Closes a handle after an error. A handle that was left in a transaction must not be used again."""
         self.shared.threads.release(self.location.device_path, handle.close)
 
-    def _translate_error(self, error: BaseException, path: str) -> BaseException:
-        """Returns the domain error for a failure of the file at `path`, and quarantines the file if it is damaged."""
+    def _translate_error(self, error: BaseException, path: str, *, is_open: bool = False) -> BaseException:
+        """Returns the domain error for a failure of the file at `path`, and quarantines the file if it is damaged.
+
+        is_open: Whether the database was already open, so that a file that cannot be opened is its journal.
+        """
         if isinstance(error, MissingStat):
             return self.quarantine(path, f"no row in {self.shared.kind.stat_table}")
         if isinstance(error, Busy):
@@ -403,7 +407,7 @@ class Database:
             # Without a free inode, SQLite reports only that it cannot open its journal.
             if is_full(error) or (is_missing(error) and self.read_in_thread(is_exhausted, self.location.device_path)):
                 return DriveFull(self.location.device, f"{path}: {error}")
-            if is_write_failure(error):
+            if is_write_failure(error) or (is_open and cannot_open(error)):
                 return InsufficientStorage(self.location.device, f"{path}: {error}")
         return error
 
@@ -428,7 +432,7 @@ class Database:
             result = self.shared.threads.run(self.location.device_path, complete, handle, pending_data, function)
         except (Exception, sqlite3.Warning) as error:
             self._drop(handle)
-            raise self._translate_error(error, handle.path) from error
+            raise self._translate_error(error, handle.path, is_open=True) from error
         return handle, pending_data, result
 
     def _begin_write(self, timeout_s: float) -> tuple[Handle, int]:

@@ -119,6 +119,20 @@ def test_a_database_that_may_only_be_read_takes_nothing(tmp_path):
         broker.database.write(write)
 
 
+def test_a_journal_that_cannot_be_created_is_a_failure_of_the_drive(tmp_path):
+    """A drive that had no free inode can have some again by the time the error is examined."""
+    broker = make_container(tmp_path)
+    broker.add(row("o"))
+    (path,) = broker.database.location.files()
+    journal = Path(f"{path}-journal")
+    journal.unlink(missing_ok=True)
+    journal.symlink_to(tmp_path / "absent" / "journal")
+    with pytest.raises(InsufficientStorage, match="unable to open"):
+        broker.database.write(lambda connection: None)
+    journal.unlink()
+    assert names(broker) == ["o"]
+
+
 def _said(code, text):
     error = sqlite3.OperationalError(text)
     error.sqlite_errorcode = code
