@@ -84,12 +84,12 @@ def _parser(name: str) -> argparse.ArgumentParser:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("conf", metavar="CONF", type=Path, help="an ini file, or a directory of *.conf files")
-    parser.add_argument("--once", action="store_true", help="run one pass and exit")
-    parser.add_argument("--verbose", action="store_true", help="log at debug level, regardless of log_level")
-    parser.add_argument("--devices", type=_names, metavar="A,B", help="process only these drives")
-    parser.add_argument("--partitions", type=_numbers, metavar="1,2", help="process only these partitions")
+    parser.add_argument("-o", "--once", action="store_true", help="run one pass and exit")
+    parser.add_argument("-v", "--verbose", action="store_true", help="log at debug level, regardless of log_level")
+    parser.add_argument("-d", "--devices", type=_names, metavar="A,B", help="process only these drives")
+    parser.add_argument("-p", "--partitions", type=_numbers, metavar="1,2", help="process only these partitions")
     parser.add_argument(
-        "--policies", type=_numbers, metavar="0,1", help="process only these storage policies, by index"
+        "-i", "--policies", type=_numbers, metavar="0,1", help="process only these storage policies, by index"
     )
     return parser
 

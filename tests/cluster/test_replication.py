@@ -174,7 +174,7 @@ def test_one_pass_by_command_says_what_it_did(cluster):
     command = [
         sys.executable, "-m", "objstore.cli.services", "object-replicator",
         str(cluster.directory.server_conf(node, "object")),
-        "--once", "--partitions", str(disks.ring.partition(disks.digest("small-0"))),
+        "-o", "-p", str(disks.ring.partition(disks.digest("small-0"))),
     ]  # fmt: skip
 
     def is_clean() -> bool:
