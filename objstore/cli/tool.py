@@ -35,11 +35,14 @@ def tool_parser(prog: str, description: str, examples: str) -> argparse.Argument
 
 
 def tool_main(
-    make_parser: Callable[[], argparse.ArgumentParser], run: Callable[[argparse.Namespace, Terminal], int]
+    make_parser: Callable[[], argparse.ArgumentParser],
+    run: Callable[[argparse.Namespace, Terminal], int],
+    reordered: Callable[[Sequence[str]], Sequence[str]] = list,
 ) -> Main:
     """Returns a command's main().
 
     run(arguments, terminal) returns the exit code, or raises CommandError or ConfigError.
+    reordered(argv) returns the words in the order that the parser expects.
     """
 
     def main(
@@ -50,7 +53,7 @@ def tool_main(
         environ: Mapping[str, str] | None = None,
     ) -> int:
         terminal = Terminal(stdout or sys.stdout, stderr or sys.stderr, os.environ if environ is None else environ)
-        arguments = parse_arguments(make_parser(), sys.argv[1:] if argv is None else argv)
+        arguments = parse_arguments(make_parser(), reordered(sys.argv[1:] if argv is None else argv))
         return run_command(lambda: run(arguments, terminal), terminal)
 
     return main

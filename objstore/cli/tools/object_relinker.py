@@ -11,7 +11,7 @@ import os
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -59,8 +59,8 @@ Exit codes: 0 done; 1 errors; 2 no ring is in the action's state; 78 the configu
 def _parser() -> argparse.ArgumentParser:
     parser = tool_parser("objstore-object-relinker", "Relink objects for a higher partition power.", _EXAMPLE)
     add = parser.add_argument
-    add("conf", nargs="?", type=Path, metavar="CONF", help="object server's ini file")
     add("action", choices=tuple(_STATES), help="relink before the increase, cleanup after it")
+    add("conf", nargs="?", type=Path, metavar="CONF", help="object server's ini file")
     add("--swift-dir", metavar="DIR", help="directory with the rings")
     add("--devices", metavar="DIR", help="directory with the drives")
     add("--device", action="append", default=[], help="only this drive; repeatable")
@@ -75,6 +75,13 @@ def _parser() -> argparse.ArgumentParser:
     add("--debug", action="store_true", help="report every partition")
     add("--clobber-hardlink-collisions", action="store_true", help="no effect: equal names are no error")
     return parser
+
+
+def _action_first(words: Sequence[str]) -> Sequence[str]:
+    """Moves the action to the front, because CONF may also precede it. An option's value can have the same text."""
+    found = [index for index, word in enumerate(words) if word in _STATES]
+    index = min(found, key=lambda each: each > 0 and words[each - 1].startswith("-"), default=0)
+    return [*words[index : index + 1], *words[:index], *words[index + 1 :]]
 
 
 @dataclass
@@ -246,7 +253,7 @@ def _states(cluster: Cluster, selected: list[str], wanted: str) -> dict[int, Pow
     return {index: state for index, state in states.items() if state.name == wanted}
 
 
-main = tool_main(_parser, _run)
+main = tool_main(_parser, _run, _action_first)
 
 if __name__ == "__main__":
     sys.exit(main())

@@ -292,6 +292,15 @@ class TestRelinker:
         assert entry["step"] == "cleanup" and entry["parts_done"] == entry["total_parts"] > 0
         assert [each["return_code"] for each in recon["workers"].values()] == [0]
 
+    @pytest.mark.parametrize(
+        "line",
+        ["relink CONF", "CONF relink", "CONF --debug relink", "--device cleanup CONF relink", "--debug relink CONF"],
+    )
+    def test_the_action_and_the_file_may_come_in_either_order(self, growing, line):
+        assert self.run(growing, "relink") == 2
+        words, output = line.replace("CONF", str(growing.nodes.directory / "object-server.conf")).split(), StringIO()
+        assert main(words, stdout=output, stderr=output) == 2 and "state 'prepared'" in output.getvalue()
+
     def test_only_the_selected_partition_is_linked(self, growing):
         advance_ring(growing.ring_file)
         files = list(growing.drive(0).glob("objects/*/*/*/*"))
