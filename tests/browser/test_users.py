@@ -178,7 +178,10 @@ def test_a_user_gets_rights_in_buckets_and_they_are_changed(operator, cluster, s
 
 
 @pytest.mark.long
-def test_one_page_lists_the_cluster_s_users_and_the_iam_users_of_their_accounts(operator, cluster):
+@pytest.mark.parametrize("other_accounts", [0, 50])
+def test_one_page_lists_the_cluster_s_users_and_the_iam_users_of_their_accounts(operator, cluster, other_accounts):
+    for number in range(other_accounts):
+        cluster.add_user(f"z-{number}:owner", "k")
     account = f"a-{operator.number}"
     cluster.add_user(f"{account}:owner", "k", ".admin")
     headers = {"X-Storage-User": f"{account}:owner", "X-Storage-Pass": "k"}

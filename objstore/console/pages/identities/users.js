@@ -12,7 +12,7 @@ import { openIdentity, openNewIdentity, removeIdentity } from "./identity.js";
 
 /** @typedef {{name: string, keys: string[] | null, rights: string, open: () => void, remove?: () => unknown}} ListedUser */
 
-/** The most accounts whose IAM users are listed, because each costs a request. */
+/** The most accounts whose IAM users are listed without a search for their account, because each costs a request. */
 const ACCOUNTS_MAX = 50;
 
 /**
@@ -24,6 +24,9 @@ const ACCOUNTS_MAX = 50;
 export function userList(iam, administration) {
     /** @type {Promise<ListedUser[]> | null} */
     let all = null;
+    /** The accounts whose IAM users are not in `all`, with those users once a search has named the account.
+     * @type {Map<string, Promise<ListedUser[]> | null>} */
+    let unlisted = new Map();
     const search = searchField("Search by name or access key", () => void list.load());
     const again = () => ((all = null), void list.load({ isSame: true }));
     const note = element("p", { class: "faint", hidden: true });
@@ -37,8 +40,12 @@ export function userList(iam, administration) {
         columns: ["User", "Access keys", "Permissions", ""],
         cells,
         async more(last) {
-            const rows = last ? [] : await (all ??= load().catch((error) => ((all = null), Promise.reject(error))));
+            if (last) {
+                return [];
+            }
+            const listed = await (all ??= load().catch((error) => ((all = null), Promise.reject(error))));
             const wanted = search.input.value.trim();
+            const rows = [...listed, ...(await ofSearchedAccount(wanted))].sort(byName);
             return rows.filter(({ name, keys }) => name.toLowerCase().includes(wanted.toLowerCase()) || keys?.includes(wanted));
         },
         empty() {
@@ -80,7 +87,9 @@ export function userList(iam, administration) {
         const asked = accounts.length > ACCOUNTS_MAX ? [own] : accounts;
         const results = await Promise.allSettled(asked.map((name) => iamUsers(name === own ? iam : new Iam(accountOf(administration, name)), `${name}:`)));
         const missing = accounts.length - results.filter(({ status }) => status === "fulfilled").length;
-        say(missing > 0 ? `The IAM users of ${countText(missing, "account")} are not listed.` : "");
+        unlisted = new Map(accounts.slice(asked.length).map((name) => [name, null]));
+        const advice = unlisted.size > 0 ? " To see those of one account, search for its name followed by a colon." : "";
+        say(missing > 0 ? `The IAM users of ${countText(missing, "account")} are not listed.${advice}` : "");
         addUser.hidden = false;
         if (results[0].status === "fulfilled") {
             offerIam("New IAM user", "");
@@ -92,8 +101,23 @@ export function userList(iam, administration) {
             open: () => openUser(administration, row, again),
             remove: () => removeUser(administration, row.user, again),
         }));
-        const rows = [...configured, ...results.flatMap((each) => (each.status === "fulfilled" ? each.value : []))];
-        return rows.sort((one, other) => (one.name < other.name ? -1 : Number(one.name > other.name)));
+        return [...configured, ...results.flatMap((each) => (each.status === "fulfilled" ? each.value : []))];
+    }
+
+    /**
+     * Returns the IAM users of an unlisted account if the search begins with its name and a colon.
+     *
+     * @param {string} wanted
+     * @returns {Promise<ListedUser[]>}
+     */
+    async function ofSearchedAccount(wanted) {
+        const [name, user] = wanted.split(":");
+        if (user === undefined || !unlisted.has(name)) {
+            return [];
+        }
+        const rows = unlisted.get(name) ?? iamUsers(new Iam(accountOf(administration, name)), `${name}:`);
+        unlisted.set(name, rows);
+        return rows.catch(() => (unlisted.set(name, null), []));
     }
 
     /**
@@ -124,6 +148,11 @@ export function userList(iam, administration) {
 
     void list.load();
     return [element("div", { class: "bar tools" }, search.node, addIam, addUser), note, list.node];
+}
+
+/** @param {ListedUser} one @param {ListedUser} other */
+function byName(one, other) {
+    return one.name < other.name ? -1 : Number(one.name > other.name);
 }
 
 /** @param {ListedUser} row */
