@@ -57,7 +57,12 @@ def wait_for_trace(client, printed, path):
     until(lambda: client.get(path) and path in str(printed()), f"the trace shows {path}", poll_s=0.3)
 
 
-def traced(address, folder, *options):
+def traced(address, folder, count, *options):
+    def shown():
+        own = (each for each in printed() if each["path"] in ("/traced", "/traced/k", "/traced/absent"))
+        calls = ((each["api"], each["path"], each["query"], each["statusCode"], each["type"]) for each in own)
+        return sorted(each for each in calls if each[0] != "s3.CreateBucket")
+
     client = Client(address, Signer(*ROOT))
     client.put("/traced")
     with tracing(address, ROOT, folder, *options) as (_, printed):
@@ -68,8 +73,8 @@ def traced(address, folder, *options):
         client.head("/traced/absent")
         client.delete("/traced/k")
         wait_for_trace(client, printed, "/traced/last")
-    shown = [each for each in printed() if each["path"] in ("/traced", "/traced/k", "/traced/absent")]
-    return sorted((each["api"], each["path"], each["query"], each["statusCode"], each["type"]) for each in shown)
+        until(lambda: len(shown()) >= count, "the records of the other worker arrive too")
+    return shown()
 
 
 def test_mc_shows_the_same_calls_for_both_stores(cluster, tmp_path):
@@ -80,8 +85,7 @@ def test_mc_shows_the_same_calls_for_both_stores(cluster, tmp_path):
             (("--errors",), 1),
             (("--status-code", "404", "--response-duration", "1us"), 1),
         ):
-            theirs, ours = (traced(address, tmp_path, *options) for address in (minio, cluster.address))
-            ours = [each for each in ours if each[0] != "s3.CreateBucket"]
+            theirs, ours = (traced(address, tmp_path, count, *options) for address in (minio, cluster.address))
             assert ours == theirs and len(ours) == count
 
 
