@@ -9,7 +9,7 @@ import pytest
 from objstore.cli.tools.object_relinker import main
 from objstore.daemon.pass_ import FAILURES
 from tests.clients.swift_programs import SwiftPrograms
-from tests.support.cluster import Cluster
+from tests.support.cluster import Cluster, until
 from tests.support.growing import advance_ring, strays
 from tests.support.rounds import Part, Rounds
 
@@ -25,9 +25,9 @@ def files_of(cluster, node):
 
 
 def common_files(cluster):
-    first, *others = (files_of(cluster, node) for node in cluster.nodes)
-    assert others == [first] * 3
-    return first
+    """Waits, because a write is acknowledged before its last replica has it."""
+    until(lambda: len({tuple(files_of(cluster, node)) for node in cluster.nodes}) == 1, "all nodes have the same files")
+    return files_of(cluster, "n1")
 
 
 def test_both_relinkers_leave_the_same_files_and_each_continues_the_work_of_the_other(tmp_path):
@@ -79,6 +79,7 @@ def test_both_relinkers_leave_the_same_files_and_each_continues_the_work_of_the_
         perform("relink")
         assert len(common_files(cluster)) > file_count
         write(b"22")
+        common_files(cluster)
         perform("cleanup")
         assert not any(strays(cluster.device_path(node), 4) for node in cluster.nodes)
         live = files_of(cluster, "n1")
