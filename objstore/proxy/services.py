@@ -257,8 +257,10 @@ class Services:
         with_rows: The listed rows must be consistent too.
         answers_required: See ReadPlan. It applies only if consistency is not strong.
         """
-        if place.settings.is_strong and len(place.members) > 1:
+        if place.settings.is_strong:
+            # The only replica gets this header too, because without it a busy server skips its pending rows.
             request = request._replace(headers=[*request.headers, (title(WANTS_DIGEST), "yes")])
+        if place.settings.is_strong and len(place.members) > 1:
             accepts_half = self.cluster.policies.has_erasure_coding
             for is_patient in (False, True):
                 calls = self.primary_calls(place, request, use_replication)
@@ -272,8 +274,6 @@ class Services:
             if not quorum_read.is_unknown:
                 return quorum_read
             answers_required = majority(len(place.primaries))
-        elif place.settings.is_strong:
-            request = request._replace(headers=[*request.headers, (title(WANTS_DIGEST), "no")])
         return self.read(place, request, answers_required=answers_required, use_replication=use_replication)
 
     def counted_members(self, place: RingLocation) -> Sequence[ReplicaLocation]:

@@ -11,7 +11,7 @@ from objstore.peers.exchange import BackendRequest
 from objstore.proxy.read.primary_calls import PrimaryCalls
 from objstore.proxy.write.update_targets import plan_without_targets
 from objstore.runtime import green
-from tests.support.storage_nodes import Away, eventually
+from tests.support.storage_nodes import Away, StorageNodes, eventually
 
 CONTAINER = "/v1/AUTH_a/c"
 COLOUR = "x-container-meta-colour"
@@ -64,6 +64,22 @@ def test_a_listing_waits_for_the_rows_of_a_replica_whose_writer_is_busy(strong_n
         readers = [green.spawn(names, proxy) for _ in range(12)]
         green.sleep(3 * STALE_READ_WAIT_S)  # Any other read would have given up by now.
     assert [reader.join() for reader in readers] == [["o"]] * 12
+
+
+@pytest.mark.parametrize(("kind", "path", "name"), [("containers", CONTAINER, "o"), ("accounts", "/v1/AUTH_a", "c2")])
+def test_a_listing_waits_for_the_rows_of_the_only_replica_if_its_writer_is_busy(tmp_path, kind, path, name):
+    with StorageNodes(tmp_path, nodes=1, replicas=1) as nodes:
+        proxy = nodes.proxy()
+        eventually(lambda: proxy.put(CONTAINER).status in (201, 202), "the container is created")
+        assert proxy.put(f"{path}/{name}", body=b"").status == 201
+        (file,) = nodes.device_root(0).glob(f"*/{kind}/*/*/*/*.db")
+        with closing(connect(str(file))) as writer:
+            writer.execute("BEGIN IMMEDIATE")
+            reader = green.spawn(proxy.get, path)
+            green.sleep(3 * STALE_READ_WAIT_S)  # Any other read would have given up by now.
+        response = reader.join()
+        assert name in [row["name"] for row in json.loads(response.body)]
+        assert not [header for header in (*response.headers, *proxy.head(path).headers) if "digest" in header]
 
 
 def test_a_replica_without_the_container_hides_nothing(strong_nodes, machines, primaries):
