@@ -18,6 +18,9 @@ from objstore.core.timestamp import InvalidTimestamp, Timestamp
 VERSION_ID = "X-Object-Version-Id"
 ID_TAKEN = "x-backend-objstore-id-taken"
 """Marks the proxy's 409 for a new version whose id another write has chosen too."""
+NONCE = "x-object-sysmeta-objstore-nonce"
+"""A random value on a new version. Without it, servers would take two requests with the same id and content for one
+write, and the rollback of one request would remove the version of the other."""
 NULL = "null"
 DELETED_TYPE = "application/x-deleted"
 DELETED_PARAMETER = ";swift_versions_deleted=1"

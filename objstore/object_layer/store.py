@@ -21,7 +21,7 @@ from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import parse_at
-from objstore.core.version_names import CHOSEN_ID, ID_TAKEN, follow_up_timestamp
+from objstore.core.version_names import CHOSEN_ID, ID_TAKEN, NONCE, follow_up_timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import ConflictRule, Environ, WSGIApp
@@ -45,6 +45,9 @@ _ID_ATTEMPTS = 3
 _ORIGINAL_IDS = 10
 """How many consecutive ids an imported version tries if versions with those ids have been deleted."""
 _RESPONSE_BYTES_MAX = 65536
+_ORIGINAL_ID = "objstore.original_version_id"
+"""The environ key of the id that an imported version has brought with it."""
+_NONCE_KEY = environ_key(NONCE)
 _CONFLICT_RULES = {AsNewVersion: ConflictRule.UNIQUE, Committing: ConflictRule.TENTATIVE}
 
 
@@ -184,6 +187,9 @@ class ObjectStore:
     ) -> WriteResult:
         """Stores an object. before_commit() runs once its condition holds, and may raise OperationRefused."""
         put, refusals = content.request(environ, name), list[Response]()
+        # The retry of an import has the id of the first attempt, and completes that write.
+        if isinstance(order, AsNewVersion) and order.stamp != environ.get(_ORIGINAL_ID):
+            put[_NONCE_KEY] = os.urandom(4).hex()
         if before_commit is not None:
             check_before_commit(put, before_commit, refusals.append)
         result = self._send(put, order)
@@ -221,6 +227,7 @@ class ObjectStore:
         following = next_version_id(after, proposed_id(environ, self.clock))
         if original is None:
             return following, following
+        environ[_ORIGINAL_ID] = original
         return original, original if original > after and not is_marker else following
 
     def original_ids(self, environ: Environ) -> list[Timestamp]:

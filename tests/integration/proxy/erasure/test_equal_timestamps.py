@@ -4,8 +4,10 @@ from hashlib import md5
 
 import pytest
 
+from objstore.authz.original_time import ORIGINAL_TIME
 from objstore.core.policy import ErasureScheme
 from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import plain
 from objstore.object.handlers.put import PutHandler
 from objstore.runtime.clock import SystemClock
 from objstore.storage.resolve import committed_name
@@ -111,6 +113,43 @@ def test_a_version_whose_id_is_taken_gets_another_or_fails(site, monkeypatch, me
     assert statuses == [status]
     assert s3("GET", bucket, "key", query={"versionId": version}).headers["content-length"] == "0"
     assert s3(method, bucket, "key", body=body_of(size, 9)).headers["x-amz-version-id"] != version
+
+
+@pytest.mark.parametrize(
+    ("method", "body", "refusal"), [("PUT", ONE, 412), ("DELETE", b"", 404)], ids=["put", "delete"]
+)
+def test_a_refused_write_does_not_remove_an_equal_version_of_another_request(site, monkeypatch, method, body, refusal):
+    stopped = SimClock(SystemClock().now().seconds)
+    monkeypatch.setattr("objstore.middleware.objects.versioning.filter.SystemClock", lambda: stopped)
+    s3 = S3Site(site.proxy)
+    bucket = s3.bucket()
+    assert s3("PUT", bucket, query={"versioning": ""}, body=ENABLED).status == 200
+    old = s3("PUT", bucket, "key", body=OLD).headers
+    stopped.advance(1)
+    condition, winners = {"if-match": old["etag"]}, []
+
+    def write_before_the_link(environ):
+        if (environ["REQUEST_METHOD"], environ["PATH_INFO"]) == (method, f"/v1/AUTH_a/{bucket}/key"):
+            s3.swift.faults.clear()
+            winners.append(s3(method, bucket, "key", headers=condition, body=body).headers["x-amz-version-id"])
+
+    s3.swift.faults.append(write_before_the_link)
+    assert s3(method, bucket, "key", headers=condition, body=body).status == refusal
+    assert s3("GET", bucket, query={"versions": ""}).texts("VersionId") == [*winners, old["x-amz-version-id"]]
+    current = s3("GET", bucket, "key")
+    assert current.body == ONE if body else current.code == "NoSuchKey"
+
+
+@pytest.mark.long  # The retry waits until the promises of the first attempt have expired.
+def test_the_retry_of_an_import_keeps_the_original_id(site, monkeypatch):
+    s3, original = S3Site(site.proxy), {ORIGINAL_TIME: "1700000000.00000"}
+    bucket = s3.bucket()
+    assert s3("PUT", bucket, query={"versioning": ""}, body=ENABLED).status == 200
+    handle, stores = PutHandler.__call__, [1]
+    with monkeypatch.context() as patch:
+        patch.setattr(PutHandler, "__call__", lambda *call: handle(*call) if stores and stores.pop() else plain(503))
+        assert s3("PUT", bucket, "key", headers=original, body=ONE).status == 503
+    assert s3("PUT", bucket, "key", headers=original, body=ONE).headers["x-amz-version-id"] == original[ORIGINAL_TIME]
 
 
 @pytest.mark.parametrize("scheme", [None, ErasureScheme(2, 2)], ids=["replicas", "fragments"])
