@@ -63,7 +63,22 @@ class KeyImport:
         source, destination = list(pair.source_versions(key)), list(pair.destination_versions(key))
         return plan_key(source, destination, self._journal.records(pair.name, key))
 
+    def _interrupted_write(self, plan: KeyPlan) -> ImportRecord | None:
+        """Returns the record of an unacknowledged write that has stored the newest version, but not made it current."""
+        for _, copy, record in plan.versions:
+            if copy is not None and copy.id != NULL and copy.ticks == plan.newest_ticks and record in plan.recovered:
+                # S3 lists a version as the latest even if the key has no current one.
+                if not (copy.is_latest and (copy.is_marker or self._pair.has_object(self._key))):
+                    return record
+        return None
+
     def _execute(self, plan: KeyPlan) -> None:
+        if not self._is_dry and (interrupted := self._interrupted_write(plan)) is not None:
+            with self._reporting(interrupted.source_id):
+                self._pair.remove(interrupted)
+                self._journal.forget(interrupted)
+                self._execute(self._new_plan())
+            return
         for record in plan.recovered:
             self._journal.update(record, record.destination_id, record.content)
         for record in plan.void:

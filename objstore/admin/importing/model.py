@@ -85,6 +85,9 @@ class BucketPair(Protocol):
 
     def destination_versions(self, key: str | None = None) -> Iterator[ListedObject]: ...
 
+    def has_object(self, key: str) -> bool:
+        """Returns whether the destination's listing of current objects has a key."""
+
     def copy(self, version: ListedObject, write: ImportWrite) -> str:
         """Copies and verifies a version or a delete marker, and returns its id in the destination."""
 

@@ -151,6 +151,9 @@ class SwiftContainerPair:
             return iter(())
         return versions_of(self._destination, self.name, key, is_versioned=self._is_versioned)
 
+    def has_object(self, key: str) -> bool:
+        return any(versions_of(self._destination, self.name, key, is_versioned=False))
+
     def copy(self, version: ListedObject, write: ImportWrite) -> str:
         path = f"/{self.name}/{version.key}"
         headers = {ORIGINAL_TIME: write.time.normal} if self._keeps_times else {}

@@ -113,6 +113,9 @@ class S3BucketPair:
     def destination_versions(self, key: str | None = None) -> Iterator[ListedObject]:
         return versions_of(self._destination, self.name, key, is_versioned=self._facts.is_versioned)
 
+    def has_object(self, key: str) -> bool:
+        return any(versions_of(self._destination, self.name, key, is_versioned=False))
+
     def copy(self, version: ListedObject, write: ImportWrite) -> str:
         conditions = {ORIGINAL_TIME: write.time.normal} if self._keeps_times else {}
         if version.is_marker:
