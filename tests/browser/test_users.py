@@ -189,6 +189,16 @@ def test_one_page_lists_the_cluster_s_users_and_the_iam_users_of_their_accounts(
     iam = iam_of(cluster, f"{account}:owner")
     iam("CreateUser", UserName="app")
     operator.goes_to("#/cluster/users")
+    if other_accounts:
+        operator.sees("are not listed")
+        operator.runs(
+            "const { prototype } = XMLHttpRequest, { send } = prototype;"
+            "prototype.send = function () { prototype.send = send; send.call(this); this.abort(); }"
+        )
+        operator.types("Search by name or access key", "z-1:")
+        operator.sees("The connection was lost.")
+        operator.presses("Try again")
+        until(lambda: operator.names() == ["z-1:owner"], "the search is repeated")
     operator.types("Search by name or access key", f"{account}:")
     until(lambda: operator.names() == [f"{account}:app", f"{account}:owner"], "both kinds of user are listed")
     operator.sees("IAM policies")

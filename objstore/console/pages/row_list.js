@@ -16,7 +16,7 @@ export class RowList {
     #isLoading = false;
     #generation = 0;
     #height = 0;
-    /** @type {unknown} */
+    /** @type {{error: unknown, retry: () => Promise<void>} | null} */
     #failed = null;
 
     /**
@@ -114,7 +114,7 @@ export class RowList {
         try {
             found = await request();
         } catch (error) {
-            failed = error;
+            failed = { error, retry: () => this.#fetch(generation, request) };
         }
         if (generation !== this.#generation) {
             return;
@@ -194,8 +194,9 @@ export class RowList {
 
     #note() {
         if (this.#failed) {
-            const text = this.#failed instanceof Error ? this.#failed.message : String(this.#failed);
-            const again = element("button", { type: "button", click: () => this.#loadNext() }, "Try again");
+            const { error, retry } = this.#failed;
+            const text = error instanceof Error ? error.message : String(error);
+            const again = element("button", { type: "button", click: retry }, "Try again");
             this.notice.replaceChildren(element("p", { class: "wrong", role: "alert" }, text), again);
         } else if (this.#isComplete && this.#rows.length === 0) {
             this.notice.replaceChildren(this.options.empty());

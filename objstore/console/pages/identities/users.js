@@ -117,7 +117,7 @@ export function userList(iam, administration) {
         }
         const rows = unlisted.get(name) ?? iamUsers(new Iam(accountOf(administration, name)), `${name}:`);
         unlisted.set(name, rows);
-        return rows.catch(() => (unlisted.set(name, null), []));
+        return rows.catch((error) => (unlisted.set(name, null), Promise.reject(error)));
     }
 
     /**
