@@ -115,17 +115,25 @@ def test_a_bucket_is_split_and_used_while_the_partition_power_rises(tmp_path, po
     def boto3(step, *words):
         Command(tools.python_with("s3"), s3.environ(cluster)).output([str(SCRIPT), step, str(tmp_path / "m"), *words])
 
-    def has_grown():
-        boto3("overwrite")
-        return states(cluster) == {STATES[-1]}
+    def ring(action, *words):
+        assert objstore("ring", action, cluster.directory.root, *words)[0] == 0
+
+    def write_until(condition, what):
+        until(lambda: boto3("overwrite") or condition(), what, PATIENCE_S, 1)
 
     with Webhook() as hook, cluster:
         boto3("create", cluster.objstore("events", "add", cluster.directory.root, "hook", hook.url)[1].strip())
         boto3("grow")
         assert objstore("snapshot", "create", "photos", "monday", "--cluster", cluster.directory.root)[0] == 0
-        assert objstore("ring", "power", cluster.directory.root, 4, "--yes")[0] == 0
+        ring("power", 4, "--yes")
+        until(lambda: states(cluster) <= set(STATES[:-1]), "the rise has begun", PATIENCE_S)
+        ring("pause")
+        earlier = sum(shard_counts(cluster).values())
         boto3("change")
-        until(has_grown, "the power is 4", PATIENCE_S, 1)
+        write_until(lambda: sum(shard_counts(cluster).values()) > earlier, "a listing is split during the rise")
+        assert states(cluster) <= set(STATES[:-1])
+        ring("resume")
+        write_until(lambda: states(cluster) == {STATES[-1]}, "the power is 4")
         until(lambda: "photos" in shard_counts(cluster), "the bucket is split", PATIENCE_S, 2)
         keys = json.loads((tmp_path / "m").read_text())["versions"].keys()
         until(lambda: {unquote_plus(key) for _, key in summary(hook.records)} >= keys, "every key has an event", 120, 1)
