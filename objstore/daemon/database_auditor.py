@@ -104,7 +104,7 @@ class DatabaseAuditor:
         database = Database(self.databases, job.location)
         try:
             return self._audit(database, job.is_forced)
-        except NotFound:
+        except (NotFound, FileNotFoundError):  # A split or a replicator has removed the file meanwhile.
             return {}
         except Corrupt:  # The database has already been quarantined, and the error logged.
             return {"quarantined": 1, FAILURES: 1}

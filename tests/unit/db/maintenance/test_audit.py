@@ -207,6 +207,16 @@ def test_a_device_that_cannot_be_read_is_a_failure(tmp_path):
     assert audited(broker, tmp_path) == [{"passed": 1}, {FAILURES: 1}]
 
 
+def test_a_database_that_is_moved_during_its_audit_is_not_a_failure(tmp_path, monkeypatch):
+    def after_the_move(path):
+        Path(path).rename(tmp_path / "elsewhere")
+        return key_if_large(path)
+
+    key_if_large = database_auditor.key_if_large
+    monkeypatch.setattr(database_auditor, "key_if_large", after_the_move)
+    assert audited(make_container(tmp_path), tmp_path) == [{}]
+
+
 def test_recon_hears_of_the_pass(tmp_path):
     broker = make_container(tmp_path)
     the_pass = DatabaseAuditor("container-auditor", broker.database.shared, Devices(tmp_path, False), LOGGER)
