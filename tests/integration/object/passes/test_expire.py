@@ -52,7 +52,9 @@ class Expiry:
         answer = self.proxy.put(path, lines, body=b"hello")
         assert answer.status == 201, answer
 
-    def expirer(self, rank=lambda container: 0, clock=None, queue=None, app=None, lead_s=0.0, records=None, **settings):
+    def expirer(
+        self, rank=lambda container: 0, clock=None, queue=None, app=None, lead_s=lambda: 0.0, records=None, **settings
+    ):
         found, problems = ObjectExpirerSettings.from_pairs({"tasks_per_second": "0"} | settings)
         assert not problems
         client = InternalClient(app or self.proxy.app, "expirer under test")
@@ -60,7 +62,7 @@ class Expiry:
         rings = {0: load(self.nodes.directory / "object.ring.gz"), 2: load(self.nodes.directory / "object-2.ring.gz")}
         shards = ShardLookup(direct_client(), lambda: self.container_ring, self.secrets)
         together = BatchExpirer(BatchClient(direct_client()), rings.get, self.secrets, rows, 604_800.0, records, shards)
-        return ObjectExpirer(found, client, rows, rank, clock or self.clock, together, lambda: lead_s)
+        return ObjectExpirer(found, client, rows, rank, clock or self.clock, together, lead_s)
 
     def run(self, expirer=None, **settings):
         """One pass: the counts."""
@@ -494,11 +496,22 @@ def test_a_clock_that_is_ahead_of_the_others_deletes_nothing_early(expiry, count
         expiry.put(f"{OBJECT}{number}")
     expiry.wait_for_queue(count)
     hour_ahead = SimClock(expiry.at + 1800.0)
-    assert expiry.run(expiry.expirer(clock=hour_ahead, lead_s=3600.0)) == {}
+    assert expiry.run(expiry.expirer(clock=hour_ahead, lead_s=lambda: 3600.0)) == {}
     assert "3600 s ahead" in caplog.text
     for number in range(count):
         assert expiry.proxy.get(f"{OBJECT}{number}").status == 200
-    assert expiry.run(expiry.expirer(clock=hour_ahead, lead_s=0.0)) == {"success": count}
+    assert expiry.run(expiry.expirer(clock=hour_ahead)) == {"success": count}
+
+
+def test_the_wait_for_an_unresponsive_server_is_not_reported_as_a_wrong_clock(expiry, caplog):
+    clock = SimClock(expiry.at)
+
+    def after_a_timeout():
+        clock.advance(10)
+        return 10.5
+
+    expiry.run(expiry.expirer(clock=clock, lead_s=after_a_timeout))
+    assert clock.now().seconds > expiry.at and "ahead" not in caplog.text
 
 
 class TestContainerDeleter:
