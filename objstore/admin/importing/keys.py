@@ -77,6 +77,7 @@ class KeyImport:
             with self._reporting(interrupted.source_id):
                 self._pair.remove(interrupted)
                 self._journal.forget(interrupted)
+                self.counts.removed += 1
                 self._execute(self._new_plan())
             return
         for record in plan.recovered:

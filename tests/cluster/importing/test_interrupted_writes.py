@@ -36,7 +36,7 @@ def test_a_version_that_did_not_become_current_is_copied_again(cluster, old, new
         for each in ids.values():
             journal.execute("UPDATE records SET destination_id = '' WHERE destination_id = ?", each[-1:])
 
-    assert run()["copied"] == 3
+    assert run() == {"copied": 3, "removed": 3, "unchanged": 7}
     found = {key: new.get(f"/{copy}/{key}") for key in STEPS}
     assert {key: each.body if each.status == 200 else None for key, each in found.items()} == {
         key: bodies[-1] for key, bodies in STEPS.items()
