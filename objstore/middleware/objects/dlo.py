@@ -147,7 +147,7 @@ class _Segments:
         result.discard()
         headers = result.headers
         if result.status != HTTPStatus.OK:
-            raise SegmentFailed(path, f"the response was {result.status_line}")
+            raise SegmentFailed(path, f"the response was {result.status_line}", result.status)
         return _Segment(path, headers.get("etag", "").strip('"'), int(headers.get("content-length", "0")))
 
 

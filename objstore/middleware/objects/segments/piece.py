@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from objstore.core.errors import DomainError
 from objstore.core.http.ranges import ByteSpan
+from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.subrequest import SubResponse
 
 
@@ -33,12 +34,16 @@ Part = bytes | SegmentPiece
 
 
 class SegmentFailed(DomainError):
-    """A segment is unavailable or does not match the manifest. The client gets a 409 or a truncated body."""
+    """A segment is unavailable or does not match the manifest. The client gets an error or a truncated body.
 
-    def __init__(self, path: str, why: str) -> None:
+    status: The status of the response to the request for the segment, if that is the cause.
+    """
+
+    def __init__(self, path: str, why: str, status: int = 0) -> None:
         super().__init__(f"segment {path!r}: {why}")
         self.path = path
         self.why = why
+        self.is_temporary = status >= HTTPStatus.INTERNAL_SERVER_ERROR
 
 
 Open = Callable[[SegmentPiece], SubResponse]

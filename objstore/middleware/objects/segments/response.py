@@ -114,7 +114,10 @@ def _start(large: LargeObject, status: int, headers: dict[str, str], parts: Call
 
 
 def conflict(error: SegmentFailed) -> Response:
+    """Returns 409, or 503 if the servers of the segment have failed, because clients retry only that."""
     _log.warning("cannot read a large object: %s", error)
+    if error.is_temporary:
+        return page(HTTPStatus.SERVICE_UNAVAILABLE, "A segment of this object is unavailable. Please try again.")
     why = "A segment of this object is missing, has changed, or may not be read."
     response = page(HTTPStatus.CONFLICT, why)
     response.error = BadRequest(why)  # S3 clients get this text in place of the default for 409.

@@ -56,7 +56,7 @@ class SegmentSource:
             response.close()
             if response.status in _FINAL:
                 break
-        raise SegmentFailed(piece.path, why)
+        raise SegmentFailed(piece.path, why, response.status)
 
     @property
     def collection(self) -> PieceBatcher | None:

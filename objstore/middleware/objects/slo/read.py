@@ -208,7 +208,7 @@ class SloRead:
         result = source.get(path, limits=limits)
         if result.status != HTTPStatus.OK or not is_manifest(result.header_list):
             result.close()
-            raise SegmentFailed(path, f"expected a manifest, but the response was {result.status_line}")
+            raise SegmentFailed(path, f"expected a manifest, but the response was {result.status_line}", result.status)
         try:
             manifest = SloManifest.load(result.read(STORED_BYTES_MAX), result.headers)
         except BrokenManifest as error:

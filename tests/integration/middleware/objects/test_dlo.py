@@ -57,7 +57,8 @@ def test_a_link_is_a_segment_by_what_it_leads_to(site, container, etag):
     assert site.head(f"{container}/m").headers["content-length"] == "18"
 
 
-def test_a_segment_that_cannot_be_read_is_a_conflict_before_the_first_byte(site, container):
-    site.faults.append(fails("GET", "/p/1"))
-    assert site.get(f"{container}/m").status == 409
+@pytest.mark.parametrize(("failure", "status"), [(404, 409), (403, 409), (503, 503)])
+def test_a_segment_that_cannot_be_read_is_an_error_before_the_first_byte(site, container, failure, status):
+    site.faults.append(fails("GET", "/p/1", failure))
+    assert site.get(f"{container}/m").status == status
     assert site.get(f"{container}/m", {"range": "bytes=6-8"}).body == b"ccc"
