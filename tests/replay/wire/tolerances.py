@@ -48,6 +48,7 @@ CLOCK_HEADERS: Mapping[str, frozenset[str]] = {
 # Request headers that are not compared between our proxy or servers and the recorded ones.
 FREE_REQUEST_HEADERS: Mapping[str, str] = {
     "x-container-sysmeta-objstore-creator": "records whose usage a container is; the reference stores it unread",
+    "x-object-sysmeta-objstore-nonce": "tells two equal versions with one id apart; the reference stores it unread",
     "host": "names the peer or the client's host; never read",
     "connection": "we keep connections alive",
     "accept-encoding": "the reference's HTTP library adds it, sometimes twice; nothing is encoded",
