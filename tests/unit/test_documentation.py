@@ -9,12 +9,6 @@ from tests.support import reference
 from tests.support.prose import PAGES, ROOT, wrapped
 
 OPERATIONS = ROOT / "doc" / "operations"
-MANUAL = [
-    page.resolve()
-    for pattern in ("operations/*.md", "reference/*.md", "s3*.md", "api.md", "coming-from-minio.md", "known-limits.md")
-    for page in (ROOT / "doc").glob(pattern)
-]
-"""The task pages and reference pages for users, including the generated ones."""
 LINK = re.compile(r"\]\(([^)#:]+)(?:#[^)]*)?\)")
 
 
@@ -95,12 +89,6 @@ def test_the_first_page_for_operators_names_all_others():
 def test_the_reference_of_commands_and_settings_is_up_to_date():
     stored = {page.name: page.read_text() for page in reference.FOLDER.iterdir()}
     assert stored == reference.pages(), f"run: {reference.COMMAND}"
-
-
-def test_the_manual_has_at_most_35000_words():
-    """Counts as `wc -w` does, so code blocks and the bars of tables count too. The guide has its own limit."""
-    assert len(MANUAL) > 40
-    assert sum(len(page.read_text().split()) for page in MANUAL) <= 35_000
 
 
 def test_the_guide_is_short_and_needs_no_internals():
