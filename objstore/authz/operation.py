@@ -6,6 +6,7 @@ and never a query string or headers that a filter may have rewritten since.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum
@@ -13,6 +14,7 @@ from typing import NamedTuple
 
 from objstore.authz.policy.condition_keys import IF_MATCH, IF_NONE_MATCH, REQUEST_TAG, REQUEST_TAG_KEYS
 from objstore.core.http.conditional import entity_tags
+from objstore.core.object_lock import VersionLock
 from objstore.core.version_names import NULL_MARK
 
 Values = Mapping[str, tuple[str, ...]]
@@ -21,6 +23,7 @@ PRECONDITIONS = "objstore.preconditions"
 """The environ key of the precondition_values() of a write whose preconditions are a callback instead of headers."""
 NULL_VERSION_MARK = NULL_MARK
 """A header of a stored version whose id is `null` to S3, although the Swift API names it by its timestamp."""
+_DAY_MS = 86_400_000
 
 
 class GrantedBy(Enum):
@@ -117,6 +120,16 @@ def tag_values(tags: Iterable[tuple[str, str]]) -> dict[str, tuple[str, ...]]:
         for key, added in ((REQUEST_TAG_KEYS, name), (REQUEST_TAG + name.lower(), value)):
             values[key] = (*values.get(key, ()), added)
     return values
+
+
+def lock_values(lock: VersionLock, now_s: float) -> dict[str, tuple[str, ...]]:
+    """Returns the values of the s3:object-lock-* condition keys for a request that sets this lock."""
+    values = {"legal-hold": lock.hold} if lock.hold else {}
+    if lock.retention is not None:
+        days = math.ceil((lock.retention.until_ms - now_s * 1000) / _DAY_MS)
+        values["mode"], values["retain-until-date"] = lock.retention.mode, lock.retention.until
+        values["remaining-retention-days"] = str(days)
+    return {f"s3:object-lock-{name}": (value,) for name, value in values.items()}
 
 
 def precondition_values(headers: Mapping[str, str]) -> dict[str, tuple[str, ...]]:

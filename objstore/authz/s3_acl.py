@@ -22,6 +22,11 @@ from objstore.core.names import wsgi_of
 
 ALL_USERS, AUTHENTICATED_USERS, LOG_DELIVERY = "AllUsers", "AuthenticatedUsers", "LogDelivery"
 GROUPS = frozenset({ALL_USERS, AUTHENTICATED_USERS, LOG_DELIVERY})
+GROUP_URIS = {
+    ALL_USERS: "http://acs.amazonaws.com/groups/global/AllUsers",
+    AUTHENTICATED_USERS: "http://acs.amazonaws.com/groups/global/AuthenticatedUsers",
+    LOG_DELIVERY: "http://acs.amazonaws.com/groups/s3/LogDelivery",
+}
 PERMISSIONS = frozenset({FULL_CONTROL, READ, WRITE, READ_ACP, WRITE_ACP})
 GRANTS_MAX = 100
 PRIVATE, OWNER_FULL_CONTROL = "private", "bucket-owner-full-control"

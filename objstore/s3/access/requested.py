@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator
 from xml.etree.ElementTree import Element
 
 from objstore.authz.policy.actions import FULL_CONTROL, READ, READ_ACP, WRITE, WRITE_ACP
-from objstore.authz.s3_acl import GRANTS_MAX, GROUPS, PERMISSIONS, Grant, Grants
+from objstore.authz.s3_acl import GRANTS_MAX, GROUP_URIS, GROUPS, PERMISSIONS, Grant, Grants
 from objstore.core.http.headers import environ_key
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import INFO, InfoService
@@ -15,12 +15,7 @@ from objstore.s3.call import S3Call
 from objstore.s3.protocol.documents import Content, parsed, text_in
 from objstore.s3.protocol.errors import S3Error, invalid_argument
 
-_URIS = {
-    "AllUsers": "http://acs.amazonaws.com/groups/global/AllUsers",
-    "AuthenticatedUsers": "http://acs.amazonaws.com/groups/global/AuthenticatedUsers",
-    "LogDelivery": "http://acs.amazonaws.com/groups/s3/LogDelivery",
-}
-_GROUPS = {uri: group for group, uri in _URIS.items()}
+_GROUPS = {uri: group for group, uri in GROUP_URIS.items()}
 _XSI = 'xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type'
 _CANNED = "HTTP_X_AMZ_ACL"
 _GRANTS = {
@@ -154,5 +149,5 @@ def render_acl(grants: Grants) -> Content:
 
 def _shown_grantee(name: str) -> tuple[str, Content]:
     if name in GROUPS:
-        return f'Grantee {_XSI}="Group"', [("URI", _URIS[name])]
+        return f'Grantee {_XSI}="Group"', [("URI", GROUP_URIS[name])]
     return f'Grantee {_XSI}="CanonicalUser"', [("ID", name), ("DisplayName", name)]

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import math
 import re
 from collections.abc import Mapping
 from xml.etree.ElementTree import Element
 
+from objstore.authz.operation import lock_values as lock_values
 from objstore.core.object_lock import (
     MODES,
     OFF,
@@ -28,7 +28,6 @@ MODE_KEY, UNTIL_KEY, HOLD_KEY = (
 LOCK_HEADER_KEYS = frozenset({MODE_KEY, UNTIL_KEY, HOLD_KEY})
 BUCKET_KEY = "HTTP_X_AMZ_BUCKET_OBJECT_LOCK_ENABLED"
 _CONFIGURATION = "ObjectLockConfiguration"
-_DAY_MS = 86_400_000
 _is_integer = re.compile(r"[+-]?[0-9]{1,18}").fullmatch
 
 
@@ -116,16 +115,6 @@ def lock_headers(stored: Mapping[str, str]) -> dict[str, str]:
     lock = lock_of(stored)
     headers = {MODE: lock.retention.mode, UNTIL: lock.retention.until} if lock.retention else {}
     return headers | ({HOLD: lock.hold} if lock.hold else {})
-
-
-def lock_values(lock: VersionLock, now_s: float) -> dict[str, tuple[str, ...]]:
-    """Returns the values of the s3:object-lock-* condition keys for a request that sets this lock."""
-    values = {"legal-hold": lock.hold} if lock.hold else {}
-    if lock.retention is not None:
-        days = math.ceil((lock.retention.until_ms - now_s * 1000) / _DAY_MS)
-        values["mode"], values["retain-until-date"] = lock.retention.mode, lock.retention.until
-        values["remaining-retention-days"] = str(days)
-    return {f"s3:object-lock-{name}": (value,) for name, value in values.items()}
 
 
 def _mode(parent: Element) -> str:
