@@ -15,7 +15,7 @@ from objstore.authz.iam.principal import IamPrincipal
 from objstore.authz.iam.service import principal_of
 from objstore.authz.operation import S3Request
 from objstore.authz.policy.actions import LOCK_ACTIONS, SWIFT_ACL_ACTIONS
-from objstore.authz.request_parser import visible_container
+from objstore.authz.request_parser import visible_container, visible_path
 from objstore.authz.swift_acl import ContainerAcl, parse
 from objstore.core.activity.access_log import LOGGING_SYSMETA
 from objstore.core.errors import InvalidName
@@ -59,11 +59,16 @@ def denial(request: Request, acl: str | None = None, info: ContainerInfo | None 
     refused = _denial(request, acl, info, is_preauthorized)
     notes: RequestNotes | None = environ.get(REQUEST_NOTES)
     if notes is not None:
-        notes.add_decision(environ, refused is None)
+        notes.add_decision(environ, refused is None, visible_path(environ))
     # A bucket's limit comes last, so that a client without access cannot use up its allowance.
     if throttle is not None and refused is None and not throttle.admits_to_bucket(environ):
         return throttle.response()
     return refused
+
+
+def is_system_request(environ: Environ) -> bool:
+    """Returns whether a filter or a daemon has sent a request with the system's permissions."""
+    return SOURCE in environ and bool(environ.get(AUTHORIZE_OVERRIDE))
 
 
 def _denial(request: Request, acl: str | None, info: ContainerInfo | None, is_preauthorized: bool) -> Response | None:

@@ -27,7 +27,7 @@ from objstore.authz.policy.condition_keys import COPY_SOURCE, REQUEST_TAG
 from objstore.authz.s3_acl import grants_only_bucket_owner
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import environ_key
-from objstore.core.names import RESERVED
+from objstore.core.names import RESERVED, wsgi_of
 from objstore.core.object_tags import stored_tags
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.core.undo import AT
@@ -115,6 +115,15 @@ def visible_container(container: str) -> str:
     A hidden container, whose name is NUL, a kind, NUL and a name, follows the container that it belongs to.
     """
     return container.rpartition(RESERVED)[2] if container.startswith(RESERVED) else container
+
+
+def visible_path(environ: Environ) -> str:
+    """Returns a request's path as a WSGI string. For a stored version, it is the path of the version's key."""
+    path: str = environ["PATH_INFO"]
+    if RESERVED not in path or (parsed := client_path_of(environ)) is None or parsed.container is None:
+        return path
+    account, bucket, key, _ = _names(environ)
+    return wsgi_of(f"/{parsed.version}/{account}/{bucket}" + ("" if key is None else f"/{key}"))
 
 
 def _parsed(environ: Environ) -> Operation:

@@ -6,7 +6,7 @@ store raw values, because most notes are never read.
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
 from objstore.http.wsgi.environ import ACCESS_REASON, REMOTE_USER, Environ
@@ -38,20 +38,22 @@ class RequestNotes:
     decisions: The reason, if there is one, of the first grant and of the first refusal of each path, by
         (path, is_allowed).
     logged: The stored logging settings of the request's buckets, by (account, bucket).
+    response_headers: Those of a read that returns only a part of an object, or none of it.
     """
 
     api = action = bucket = key = user = access_key = error = rule = detail = counts_as = groups = ""
     omitted_count = 0
     items: list[NotedItem] | None = None
     logged: dict[tuple[str, str], str] | None = None
+    response_headers: Sequence[tuple[str, str]] = ()
 
     def __init__(self) -> None:
         self.decisions: dict[tuple[str, bool], Reason | None] = {}
 
-    def add_decision(self, environ: Environ, is_allowed: bool) -> None:
-        """Notes the result of authorizing the request or one of its subrequests."""
+    def add_decision(self, environ: Environ, is_allowed: bool, path: str = "") -> None:
+        """Notes the result of authorizing the request or one of its subrequests, by default under its own path."""
         if len(self.decisions) < ITEMS_MAX:
-            self.decisions.setdefault((environ["PATH_INFO"], is_allowed), environ.get(ACCESS_REASON))
+            self.decisions.setdefault((path or environ["PATH_INFO"], is_allowed), environ.get(ACCESS_REASON))
         if not self.groups:
             self.groups = environ.get(REMOTE_USER) or ""
 
