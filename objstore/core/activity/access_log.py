@@ -88,9 +88,7 @@ def logged_records(record: RequestRecord) -> Iterator[tuple[RequestRecord, str, 
 def access_log_line(record: RequestRecord, owner: str, *, is_item: bool = False) -> str:
     facts = record.access_log or AccessLogFacts({})
     at = datetime.fromtimestamp(record.at_s, UTC)
-    is_whole_read = record.action == "GetObject" and record.status == 200
-    is_upload = record.action in ("PutObject", "UploadPart") and record.status < 300 and not is_item
-    size = record.sent_bytes if is_whole_read else facts.content_bytes or record.received_bytes if is_upload else None
+    size = None if is_item or record.status >= 300 else _object_size(record, facts)
     fields = (
         _word(owner),
         _word(record.bucket),
@@ -120,6 +118,14 @@ def access_log_line(record: RequestRecord, owner: str, *, is_item: bool = False)
         "Yes" if "ACL" in record.rule and record.status < 400 else "-",
     )
     return " ".join(fields) + "\n"
+
+
+def _object_size(record: RequestRecord, facts: AccessLogFacts) -> int | None:
+    if record.action in ("PutObject", "UploadPart"):
+        return facts.content_bytes or record.received_bytes
+    if record.action == "GetObject" and record.status == 200:
+        return record.sent_bytes
+    return facts.stated_bytes if record.action in ("GetObject", "HeadObject") else None
 
 
 def _operation(record: RequestRecord, *, is_item: bool) -> str:

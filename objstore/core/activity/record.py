@@ -35,6 +35,7 @@ class AccessLogFacts(NamedTuple):
     settings: The stored logging setting of each logged bucket that the request touched, by (account, bucket).
     signature: AWS4-HMAC-SHA256, AWS, or "" for a request without an S3 signature.
     content_bytes: The size of an uploaded object if its body is framed in chunks, and otherwise 0.
+    stated_bytes: The size of the whole content that the headers of the response state, if it is known.
     """
 
     settings: Mapping[tuple[str, str], str]
@@ -45,6 +46,7 @@ class AccessLogFacts(NamedTuple):
     is_presigned: bool = False
     tls_version: str = ""
     content_bytes: int = 0
+    stated_bytes: int | None = None
 
 
 class RequestRecord(NamedTuple):

@@ -15,6 +15,7 @@ import logging
 import time
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any
 
 from objstore.config.boot import settings_for
@@ -173,7 +174,9 @@ class ProxyLogging:
             return self._internal(environ, start_response)
         environ[NOTE] = self._note
         if self._feed is not None:
-            environ[REQUEST_NOTES] = RequestNotes()
+            notes = environ[REQUEST_NOTES] = RequestNotes()
+            if environ["REQUEST_METHOD"] == "HEAD" or "HTTP_RANGE" in environ or environ.get("QUERY_STRING"):
+                start_response = partial(_noting_headers, notes, start_response)
         if self._statsd is None and not self._logger.isEnabledFor(self._level):
             return self._app(environ, start_response)
         exchange = self._begin(environ)
@@ -232,6 +235,13 @@ class ProxyLogging:
         if hasattr(body, "transfer"):
             return _WatchedTransfer(body, outcome, finished, exchange.headers)
         return _Watched(body, outcome, finished)
+
+
+def _noting_headers(
+    notes: RequestNotes, start_response: StartResponse, status: str, headers: list[tuple[str, str]], *exc_info: Any
+) -> Any:
+    notes.response_headers = headers
+    return start_response(status, headers, *exc_info)
 
 
 def _api_of(environ: Environ) -> str:

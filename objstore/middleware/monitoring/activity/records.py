@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import Any
 from urllib.parse import parse_qsl, unquote
@@ -16,7 +16,7 @@ from objstore.http.server.gateways import TLS_VERSION
 from objstore.http.status import CLIENT_CLOSED_REQUEST, error_name
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, ExchangeRecord
-from objstore.http.wsgi.request_notes import NotedItem, Reason, RequestNotes
+from objstore.http.wsgi.request_notes import NotedItem, Reason, RequestNotes, notes_of
 
 ENVIRON_KEYS = (
     keys.TRANSACTION_ID,
@@ -112,7 +112,16 @@ def access_log_facts(environ: Environ, settings: Mapping[tuple[str, str], str]) 
         s3 is not None and s3.is_url,
         environ.get(TLS_VERSION, ""),
         int(length) if length.isascii() and length.isdigit() else 0,
+        _stated_size(notes_of(environ).response_headers),
     )
+
+
+def _stated_size(response_headers: Sequence[tuple[str, str]]) -> int | None:
+    headers = {name.lower(): value for name, value in response_headers}
+    if headers.get("content-type", "").startswith("multipart/byteranges"):
+        return None
+    size = headers.get("content-range", "").rpartition("/")[2] or headers.get("content-length", "")
+    return int(size) if size.isascii() and size.isdigit() else None
 
 
 _s3_action = lru_cache(maxsize=256)(s3_action)
