@@ -28,13 +28,16 @@ _TRUST_FIELDS = frozenset({"Sid", "Effect", "Principal", "Action", "NotAction", 
 _EVERYTHING = PolicyPatterns(("*",), is_inverted=False)
 
 
-def read_identity_policy(text: str, owner: str, providers: Collection[str] | None = None) -> AccessPolicy:
+def read_identity_policy(
+    text: str, owner: str, providers: Collection[str] | None = None, classes: Collection[str] = ()
+) -> AccessPolicy:
     """Parses and validates a new policy of the account `owner`. Raises BadRequest with an explanation.
 
     providers: The lower-case names of the OpenID Connect providers that can exist, or None if they are unknown.
+    classes: The storage classes that the operator has defined.
     """
     policy = _parsed(text, owner, _identity_statement)
-    check_effective(policy, PolicyScope(OF_IDENTITIES, owner=owner, providers=providers))
+    check_effective(policy, PolicyScope(OF_IDENTITIES, owner=owner, providers=providers, classes=classes))
     return policy
 
 

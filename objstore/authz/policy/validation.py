@@ -2,21 +2,26 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from objstore.authz.policy.aws_actions import OF_BUCKETS, OF_IDENTITIES
 from objstore.authz.policy.document import AccessPolicy, check_principals, parse_policy
 from objstore.authz.policy.void_statements import PolicyScope, check_effective
 
 
-def read_policy(text: str, bucket: str) -> AccessPolicy:
-    """Parses and validates a new bucket policy. Raises BadRequest with an explanation."""
+def read_policy(text: str, bucket: str, classes: Collection[str] = ()) -> AccessPolicy:
+    """Parses and validates a new bucket policy. Raises BadRequest with an explanation.
+
+    classes: As in PolicyScope.
+    """
     policy = parse_policy(text, bucket)
     check_principals(policy)
-    check_effective(policy, PolicyScope(OF_BUCKETS, bucket))
+    check_effective(policy, PolicyScope(OF_BUCKETS, bucket, classes=classes))
     return policy
 
 
-def read_session_policy(text: str) -> AccessPolicy:
+def read_session_policy(text: str, classes: Collection[str] = ()) -> AccessPolicy:
     """Parses and validates a new session policy for temporary credentials. Raises BadRequest."""
     policy = parse_policy(text, None)
-    check_effective(policy, PolicyScope(OF_IDENTITIES))
+    check_effective(policy, PolicyScope(OF_IDENTITIES, classes=classes))
     return policy

@@ -65,12 +65,14 @@ class PolicyScope:
     bucket: The bucket of a bucket policy.
     owner: The account of an identity policy or a trust policy.
     providers: The lower-case names of the OpenID Connect providers that can exist, or None if they are unknown.
+    classes: The storage classes that the operator has defined.
     """
 
     actions: frozenset[str]
     bucket: str = ""
     owner: str = ""
     providers: Collection[str] | None = None
+    classes: Collection[str] = ()
 
 
 def check_effective(policy: AccessPolicy, scope: PolicyScope) -> None:
@@ -260,6 +262,8 @@ def _of_condition(
         for name in sorted(names):
             yield from _of_key(statement, name, governed, scope)
         possible, single = POSSIBLE_VALUES.get(condition.key, ()), replace(condition, wanted=(wanted,), each="any")
+        if condition.key == "s3:x-amz-storage-class":
+            possible = tuple(sorted({*possible, *scope.classes}))
         if possible and not names and not single.holds({condition.key: possible}.__getitem__):
             yield f"{condition.key} is one of {', '.join(possible)}, and none of these matches {str(wanted)[:64]!r}."
         wrong, form = _WRONG_FORMS.get(condition.key, ("", ""))

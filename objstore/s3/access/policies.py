@@ -20,6 +20,7 @@ from objstore.s3.access.settings import access_of, authorized_info, pieces_of, s
 from objstore.s3.call import S3Call
 from objstore.s3.protocol.documents import document
 from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.storage_classes import with_policy
 from objstore.s3.sharing import require_name
 
 _USER_WITHOUT_ACCOUNT = "arn:aws:iam:::user/"
@@ -32,7 +33,7 @@ def put(call: S3Call) -> Response:
         raise S3Error("MalformedPolicy", f"The policy exceeds the limit of {POLICY_BYTES_MAX} bytes.")
     try:
         text = body.decode()
-        policy = read_policy(text, call.bucket)
+        policy = read_policy(text, call.bucket, with_policy(call.environ))
     except UnicodeDecodeError:
         raise S3Error("MalformedPolicy", "The policy is not valid UTF-8.") from None
     except BadRequest as error:

@@ -27,11 +27,13 @@ from objstore.authz.iam.directory import (
 )
 from objstore.authz.iam.service import IdentityService
 from objstore.authz.policy.document import ROLE_MARK, AccessPolicy
+from objstore.authz.policy.identity_policy import read_identity_policy
 from objstore.core.errors import BadRequest
 from objstore.s3.iam.caller import ActionValues, IamCaller
 from objstore.s3.iam.openid import provider_name
 from objstore.s3.iam.query import Fields, QueryParameters, QueryRefused, invalid, iso_time, members
 from objstore.s3.protocol.documents import Content
+from objstore.s3.protocol.storage_classes import with_policy
 
 T = TypeVar("T")
 EntryT = TypeVar("EntryT", bound=IamEntry)
@@ -152,16 +154,22 @@ class IamCall:
             raise QueryRefused("InvalidInput", f"{name} must begin with arn:aws:iam::; it is {arn[:128]!r}.")
         return arn.replace("arn:aws:iam:::", f"arn:aws:iam::{self.directory.owner}:", 1)
 
-    def document(self, name: str, read: Callable[..., AccessPolicy], characters_max: int) -> str:
-        """Returns a policy that `read` accepts. As on AWS, white space does not count towards the limit."""
+    def document(self, name: str, read: Callable[..., AccessPolicy], characters_max: int, *further: object) -> str:
+        """Returns a policy that `read` accepts. As on AWS, white space does not count towards the limit.
+
+        further: The arguments of read() after the text, the owner and the providers.
+        """
         text = self.parameters.required(name).removeprefix("\ufeff")
         if policy_size(text) > characters_max:
             raise QueryRefused("LimitExceeded", f"{name} has more than {characters_max} characters besides spaces.")
         try:
-            read(text, self.directory.owner, {provider_name(each).lower() for each in self.issuers})
+            read(text, self.directory.owner, {provider_name(each).lower() for each in self.issuers}, *further)
         except BadRequest as error:
             raise QueryRefused("MalformedPolicyDocument", error.reason) from None
         return text
+
+    def identity_policy(self, characters_max: int) -> str:
+        return self.document("PolicyDocument", read_identity_policy, characters_max, with_policy(self.caller.environ))
 
     # Results
 

@@ -22,6 +22,7 @@ from objstore.s3.iam.query import iso_time
 from objstore.s3.minio_admin.call import AdminCall, AdminRoute
 from objstore.s3.minio_admin.entries import check_new, group_named, missing, policy_names, user_named, users_of
 from objstore.s3.minio_admin.messages import AdminRefused, invalid, json_response
+from objstore.s3.protocol.storage_classes import with_policy
 
 
 def checked_policy(call: AdminCall, data: bytes, bytes_max: int) -> str:
@@ -33,7 +34,9 @@ def checked_policy(call: AdminCall, data: bytes, bytes_max: int) -> str:
         providers = {provider_name(each).lower() for each in call.settings.openid_issuers}
         check_syntax(text, call.caller.owner)
         content = json.loads(text)
-        read_identity_policy(json.dumps(identity_policy(content)), call.caller.owner, providers)
+        read_identity_policy(
+            json.dumps(identity_policy(content)), call.caller.owner, providers, with_policy(call.environ)
+        )
     except UnicodeDecodeError:
         raise AdminRefused("XMinioMalformedIAMPolicy", "The policy is not valid UTF-8.") from None
     except BadRequest as error:

@@ -45,6 +45,7 @@ from objstore.s3.iam.query import (
     query_response,
 )
 from objstore.s3.iam.role_sessions import SessionRequest
+from objstore.s3.protocol.storage_classes import with_policy
 
 _VERSION = "2011-06-15"
 _NAMESPACE = f"https://sts.amazonaws.com/doc/{_VERSION}/"
@@ -142,10 +143,10 @@ def _assume_role(environ: Environ, key: AccessKey, parameters: QueryParameters, 
     arn, external_id = parameters.get("RoleArn") or "", parameters.get("ExternalId") or ""
     found = role_sessions.find_role(environ, arn, key.owner)
     if found is not None:
-        asked = _session_request(parameters, now_s, _UNNAMED_SESSION)
+        asked = _session_request(environ, parameters, now_s, _UNNAMED_SESSION)
         return _role_session(*role_sessions.assume_with_key(environ, key, found, asked, external_id))
     # MinIO's SDKs omit the role and the session name by default, and others need a placeholder for the role.
-    asked = _session_request(parameters, now_s, "")
+    asked = _session_request(environ, parameters, now_s, "")
     if arn and arn != arn_of(key.user, "role") and not role_sessions.is_placeholder(environ, arn, key.owner):
         raise role_sessions.not_assumable(arn_of(key.user), arn)
     if external_id:
@@ -159,7 +160,7 @@ def _assume_role(environ: Environ, key: AccessKey, parameters: QueryParameters, 
 def _assume_role_with_web_identity(
     environ: Environ, verifier: OpenIdVerifier | None, parameters: QueryParameters, now_s: int
 ) -> Fields:
-    arn, asked = parameters.required("RoleArn"), _session_request(parameters, now_s, _UNNAMED_SESSION)
+    arn, asked = parameters.required("RoleArn"), _session_request(environ, parameters, now_s, _UNNAMED_SESSION)
     token = parameters.required("WebIdentityToken").strip()
     if verifier is None:
         why = "No issuer is trusted. The operator must set openid_issuers in [filter:s3api]."
@@ -175,7 +176,7 @@ def _assume_role_with_web_identity(
     return [*_role_session(key, temporary), *fields, ("Provider", identity.issuer), ("StorageAccount", key.account)]
 
 
-def _session_request(parameters: QueryParameters, now_s: int, default_name: str) -> SessionRequest:
+def _session_request(environ: Environ, parameters: QueryParameters, now_s: int, default_name: str) -> SessionRequest:
     name, policy = parameters.get("RoleSessionName") or default_name, parameters.get("Policy")
     if name and _SESSION_NAME.fullmatch(name) is None:
         raise invalid("RoleSessionName must consist of 2 to 64 letters, digits or the characters _+=,.@-")
@@ -185,7 +186,7 @@ def _session_request(parameters: QueryParameters, now_s: int, default_name: str)
             why = f"The policy is longer than {_POLICY_CHARACTERS_MAX} characters."
             raise QueryRefused("PackedPolicyTooLarge", why)
         try:
-            read_session_policy(policy)
+            read_session_policy(policy, with_policy(environ))
         except BadRequest as error:
             raise QueryRefused("MalformedPolicyDocument", error.reason) from None
     return SessionRequest(name, policy or "", now_s, lifetime_s, parameters.boolean("EndsWithTrust"))

@@ -6,7 +6,6 @@ from collections.abc import Mapping
 from functools import partial
 
 from objstore.authz.iam.directory import GROUP, POLICY, ROLE, USER, IamIdentity
-from objstore.authz.policy.identity_policy import read_identity_policy
 from objstore.s3.iam.call import IamAction, IamCall, check_limit, encoded, missing, policy_size
 from objstore.s3.iam.query import Fields, QueryRefused
 
@@ -47,7 +46,7 @@ def _existing_inline(call: IamCall, identity: IamIdentity) -> str:
 
 def _put(kind: str, call: IamCall) -> None:
     identity = call.identity(kind)
-    document = call.document("PolicyDocument", read_identity_policy, _INLINE_CHARACTERS_MAX)
+    document = call.identity_policy(_INLINE_CHARACTERS_MAX)
     identity.inline[_inline_name(call, identity)] = document
     if sum(map(policy_size, identity.inline.values())) > _INLINE_CHARACTERS_MAX:
         why = f"The inline policies of {identity.name} would exceed {_INLINE_CHARACTERS_MAX} characters."

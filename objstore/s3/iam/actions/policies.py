@@ -6,7 +6,6 @@ from collections import Counter
 from collections.abc import Mapping
 
 from objstore.authz.iam.directory import AWS_MANAGED, GROUP, POLICY, ROLE, USER, IamPolicyVersion, ManagedPolicy
-from objstore.authz.policy.identity_policy import read_identity_policy
 from objstore.s3.iam.actions.tags import authorize_creation, requested_tags
 from objstore.s3.iam.actions.users import new_id
 from objstore.s3.iam.call import IamAction, IamCall, check_limit, encoded, missing, tag_fields
@@ -59,7 +58,7 @@ def _named_version(call: IamCall, policy: ManagedPolicy) -> str:
 
 
 def _new_version(call: IamCall) -> IamPolicyVersion:
-    return IamPolicyVersion(call.document("PolicyDocument", read_identity_policy, _CHARACTERS_MAX), call.now_s)
+    return IamPolicyVersion(call.identity_policy(_CHARACTERS_MAX), call.now_s)
 
 
 def _usage_filter(call: IamCall) -> str:
