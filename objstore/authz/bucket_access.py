@@ -40,8 +40,8 @@ OWNERSHIPS = (WRITER, PREFERRED, ENFORCED)
 
 OBJECT_ACL = "x-object-transient-sysmeta-s3-acl"
 """The header with an object's ACL. It is transient sysmeta, so the ACL can change without a new upload."""
-_OTHER_OBJECT_ACLS = ("x-object-sysmeta-s3api-acl", "x-object-sysmeta-swift3-acl")
-"""The headers in which Swift's S3 API stores an object's ACL."""
+OBJECT_ACL_HEADERS = (OBJECT_ACL, "x-object-sysmeta-s3api-acl", "x-object-sysmeta-swift3-acl")
+"""That header, and those in which Swift's S3 API stores an object's ACL."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,5 +102,5 @@ def _policy(found: Mapping[str, str], bucket: str) -> AccessPolicy | None:
 
 def object_grants(headers: Mapping[str, str]) -> Grants | None:
     """Returns the ACL in an object's stored headers, or None if it has none of its own."""
-    text = next((value for name in (OBJECT_ACL, *_OTHER_OBJECT_ACLS) if (value := headers.get(name))), None)
+    text = next((value for name in OBJECT_ACL_HEADERS if (value := headers.get(name))), None)
     return None if text is None else stored_grants(text)

@@ -189,6 +189,18 @@ def grants_only_bucket_owner(headers: Mapping[str, str], account: str) -> bool:
     return acl == {"HTTP_X_AMZ_ACL": OWNER_FULL_CONTROL} or acl in explicit
 
 
+def acl_headers(grants: Grants, bucket_owner: str) -> dict[str, str]:
+    """Returns the headers with which an upload would request an object's ACL. A canned ACL is preferred."""
+    for name in (PRIVATE, *sorted(CANNED_OF_OBJECTS)):
+        if grants.is_like(Grants.canned(name, grants.owner, bucket_owner)):
+            return {"x-amz-acl": name}
+    found: dict[str, list[str]] = {}
+    for each in grants.grants:
+        grantee = f"uri={GROUP_URIS[each.grantee]}" if each.grantee in GROUPS else f"id={each.grantee}"
+        found.setdefault(f"x-amz-grant-{each.permission.lower().replace('_', '-')}", []).append(grantee)
+    return {name: ",".join(grantees) for name, grantees in found.items()}
+
+
 def owner_of(account: str) -> str:
     """Returns an account's name in ACLs and policies, such as `test` for AUTH_test."""
     return account.partition("_")[2] or account

@@ -14,8 +14,8 @@ from base64 import b64decode
 from collections.abc import Mapping
 from dataclasses import replace
 
+from objstore.authz.admission import VersionEffect, VersionState
 from objstore.core.encryption import (
-    BUCKET_SYSMETA,
     CUSTOMER_KEY_BYTES,
     DEFAULT_KMS_KEY,
     ENCRYPTION,
@@ -23,7 +23,6 @@ from objstore.core.encryption import (
     SSE_C,
     SSE_KMS,
     SSE_S3,
-    BucketEncryption,
     CustomerKey,
     EncryptionRefused,
     ObjectEncryption,
@@ -32,6 +31,7 @@ from objstore.core.encryption import (
 )
 from objstore.core.http.headers import environ_key
 from objstore.http.wsgi import environ as keys
+from objstore.s3.admission import check_attributes
 from objstore.s3.call import S3Call
 from objstore.s3.protocol.errors import S3Error, not_implemented
 
@@ -70,9 +70,7 @@ def of_new_object(call: S3Call) -> dict[str, str]:
         return {ENCRYPTION_KEY: replace(encryption, context=_context(call)).dump()}
     if mode:
         raise _invalid(_MODE, f"A customer-provided key cannot be combined with {_MODE}.")
-    bucket = BucketEncryption.load(call.bucket_info.sysmeta.get(BUCKET_SYSMETA))
-    if bucket is not None and bucket.blocked == SSE_C:
-        raise S3Error("AccessDenied", "This bucket blocks uploads with customer-provided keys (SSE-C).")
+    check_attributes(call, VersionEffect.CREATE, VersionState(encryption=ObjectEncryption(SSE_C)))
     call.environ[keys.WRITE_KEY] = key
     salt = os.urandom(_SALT_BYTES).hex()
     return {ENCRYPTION_KEY: ObjectEncryption(SSE_C, salt=salt, verifier=key.verifier(salt)).dump()}

@@ -6,6 +6,7 @@ An ACL that is set through the Swift API replaces one that was set here.
 
 from __future__ import annotations
 
+from objstore.authz.admission import VersionEffect, VersionState
 from objstore.authz.bucket_access import ENFORCED, OBJECT_ACL, OLD_ACL, BucketAccess, object_grants
 from objstore.authz.s3_acl import CANNED_OF_BUCKETS, CANNED_OF_OBJECTS, Grants, has_swift_only_readers
 from objstore.core.info import ContainerInfo
@@ -19,6 +20,7 @@ from objstore.s3.access.settings import (
     store,
     stored_acl,
 )
+from objstore.s3.admission import check_attributes
 from objstore.s3.call import S3Call
 from objstore.s3.object_changes import change_object, head_object
 from objstore.s3.protocol.documents import document
@@ -91,7 +93,10 @@ def _requested_grants(call: S3Call, current: Grants, access: BucketAccess, canne
         check_grantees(call, grants, current)
     elif body:
         raise S3Error("UnexpectedContent")
-    check_public(grants, access)
+    if call.target.key is None:
+        check_public(grants, access)
+    else:
+        check_attributes(call, VersionEffect.CHANGE, VersionState(grants=grants))
     require_name(call, grants.grantees - {owner})
     return grants
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from objstore.authz.admission import VersionEffect, VersionState
 from objstore.authz.bucket_access import (
     BLOCK,
     BLOCKS,
@@ -19,7 +20,8 @@ from objstore.authz.bucket_access import (
 from objstore.authz.s3_acl import CANNED_OF_BUCKETS, CANNED_OF_OBJECTS, OWNER_FULL_CONTROL, Grants
 from objstore.core.http.headers import environ_key
 from objstore.s3.access.requested import has_headers, of_headers
-from objstore.s3.access.settings import access_of, check_public, stored_acl
+from objstore.s3.access.settings import access_of, stored_acl
+from objstore.s3.admission import check_attributes
 from objstore.s3.call import S3Call
 from objstore.s3.protocol.errors import S3Error, invalid_argument
 
@@ -73,14 +75,12 @@ def new_object_headers(call: S3Call) -> dict[str, str]:
     writer = call.owner if key is None or is_own else key.owner
     owner = _owner_of_new(call, writer, access, has_acl=has_acl)
     grants = of_headers(call, owner, call.owner, CANNED_OF_OBJECTS) or Grants.private(owner)
-    if access.ownership == ENFORCED:
-        if has_acl and not (grants.is_private and call.environ.get("HTTP_X_AMZ_ACL") in (None, OWNER_FULL_CONTROL)):
-            raise S3Error("AccessControlListNotSupported")
+    is_default = grants.is_private and owner == call.owner
+    # A bucket without ACLs accepts only the canned ACL that states its own rule.
+    if is_default and call.environ.get("HTTP_X_AMZ_ACL") in (None, OWNER_FULL_CONTROL):
         return {}
-    check_public(grants, access)
-    if grants.is_private and owner == call.owner:
-        return {}
-    return {environ_key(OBJECT_ACL): grants.dump()}
+    check_attributes(call, VersionEffect.CREATE, VersionState(grants=grants))
+    return {} if is_default else {environ_key(OBJECT_ACL): grants.dump()}
 
 
 def _owner_of_new(call: S3Call, writer: str, access: BucketAccess, *, has_acl: bool) -> str:
