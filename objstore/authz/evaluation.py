@@ -31,7 +31,7 @@ from objstore.authz.bucket_access import (
 from objstore.authz.condition_values import ConditionValues
 from objstore.authz.iam.principal import PRINCIPAL, IamPrincipal
 from objstore.authz.identity import IDENTITY, Identity
-from objstore.authz.operation import GrantedBy, KeyCoverage, Operation, Permission
+from objstore.authz.operation import SNAPSHOT_ALIAS, GrantedBy, KeyCoverage, Operation, Permission
 from objstore.authz.policy.actions import (
     BY_BUCKET_ACL,
     BY_OBJECT_ACL,
@@ -185,6 +185,8 @@ class Evaluation:
         self._access = access
         self._operation: Operation = operation_of(environ)
         self._actions = self._operation.actions
+        bucket, alias = environ.get(SNAPSHOT_ALIAS, ("", ""))
+        self._alias = alias + self._operation.resource.removeprefix(bucket) if bucket == self._operation.bucket else ""
         self._stored: ObjectInfo | None = None
         self._owner = owner_of(self._operation.account)
         names = names_of(environ, self._owner)
@@ -268,10 +270,10 @@ class Evaluation:
         """Evaluates each permission against the caller's identity policies, if it has any. Raises _Unavailable."""
         if self._principal is None:
             return []
-        arn, judged = S3_ARN + self._operation.resource, []
+        arn, alias, judged = S3_ARN + self._operation.resource, self._alias and S3_ARN + self._alias, []
         for each in self._permissions():
             facts = partial(self._values, each.action)
-            asked = PolicyRequest(self._names, each.action, arn, facts, extent=self._operation.extent)
+            asked = PolicyRequest(self._names, each.action, arn, facts, extent=self._operation.extent, alias=alias)
             judged.append((asked, each, self._principal.decisive(asked)))
         return judged
 
@@ -299,8 +301,9 @@ class Evaluation:
         if policy is None:
             return None
         facts, extent = partial(values, action), self._operation.extent
+        alias = self._alias if resource == self._operation.resource else ""
         return policy.decisive(
-            PolicyRequest(self._names, action, resource, facts, self._is_administrator, self._delegating, extent)
+            PolicyRequest(self._names, action, resource, facts, self._is_administrator, self._delegating, extent, alias)
         )
 
     def _is_administrator(self) -> bool:

@@ -1,20 +1,26 @@
 """The read-only buckets that show snapshots, under the names of core.snapshots.alias_of().
 
 A request for one becomes a request for the source bucket that names versions. It therefore needs the permissions for
-old versions, and a policy that denies the same request for current objects refuses it too.
+old versions, and a policy that denies the same request for current objects, or for the snapshot's own
+name, refuses it too.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from objstore.authz.operation import GrantedBy, Permission
+from objstore.authz.admission import AccessRoute, VersionAccess, VersionEffect, admit
+from objstore.authz.admission_check import bucket_denial
+from objstore.authz.operation import SNAPSHOT_ALIAS, GrantedBy, Permission
 from objstore.core.snapshots import READS_SNAPSHOT, SnapshotRefused, alias_of, catalog_of
 from objstore.core.timestamp import ZERO
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import S3_REQUEST
 from objstore.http.wsgi.response import Response
+from objstore.object_layer.errors import OperationRefused
+from objstore.object_layer.request import ObjectRequest
 from objstore.object_layer.snapshots.reads import SnapshotReader
+from objstore.object_layer.store import ObjectStore
 from objstore.s3.actions import amend, s3_request
 from objstore.s3.call import S3Call, query_of_version
 from objstore.s3.operations.snapshots import in_object_layer
@@ -28,6 +34,8 @@ _READABLE = {
 }
 _NO_VERSION = ZERO.normal
 """Stands for a key that a snapshot lacks, so that the client is authorized before it learns that."""
+_OF_READS = admit(VersionAccess(VersionEffect.READ, AccessRoute.HISTORY))
+_OF_LISTINGS = admit(VersionAccess(VersionEffect.READ, AccessRoute.HISTORY, is_listing=True))
 
 
 def read_snapshot(operation: Callable[[S3Call], Response], name: str, call: S3Call) -> Response:
@@ -40,11 +48,12 @@ def read_snapshot(operation: Callable[[S3Call], Response], name: str, call: S3Ca
     if call.past_query:
         raise S3Error("InvalidRequest", "A snapshot has only one state, and cannot be read at an earlier time.")
     _check_exists(call, call.account, call.bucket, name)
+    call.environ[SNAPSHOT_ALIAS] = call.bucket, alias
     if call.target.key is not None:
         return _read_object(operation, name, call)
     if call.method == "GET" and subresource in ("", "versions"):
         call.environ[READS_SNAPSHOT] = name
-        _require(call, {**call.query, "versions": ""}, "s3:ListBucket")
+        _require(call, {**call.query, "versions": ""}, *_OF_LISTINGS.permissions)
     response = operation(call)
     if isinstance(response.body, bytes):
         response.body = response.body.replace(element("Name", call.bucket).encode(), element("Name", alias).encode(), 1)
@@ -56,7 +65,7 @@ def copied_version(call: S3Call, bucket: str, name: str, key: str, asked: str | 
     account = call.account_of(bucket)
     version_id = _version_id(call, account, bucket, name, key, asked)
     read = s3_request({"REQUEST_METHOD": "GET"}, S3Target(bucket, key), {"versionId": version_id}, call.signed)
-    facts = {S3_REQUEST: read._replace(further=(Permission("s3:GetObject", GrantedBy.DEFAULT),))}
+    facts = {S3_REQUEST: read._replace(further=_OF_READS.permissions), SNAPSHOT_ALIAS: (bucket, alias_of(bucket, name))}
     query = query_of_version(version_id)
     response = call.subrequest("HEAD", account=account, bucket=bucket, key=key, query=query, facts=facts)
     response.discard()
@@ -70,9 +79,14 @@ def copied_version(call: S3Call, bucket: str, name: str, key: str, asked: str | 
 def _version_id(call: S3Call, account: str, bucket: str, name: str, key: str, asked: str | None) -> str:
     """Returns the id of a key's version in a snapshot, or one that no version has. `asked` is the client's."""
     _check_exists(call, account, bucket, name)
-    found = in_object_layer(
-        call, account, bucket, lambda store, request: SnapshotReader(store, request, name).version_id(key)
-    )
+
+    def find(store: ObjectStore, request: ObjectRequest) -> str | None:
+        environ = {**request.environ, SNAPSHOT_ALIAS: (bucket, alias_of(bucket, name))}
+        if (denied := bucket_denial(environ, request.path._replace(obj=key), request.info, _OF_READS)) is not None:
+            raise OperationRefused(denied)
+        return SnapshotReader(store, request, name).version_id(key)
+
+    found = in_object_layer(call, account, bucket, find, is_authorized=False)
     return found if found is not None and asked in (None, found) else _NO_VERSION
 
 
@@ -80,7 +94,8 @@ def _read_object(operation: Callable[[S3Call], Response], name: str, call: S3Cal
     asked = call.query.get("versionId")
     action = call.environ[S3_REQUEST].action.replace("ObjectVersion", "Object")
     call.query = {**call.query, "versionId": _version_id(call, call.account, call.bucket, name, call.key, asked)}
-    _require(call, call.query, action, "s3:GetObject" if action.endswith("Attributes") else action)
+    shows_content = action in ("s3:GetObject", "s3:GetObjectAttributes")
+    _require(call, call.query, Permission(action, GrantedBy.DEFAULT), *(_OF_READS.permissions if shows_content else ()))
     try:
         return operation(call)
     except S3Error as error:
@@ -89,10 +104,10 @@ def _read_object(operation: Callable[[S3Call], Response], name: str, call: S3Cal
         raise
 
 
-def _require(call: S3Call, query: Mapping[str, str], *undenied: str) -> None:
-    """Has the call authorized as a request with this query. No policy may deny the actions `undenied`."""
+def _require(call: S3Call, query: Mapping[str, str], *further: Permission) -> None:
+    """Has the call authorized as a request with this query, and with further permissions."""
     call.environ[S3_REQUEST] = s3_request(call.environ, call.target, query, call.signed)
-    amend(call.environ, {}, *(Permission(action, GrantedBy.DEFAULT) for action in set(undenied)))
+    amend(call.environ, {}, *dict.fromkeys(further))
 
 
 def _check_exists(call: S3Call, account: str, bucket: str, name: str) -> None:

@@ -91,6 +91,7 @@ class PolicyRequest:
     facts: Returns the values of a condition key.
     is_administrator: Returns whether the caller administers the caller's own account.
     delegating: An account name through which no Allow applies, because identity policies decide for that account.
+    alias: The resource under the name of the snapshot that is read, or ''. A Deny that names it applies too.
     """
 
     names: frozenset[str]
@@ -100,6 +101,7 @@ class PolicyRequest:
     is_administrator: Callable[[], bool] = lambda: False
     delegating: str = ""
     extent: KeyCoverage = KeyCoverage.OBJECT
+    alias: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,6 +144,8 @@ class PolicyStatement:
             return self._fits_extent(asked)
         lookup = single_valued(asked.facts)
         matches_resource = any(matches(pattern, asked.resource, lookup) for pattern in self.resources.patterns)
+        if asked.alias and not (matches_resource or self.allows or self.resources.is_inverted):
+            matches_resource = any(matches(pattern, asked.alias, lookup) for pattern in self.resources.patterns)
         return matches_resource != self.resources.is_inverted and all(
             each.holds(asked.facts, not self.allows) for each in self.conditions
         )

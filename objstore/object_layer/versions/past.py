@@ -1,16 +1,20 @@
-"""A client's listing or read of a versioned bucket as it was at a time. Both need the permissions for versions.
+"""A client's listing or read of a versioned bucket as it was at a time.
 
+Both need the permissions for versions, and obey the Denies of the same request for the present (authz/admission.py).
 The functions raise OperationRefused or BadRequest.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 
-from objstore.authz.check import denial
+from objstore.authz.admission import AccessRoute, Admission, VersionAccess, VersionEffect, VersionState, admit
+from objstore.authz.admission_check import bucket_denial, with_terms
+from objstore.authz.check import denial, is_system_request, policy_denial
 from objstore.authz.operation import S3Request
-from objstore.authz.request_parser import VERSION_PARAMETER, keep_operation
+from objstore.authz.request_parser import VERSION_PARAMETER, keep_operation, operation_of
 from objstore.core.errors import BadRequest
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
@@ -44,17 +48,21 @@ def get(read: Callable[[ObjectRequest], SubResponse], store: ObjectStore, reques
         raise BadRequest("A request cannot name both a version and a time.")
     at = time_of(store, request)
     for _ in range(_READ_ATTEMPTS):
-        history = BucketHistory(PageReads(store, request.environ), request.path, at)
-        version = history.of_key(request.path.obj or "").version_at(at) if request.has_versions else None
+        history = KeyHistory(request.path.obj or "")
+        if request.has_versions:
+            history = BucketHistory(PageReads(store, request.environ), request.path, at).of_key(history.name)
+        version = history.version_at(at)
+        admission = _admitted(request, history, version)
         if version is None:
-            denied = denial(Request(_of_version(request, NULL, NULL).environ), request.info.read_acl, request.info)
+            probe = _of_version(request, admission, NULL, NULL).environ
+            denied = denial(Request(probe), request.info.read_acl, request.info)
             if denied is not None and denied.status == HTTPStatus.NOT_FOUND:
                 denied = page(HTTPStatus.FORBIDDEN)  # The right to list current objects does not reveal earlier ones.
             if denied is None and request.info.exists and not request.has_versions:
                 raise BadRequest(_NO_VERSIONS)
             raise OperationRefused(denied or page(HTTPStatus.NOT_FOUND))
         shown_id = NULL if request.is_s3 and version.is_null else version.id
-        response = read(_of_version(request, version.id, shown_id))
+        response = read(_of_version(request, admission, version.id, shown_id))
         is_replaced = response.status == HTTPStatus.NOT_FOUND or _is_later(response, at)
         if version.id != NULL or not is_replaced:
             response.header_list.append((SHOWN_AT, at.normal))
@@ -65,12 +73,25 @@ def get(read: Callable[[ObjectRequest], SubResponse], store: ObjectStore, reques
     raise contended()
 
 
+def _admitted(request: ObjectRequest, history: KeyHistory, version: HistoryEntry | None) -> Admission:
+    """Checks those terms of a read that concern the bucket and the current object, and returns all terms."""
+    stored = None if version is None else VersionState(is_current=version.id == history.current_id)
+    admission, environ = admit(VersionAccess(VersionEffect.READ, AccessRoute.HISTORY, stored=stored)), request.environ
+    denied = bucket_denial(environ, request.path, request.info, admission)
+    if denied is None and history.current_id and not is_system_request(environ):
+        operation = replace(operation_of(environ), permissions=admission.permissions)
+        denied = policy_denial(Request({**environ, keys.OPERATION: operation}))
+    if denied is not None:
+        raise OperationRefused(denied)
+    return admission
+
+
 def _is_later(response: SubResponse, at: Timestamp) -> bool:
     """Returns whether an unversioned object was written after a time. That of a symlink's target does not count."""
     return "content-location" not in response.headers and timestamp_in(response.headers, WRITTEN).ticks > at.ticks
 
 
-def _of_version(request: ObjectRequest, version_id: str, shown_id: str) -> ObjectRequest:
+def _of_version(request: ObjectRequest, admission: Admission, version_id: str, shown_id: str) -> ObjectRequest:
     """Returns the request as one that names a version, and is authorized as such."""
     others = query.without(request.environ, (AT,))
     environ = {**request.environ, "QUERY_STRING": f"{others}&{VERSION_PARAMETER}={version_id}".lstrip("&")}
@@ -78,7 +99,8 @@ def _of_version(request: ObjectRequest, version_id: str, shown_id: str) -> Objec
     if s3 is not None:
         action = s3.action.replace("GetObject", "GetObjectVersion")
         environ[keys.S3_REQUEST] = s3._replace(action=action, values={**s3.values, "s3:versionid": (shown_id,)})
-    return ObjectRequest.of(environ, request.path, request.info)
+    named = ObjectRequest.of(environ, request.path, request.info)
+    return named._replace(environ=with_terms(environ, admission))
 
 
 def list_objects(store: ObjectStore, request: ObjectRequest) -> SubResponse:
@@ -105,6 +127,7 @@ def listing(
     if (s3 := environ.get(keys.S3_REQUEST)) is not None:
         environ[keys.S3_REQUEST] = s3._replace(action="s3:ListBucketVersions")
     keep_operation(environ)
+    environ = with_terms(environ, admit(VersionAccess(VersionEffect.READ, AccessRoute.HISTORY, is_listing=True)))
     # The proxy authorizes this request as the client's listing, and provides the container's headers.
     response = store.forward({**environ, "QUERY_STRING": "format=json&limit=0"})
     if not is_json_listing(response):

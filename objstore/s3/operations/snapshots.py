@@ -77,9 +77,18 @@ def delete_schedule(call: S3Call) -> Response:
 
 
 def in_object_layer(
-    call: S3Call, account: str, bucket: str, function: Callable[[ObjectStore, ObjectRequest], _T], method: str = "HEAD"
+    call: S3Call,
+    account: str,
+    bucket: str,
+    function: Callable[[ObjectStore, ObjectRequest], _T],
+    method: str = "HEAD",
+    *,
+    is_authorized: bool = True,
 ) -> _T:
-    """Returns the result of a function that the object layer runs with the system's permissions. Raises S3Error."""
+    """Returns the result of a function that the object layer runs with the system's permissions. Raises S3Error.
+
+    is_authorized: If False, the function's request has the client's permissions, and the function must check them.
+    """
     results: list[_T] = []
 
     def operation(store: ObjectStore, request: ObjectRequest) -> SubResponse:
@@ -90,7 +99,7 @@ def in_object_layer(
         return responding(operation, objects.store, request)
 
     facts = {keys.OBJECT_CALL: execute}
-    response = call.subrequest(method, account=account, bucket=bucket, is_authorized=True, facts=facts)
+    response = call.subrequest(method, account=account, bucket=bucket, is_authorized=is_authorized, facts=facts)
     if not response.is_success:
         raise call.failure(response)
     response.discard()
