@@ -13,6 +13,8 @@ REPLICA = "x-object-sysmeta-objstore-replica"
 """Marks an object or delete marker that another cluster has sent."""
 FROM_PAIR = "site"
 """The value of REPLICA if a client has written the version to the paired site. Users' rules treat it as an original."""
+SENDER = "x-object-sysmeta-objstore-sender"
+"""Stored on a replica: the percent-encoded user who has sent it. Releases before 0.5 and the paired site set none."""
 TAGS_CHANGED, ACL_CHANGED, RETENTION_CHANGED, HOLD_CHANGED = (
     f"x-object-transient-sysmeta-s3-changed-{name}" for name in ("tags", "acl", "retention", "hold")
 )

@@ -1,4 +1,4 @@
-"""The checks of a version from another cluster against S3's limits and the settings of the target bucket."""
+"""The checks of a version from another cluster against S3's limits, and the form in which it is admitted."""
 
 from __future__ import annotations
 
@@ -6,29 +6,32 @@ import time
 from dataclasses import replace
 from urllib.parse import unquote
 
-from objstore.authz.bucket_access import BLOCK_PUBLIC_ACLS, ENFORCED
 from objstore.authz.s3_acl import stored_grants
-from objstore.copying.version import CONTENT_HEADERS, ObjectVersion, Stamped
-from objstore.core.encryption import BUCKET_SYSMETA, SSE_C, BucketEncryption
+from objstore.copying.version import CONTENT_HEADERS, ObjectVersion
 from objstore.core.info import ContainerInfo
 from objstore.core.names import RESERVED
 from objstore.core.object_lock import ON
 from objstore.core.policy import CLASS_NAME
 from objstore.core.reference_limits import Scope, combined, limit_of
 from objstore.object_layer.replicas.headers import NATIVE_NAMES, REDIRECT
-from objstore.s3.access.settings import access_of
 from objstore.s3.call import S3Call
 from objstore.s3.protocol import storage_classes, tags
 from objstore.s3.protocol.errors import S3Error
+from objstore.s3.replica_sender import ReplicaSender
 
+_FOLDERS_MAX = 8
+"""A limit is one of this many leading folders of its target, or the target itself."""
 _EXPIRY_MARGIN_S = 60
 """An object that has expired on its way is stored with this much time left, because the proxy refuses a past time."""
 
 
-def admitted(call: S3Call, info: ContainerInfo, version: ObjectVersion, *, is_site: bool) -> ObjectVersion:
+def admitted(
+    call: S3Call, info: ContainerInfo, version: ObjectVersion, *, is_site: bool, sender: ReplicaSender | None = None
+) -> ObjectVersion:
     """Returns the version as this bucket may store it. Raises S3Error.
 
     is_site: The sender is the paired site, whose symlinks and manifests keep their targets and limits.
+    sender: The sender of the call, if it has been identified already.
     """
     if version.headers.keys() - CONTENT_HEADERS - {REDIRECT} or version.native.keys() - NATIVE_NAMES:
         raise S3Error("InvalidRequest", "The version has a header that a replica cannot have.")
@@ -37,10 +40,10 @@ def admitted(call: S3Call, info: ContainerInfo, version: ObjectVersion, *, is_si
     tags.of_header(version.tags.value)
     if not CLASS_NAME.fullmatch(version.storage_class):  # A class without a policy in this cluster stays a label.
         storage_classes.requested({"HTTP_X_AMZ_STORAGE_CLASS": version.storage_class})
-    configuration = BucketEncryption.load(info.sysmeta.get(BUCKET_SYSMETA)) or BucketEncryption()
-    if version.encryption is not None and version.encryption.mode == SSE_C == configuration.blocked and not is_site:
-        raise S3Error("AccessDenied", "The bucket blocks objects with customer-provided keys.")
-    native = _checked_reference(call, version, is_site)
+    if version.acl.value and stored_grants(version.acl.value) is None and not is_site:
+        raise S3Error("InvalidRequest", "The ACL is not valid.")
+    sender = None if is_site else sender or ReplicaSender(call)
+    native = _checked_reference(call, version, sender)
     if info.sysmeta.get("versions-container"):
         native.pop("delete-at", None)  # Versions do not expire.
     if "delete-at" in native:
@@ -49,26 +52,13 @@ def admitted(call: S3Call, info: ContainerInfo, version: ObjectVersion, *, is_si
         if int(native["delete-at"]) <= max(time.time(), version.last_change.seconds) + 1:
             native["delete-at"] = str(int(max(time.time(), version.last_change.seconds)) + _EXPIRY_MARGIN_S)
     storage_class = "" if version.storage_class == storage_classes.STANDARD else version.storage_class
-    acl = version.acl if is_site else _permitted_acl(call, info, version.acl)
-    return replace(
-        version, native=native, acl=acl, storage_class=storage_class, is_from_pair=is_site and not version.is_replica
-    )
+    if sender is not None:
+        version = sender.terms(version.key).without_refused_acl(version)
+    return replace(version, native=native, storage_class=storage_class, is_from_pair=is_site and not version.is_replica)
 
 
-def _permitted_acl(call: S3Call, info: ContainerInfo, acl: Stamped[str]) -> Stamped[str]:
-    """Makes an object private if a client could not give it this ACL."""
-    if not acl.value:
-        return acl
-    grants, access = stored_grants(acl.value), access_of(call, info)
-    if grants is None:
-        raise S3Error("InvalidRequest", "The ACL is not valid.")
-    is_refused = access.ownership == ENFORCED or (grants.is_public and BLOCK_PUBLIC_ACLS in access.blocks)
-    # Without its time, the private ACL of this bucket does not travel back to the source.
-    return Stamped("") if is_refused else acl
-
-
-def _checked_reference(call: S3Call, version: ObjectVersion, is_site: bool) -> dict[str, str]:
-    """Returns the version's native entries. A symlink or a dynamic manifest is confined to its own bucket."""
+def _checked_reference(call: S3Call, version: ObjectVersion, sender: ReplicaSender | None) -> dict[str, str]:
+    """Returns the version's native entries. A symlink or a dynamic manifest is confined to the sender's keys."""
     native = dict(version.native)
     if "symlink" not in native and any(name.startswith("symlink-") for name in native):
         raise S3Error("InvalidRequest", "The symlink has no target.")
@@ -80,13 +70,27 @@ def _checked_reference(call: S3Call, version: ObjectVersion, is_site: bool) -> d
     has_content = bool(version.parts or ("symlink" in native and version.size_bytes))
     if is_locked or has_parameters or has_content or any(RESERVED in each for each in targets):
         raise S3Error("InvalidRequest", "The symlink or manifest is not valid.")
-    if is_site:
+    if sender is None:
         return native
     if "symlink-account" in native or any(each.partition("/")[0] != call.bucket for each in targets):
         raise S3Error("AccessDenied", "A replicated symlink or manifest may refer only to its own bucket.")
-    own = limit_of([Scope(call.account, call.bucket, "", is_prefix=True)])
     if "symlink" in native:
+        own = _limit(sender, unquote(native["symlink"]), is_prefix=False)
         native |= {"symlink-reads": combined(native.get("symlink-reads"), own), "symlink-deletes": limit_of(())}
     if "manifest" in native:
+        own = _limit(sender, unquote(native["manifest"]), is_prefix=True)
         native["manifest-reads"] = combined(native.get("manifest-reads"), own)
     return native
+
+
+def _limit(sender: ReplicaSender, target: str, *, is_prefix: bool) -> str:
+    """Returns the widest limit around a reference's target within which the sender may refer to every object."""
+    bucket, _, name = target.partition("/")
+    folders = name.split("/", _FOLDERS_MAX)[:-1]
+    prefixes = ["".join(f"{each}/" for each in folders[:count]) for count in range(len(folders) + 1)]
+    exact = Scope(sender.call.account, bucket, name, is_prefix)
+    for scope in (*(exact._replace(name=each, is_prefix=True) for each in prefixes), exact):
+        if sender.may_refer_to(scope):
+            return limit_of([scope])
+    why = "A replicated symlink or manifest needs s3:ReplicateObject on its targets, and no Deny of s3:GetObject."
+    raise S3Error("AccessDenied", why)

@@ -21,7 +21,13 @@ from enum import Enum
 from functools import partial
 from typing import Protocol
 
+from objstore.authz.admission import REPLICATE_DELETE as REPLICATE_DELETE
+from objstore.authz.admission import REPLICATE_OBJECT as REPLICATE_OBJECT
+from objstore.authz.admission import REPLICATE_TAGS as REPLICATE_TAGS
+from objstore.authz.admission import AccessRoute, Admission, VersionAccess, VersionEffect, VersionState
+from objstore.authz.admission_check import bucket_terms
 from objstore.authz.object_lock import BYPASS_ACTION, BYPASSES, MERGED_LOCK
+from objstore.authz.operation import GrantedBy
 from objstore.authz.removal import REMOVAL_HEADER
 from objstore.authz.request_parser import VERSION_PARAMETER
 from objstore.copying.version import ObjectVersion, VersionKind
@@ -29,9 +35,9 @@ from objstore.core.errors import BadRequest
 from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath, wsgi_of
 from objstore.core.object_lock import BUCKET_LOCK, LOCK_KEY, ON, DefaultRetention, LockRefused, VersionLock, lock_of
-from objstore.core.replicas import NULL_DELETION, REPLICA, deletion_time, is_follow_up
+from objstore.core.replicas import NULL_DELETION, REPLICA, SENDER, deletion_time, is_follow_up
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import NULL, NULL_WRITTEN
+from objstore.core.version_names import NULL, NULL_MARK, NULL_WRITTEN
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
@@ -44,6 +50,7 @@ from objstore.object_layer.order import Exactly, Replicating
 from objstore.object_layer.replicas.attributes import content_rank, merged
 from objstore.object_layer.replicas.current import settle_link, version_plain
 from objstore.object_layer.replicas.headers import attribute_headers, described, replica_mark
+from objstore.object_layer.replicas.terms import SenderTerms, state_of, stored_state
 from objstore.object_layer.request import ObjectRequest, is_enabled, version_of
 from objstore.object_layer.store import Applied, NameState, ObjectStore, Refused, WriteResult
 from objstore.object_layer.subrequests import internal_environ, path_of
@@ -53,7 +60,6 @@ from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_change import READ_AT
 from objstore.wire.object_read import WRITTEN
 
-REPLICATE_OBJECT, REPLICATE_DELETE, REPLICATE_TAGS = "s3:ReplicateObject", "s3:ReplicateDelete", "s3:ReplicateTags"
 MERGED = "x-backend-objstore-merged"
 """The response header with the value of the MergeOutcome."""
 AHEAD_S_MAX = 3600
@@ -69,10 +75,19 @@ class MergeOutcome(Enum):
 
 @dataclass(frozen=True, slots=True)
 class IncomingReplica:
-    """denial: Returns the response that refuses the sender an action on the version's key, or None."""
+    """A version, and the rights of its sender.
+
+    denial: Returns the response that refuses the sender an action on the version's key, or None.
+    terms: Admits each effect of the merge. Without it, only `denial` is consulted, which knows no Denies.
+    """
 
     version: ObjectVersion
     denial: Callable[[str], Response | None]
+    terms: SenderTerms | None = None
+
+    def first_denial(self, admission: Admission) -> Response | None:
+        needed = (each.action for each in admission.permissions if each.granted_by is not GrantedBy.DEFAULT)
+        return next(filter(None, map(self.denial, needed)), None)
 
 
 class BucketRules(Protocol):
@@ -96,6 +111,10 @@ class ReplicaMerge:
         self._rules, self._store, self._request, self._environ = rules, rules.store, request, request.environ
         self._key = KeyVersions(rules.store, request.environ, request.path)
         self._version, self._denial = replica.version, replica.denial
+        self._terms = replica.terms or SenderTerms(
+            VersionAccess(VersionEffect.CREATE, AccessRoute.SENDER, bucket_terms(request.path, request.info)),
+            replica.first_denial,
+        )
         self._outcome = MergeOutcome.PRESENT
 
     def run(self) -> SubResponse:
@@ -122,9 +141,13 @@ class ReplicaMerge:
         if (version.retention.value is not None or version.hold.value == ON) and not info.has_object_lock:
             raise LockRefused("InvalidRequest", "The version is locked. Enable object lock in the target bucket.")
 
-    def _require(self, action: str) -> None:
-        if (denied := self._denial(action)) is not None:
-            raise OperationRefused(denied)
+    def _admit(self, effect: VersionEffect, wanted: VersionState | None, stored: VersionState | None = None) -> None:
+        if (refused := self._terms.refusal(effect, wanted, stored)) is not None:
+            raise OperationRefused(refused)
+
+    def _state(self, name: ClientPath, found: NameState) -> VersionState | None:
+        is_null = name == self._key.path or NULL_MARK in found.headers
+        return stored_state(found.headers, is_null=is_null) if found.is_there else None
 
     # Without versions
 
@@ -136,11 +159,12 @@ class ReplicaMerge:
             return
         if version.kind is not VersionKind.OBJECT:
             if own is None or own.time <= version.time:
+                self._admit(VersionEffect.REMOVE, None, self._state(name, found))
                 order, unchanged = Replicating(version.time, found.changed), self._unchanged(name, found)
                 self._change(lambda: self._store.delete(self._environ, name, order, condition=unchanged))
         elif own is not None and content_rank(own) >= content_rank(version):
             self._merge_attributes(name, found)
-        elif self._wants_body():
+        elif self._wants_body(self._state(name, found)):
             self._change(lambda: self._write(name, found, _Upload(self._unchanged(name, found))))
             self._order_later_changes(name)
 
@@ -177,9 +201,7 @@ class ReplicaMerge:
             if not own.is_replica or name != version_of(key.path, version.time):
                 return
             self._settle(None)
-        elif self._wants_body():
-            if own is not None and is_enabled(info):
-                self._require(REPLICATE_DELETE)  # No upload of a client can replace a version.
+        elif self._wants_body(self._state(name, found)):
             if name == key.path:
                 version_plain(key, key.current(), version.time)
                 return self._merge_version()
@@ -187,7 +209,7 @@ class ReplicaMerge:
             self._order_later_changes(name)
         else:
             return
-        if is_null and not (is_enabled(info) and self._denial(REPLICATE_DELETE)):
+        if is_null:
             self._prune_nulls()
 
     def _null_place(self, is_null: bool) -> ClientPath | None:
@@ -233,6 +255,7 @@ class ReplicaMerge:
         if not found.changed.is_set() and version_plain(key, key.current(), at):
             found = self._store.head(self._environ, name)
         if found.is_there:
+            self._admit(VersionEffect.REMOVE, None, self._state(name, found))
             self._delete_version(at)
         elif not found.changed.is_set() and not (self._version.is_withdrawn and self._denial(REPLICATE_DELETE)):
             self._leave_tombstone(name, at)
@@ -244,6 +267,12 @@ class ReplicaMerge:
         key, time = self._key, self._version.time
         name = version_of(key.path, NULL_DELETION)
         found = self._store.head(self._environ, name)
+        # The tombstone covers these versions at every other destination too, so they are admitted before it.
+        covered = [version_of(key.path, row.at) for row in key.listed() if row.is_null and row.written <= time]
+        if (current := key.current()).is_plain and current.written <= time:
+            covered.append(key.path)
+        for each in covered:
+            self._admit(VersionEffect.REMOVE, None, self._state(each, self._store.head(self._environ, each)))
         if deletion_time(found.changed) < time:
             self._leave_tombstone(name, found.changed, self._unchanged(name, found))
         version_plain(key, key.current(), time)
@@ -259,13 +288,21 @@ class ReplicaMerge:
             newest = max(self._key.current().written, *(row.written for row in rows))
             deleted = self._null_deletion()
             for row in rows:
-                if row.written < newest or row.written <= deleted:
+                if (row.written < newest or row.written <= deleted) and self._may_prune(row.at):
                     self._delete_version(row.at, is_replaced=row.written > deleted)
+
+    def _may_prune(self, at: Timestamp) -> bool:
+        """Returns whether the sender may remove a null version. Otherwise it stays, and the newer one counts."""
+        name = version_of(self._key.path, at)
+        stored = self._state(name, self._store.head(self._environ, name))
+        successor = None if self._version.kind is VersionKind.REMOVAL else state_of(self._version)
+        refused = self._terms.refusal(VersionEffect.REMOVE, successor, stored)
+        if refused is not None and refused.status != HTTPStatus.FORBIDDEN:
+            raise OperationRefused(refused)
+        return refused is None
 
     def _delete_version(self, at: Timestamp, *, is_replaced: bool = False) -> None:
         """Deletes a version as a client would, with its event, the removal check and the release of its parts."""
-        if not is_replaced:
-            self._require(REPLICATE_DELETE)
         request = self._request
         delete = internal_environ(self._environ, "DELETE", path_of(request.path), f"{VERSION_PARAMETER}={at.normal}")
         if request.info.has_object_lock and self._may_bypass():
@@ -277,19 +314,21 @@ class ReplicaMerge:
             self._note(response)
 
     def _leave_tombstone(self, name: ClientPath, after: Timestamp, condition: BeforeCommit | None = None) -> None:
-        self._require(REPLICATE_DELETE)
+        self._admit(VersionEffect.REMOVE, None)
         order = Replicating(self._version.time, after)
         _check_applied(self._store.delete(self._environ, name, order, condition=condition))
         self._outcome = MergeOutcome.APPLIED
 
     # Writing
 
-    def _wants_body(self) -> bool:
+    def _wants_body(self, replaced: VersionState | None) -> bool:
         """Returns whether the request can store the version that the bucket lacks."""
         if self._version.is_update:
             return False
-        if self._version.tags.value:
-            self._require(REPLICATE_TAGS)
+        wanted = state_of(self._version)
+        self._admit(VersionEffect.CREATE, wanted)
+        if replaced is not None:
+            self._admit(VersionEffect.REMOVE, wanted, replaced)
         if self._environ["REQUEST_METHOD"] == "POST":
             self._outcome = MergeOutcome.MISSING
         return self._outcome is not MergeOutcome.MISSING
@@ -298,6 +337,8 @@ class ReplicaMerge:
         version, environ, order = self._version, self._environ, Replicating(self._version.time, found.changed)
         if not order.keeps_time(self._store.clock, is_deletion=False):
             environ[environ_key(NULL_WRITTEN)] = version.time.normal
+        if self._terms.sender:
+            environ[environ_key(SENDER)] = self._terms.sender
         if version.kind is VersionKind.OBJECT and (lock := self._initial_lock()) != VersionLock():
             environ[LOCK_KEY] = lock.dump()
         return self._store.write(environ, name, content, order)
@@ -349,10 +390,7 @@ class ReplicaMerge:
         wanted = merged(own, version, lambda each: each.objection(now, bypasses=self._may_bypass()) is not None)
         if wanted == own and own.last_change.ticks <= found.changed.ticks:
             return
-        if wanted.tags.value != own.tags.value:
-            self._require(REPLICATE_TAGS)
-        if own.hold.value == ON != wanted.hold.value:
-            self._require("s3:PutObjectLegalHold")
+        self._admit(VersionEffect.CHANGE, state_of(wanted), self._state(name, found))
         is_rewritten = (wanted.headers, wanted.metadata, wanted.native) != (own.headers, own.metadata, own.native)
         if is_rewritten and (why := lock_of(found.headers).objection(now)) is not None:
             raise LockRefused("AccessDenied", f"The metadata cannot be changed. {why}")
@@ -389,7 +427,7 @@ class _Marker:
     is_repeatable = True
 
     def request(self, environ: Environ, name: ClientPath) -> Environ:
-        written = {key: environ[key] for key in [environ_key(NULL_WRITTEN)] if key in environ}
+        written = {key: environ[key] for key in map(environ_key, (NULL_WRITTEN, SENDER)) if key in environ}
         return DeleteMarker(self.is_null).request(environ, name) | {environ_key(REPLICA): self.mark, **written}
 
 

@@ -9,11 +9,11 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from functools import cache, partial
+from functools import partial
 from itertools import takewhile
 from typing import Any
 
-from objstore.authz.check import denial
+from objstore.authz.admission import VersionEffect, VersionState
 from objstore.copying.peer_messages import (
     BATCH_BYTES_MAX,
     LIST_BYTES_MAX,
@@ -29,20 +29,19 @@ from objstore.core.encryption import ENCRYPTION, SEALED_BODY
 from objstore.core.errors import DomainError
 from objstore.core.http.headers import BODY_CHECKSUM
 from objstore.core.names import quoted, wsgi_of
-from objstore.core.replicas import REPLICA, SITE_PEER
+from objstore.core.replicas import REPLICA
 from objstore.core.row_etag import joined
 from objstore.core.stubs import STORED_CLASS
 from objstore.core.uploads import CHECKSUM_PARAMETER, KEY, S3_ETAG, UPLOAD_ID, UploadState
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.errors import error_response
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.request_notes import NotedItem, notes_of
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import BytesInput, IteratorInput, SubResponse, call_with_errors
 from objstore.object_layer.replicas.headers import written_headers
-from objstore.object_layer.replicas.merge import MERGED, REPLICATE_DELETE, REPLICATE_OBJECT, IncomingReplica
+from objstore.object_layer.replicas.merge import MERGED, IncomingReplica
 from objstore.object_layer.request import ObjectRequest
 from objstore.object_layer.service import ObjectService
 from objstore.object_layer.uploads import StoredUpload, UploadedPart
@@ -53,6 +52,7 @@ from objstore.s3.operations.multipart.upload import uploads_of
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.target import S3Target
 from objstore.s3.replica_checks import admitted
+from objstore.s3.replica_sender import ReplicaSender
 from objstore.wire.container_update import ROW_ETAG
 
 _JSON = {"content-type": "application/json"}
@@ -66,7 +66,7 @@ _PART_TYPE = {"content-type": "application/octet-stream"}
 
 def facts(call: S3Call) -> Response:
     """Tells a sender that this bucket can merge replicas. It needs the permission to list the bucket."""
-    if (denied := _Sender(call).denial(None, "s3:ListBucket")) is not None:
+    if (denied := ReplicaSender(call).denial(None, "s3:ListBucket")) is not None:
         raise call.failure(call_with_errors(denied, {}))
     info = call.bucket_info
     content = {"versions": bool(info.sysmeta.get("versions-container")), "lock": info.has_object_lock}
@@ -74,7 +74,7 @@ def facts(call: S3Call) -> Response:
 
 
 def merge(call: S3Call) -> Response:
-    sender, body = _Sender(call), call.payload or call.environ["wsgi.input"]
+    sender, body = ReplicaSender(call), call.payload or call.environ["wsgi.input"]
     entries = _entries(call, body)
     if len(entries) == 1:
         results = [_result(sender, entries[0], body)]
@@ -103,7 +103,9 @@ def _entries(call: S3Call, body: Any) -> list[ReplicaEntry]:
     return entries
 
 
-def _merge_batch(sender: _Sender, entries: Sequence[ReplicaEntry], bodies: Sequence[bytes]) -> list[Mapping[str, Any]]:
+def _merge_batch(
+    sender: ReplicaSender, entries: Sequence[ReplicaEntry], bodies: Sequence[bytes]
+) -> list[Mapping[str, Any]]:
     """Merges different keys concurrently, and the versions of one key from the oldest to the newest."""
     by_key: dict[str, list[int]] = {}
     for index in sorted(range(len(entries)), key=lambda index: entries[index].version.time):
@@ -118,7 +120,7 @@ def _merge_batch(sender: _Sender, entries: Sequence[ReplicaEntry], bodies: Seque
     return [results[index] for index in range(len(entries))]
 
 
-def _result(sender: _Sender, entry: ReplicaEntry, body: Any) -> Mapping[str, Any]:
+def _result(sender: ReplicaSender, entry: ReplicaEntry, body: Any) -> Mapping[str, Any]:
     """Merges one entry, and notes it for the audit log unless it has changed nothing."""
     call, version, status, code = sender.call, entry.version, int(HTTPStatus.OK), ""
     try:
@@ -141,54 +143,25 @@ def _result(sender: _Sender, entry: ReplicaEntry, body: Any) -> Mapping[str, Any
     return result
 
 
-class _Sender:
-    """The permissions of the client, which are evaluated for each key. Raises S3Error."""
-
-    def __init__(self, call: S3Call) -> None:
-        self.call, self.is_site = call, bool(call.environ.get(SITE_PEER))
-        if call.signed is None and not self.is_site:
-            raise S3Error("AccessDenied", "Replicas are accepted only in a signed request.")
-        self.info = call.bucket_info
-        if not self.info.exists:
-            raise S3Error("NoSuchBucket", fields={"BucketName": call.bucket})
-        self._environ: Environ = {}
-        if not self.is_site:
-            response = call.subrequest("HEAD", facts={keys.OBJECT_CALL: self._identify})
-            if not (response.is_success and self._environ):
-                raise call.failure(response)
-
-    def _identify(self, objects: ObjectService, request: ObjectRequest) -> SubResponse:
-        self._environ = request.environ  # The auth filters have identified the client in it.
-        return request.respond(Response(HTTPStatus.NO_CONTENT))
-
-    def denial(self, key: str | None, action: str) -> Response | None:
-        if self.is_site:
-            return None
-        call = self.call
-        asked = call.environ[keys.S3_REQUEST]._replace(action=action, further=(), container=call.bucket, obj=key)
-        path, method = wsgi_of(call.path(call.account, call.bucket, key)), "HEAD" if key is None else "POST"
-        probe = {**self._environ, keys.S3_REQUEST: asked, "REQUEST_METHOD": method, "PATH_INFO": path}
-        probe.pop(keys.OPERATION, None)
-        return denial(Request(probe), self.info.read_acl if key is None else None, self.info)
-
-
 class _EntryMerge:
     """The requests for one entry. The methods raise S3Error."""
 
-    def __init__(self, sender: _Sender, entry: ReplicaEntry, body: Any) -> None:
+    def __init__(self, sender: ReplicaSender, entry: ReplicaEntry, body: Any) -> None:
         call, version = sender.call, entry.version
-        self._version = admitted(call, sender.info, version, is_site=sender.is_site)
+        self._version = admitted(call, sender.info, version, is_site=sender.is_site, sender=sender)
         self._offset, self._body = entry.offset, body
-        self._replica = IncomingReplica(self._version, cache(partial(sender.denial, version.key)))
+        self._terms = sender.terms(version.key)
+        self._replica = IncomingReplica(self._version, partial(sender.denial, version.key), self._terms)
         environ = {key: value for key, value in call.environ.items() if not key.startswith("HTTP_X_AMZ_")}
         self._call = call.repeated(environ, S3Target(call.bucket, version.key), call.signed, call.account)
 
     def run(self) -> Mapping[str, Any]:
         version = self._version
         is_deletion = version.kind is not VersionKind.OBJECT
-        self._require(REPLICATE_DELETE if is_deletion and not version.is_withdrawn else REPLICATE_OBJECT)
-        if "delete-at" in version.native:
-            self._require(REPLICATE_DELETE)
+        # The merge admits each of its effects. This keeps a client without any permission from reading the bucket.
+        least = VersionState(is_marker=is_deletion and not version.is_withdrawn)
+        if (denied := self._terms.refusal(VersionEffect.CREATE, least)) is not None:
+            raise self._call.failure(call_with_errors(denied, {}))
         if version.whole is not None and self._offset is not None:
             outcome = self._merge_body(version.whole)
         else:
@@ -196,11 +169,6 @@ class _EntryMerge:
         if outcome == MISSING and version.parts:
             return self._merge_parts()
         return {"outcome": outcome, "offset": 0} if outcome == MISSING else {"outcome": outcome}
-
-    def _require(self, action: str) -> None:
-        if (denied := self._replica.denial(action)) is not None:
-            error = self._call.failure(call_with_errors(denied, {}))
-            raise S3Error(error.code, f"The sender needs {action}.") if error.code == "AccessDenied" else error
 
     def _merge(self, method: str, headers: Mapping[str, str] | None = None, **entries: Any) -> str:
         merging = {keys.OBJECT_CALL: partial(ObjectService.merge, replica=self._replica)}
