@@ -28,7 +28,8 @@ BUCKET_KEY = environ_key(f"x-container-sysmeta-{BUCKET_SYSMETA}")
 TAKES_DEFAULT = "objstore.takes_default_encryption"
 """The environ key of an exact copy that gets its container's default encryption if its original has none."""
 ENCRYPTS_ALL = "x-backend-encrypts-all"
-"""A header of the response to an S3 HEAD of a bucket. It is present if the proxy encrypts every object."""
+"""Present if the proxy encrypts every object: in the response to an S3 HEAD of a bucket, and in that to the object
+layer's read of an unencrypted object."""
 CHECK_ENCRYPTION = "x-objstore-check-encryption"
 """A header of an account's HEAD, with a mode and optionally a space and a key id. The response's header of this name
 has an error code and a reason if such a write would be refused, and otherwise the value of the setting `encrypt`."""

@@ -66,15 +66,14 @@ def put(store: ObjectStore, request: ObjectRequest) -> SubResponse:
         environ.pop("HTTP_X_DELETE_AT", None)  # A copy has taken it from its source.
     else:
         _check_swift_headers(environ)
-    if not request.version_id or request.adds_again:  # Otherwise the PUT makes an existing version current.
-        lock = VersionLock.load(environ.pop(REQUESTED_LOCK_KEY, None))
-        default = DefaultRetention.load(request.info.sysmeta[BUCKET_LOCK])
-        if lock.retention is None and default is not None:
-            lock = replace(lock, retention=default.starting_at(store.clock.now().seconds))
-        if lock.retention is not None or lock.hold == ON:
-            check_lockable(lambda name: environ.get(environ_key(name)))
-        if lock != VersionLock():
-            environ[LOCK_KEY] = lock.dump()
+    lock = VersionLock.load(environ.pop(REQUESTED_LOCK_KEY, None))
+    default = DefaultRetention.load(request.info.sysmeta[BUCKET_LOCK])
+    if lock.retention is None and default is not None:
+        lock = replace(lock, retention=default.starting_at(store.clock.now().seconds))
+    if lock.retention is not None or lock.hold == ON:
+        check_lockable(lambda name: environ.get(environ_key(name)))
+    if lock != VersionLock():
+        environ[LOCK_KEY] = lock.dump()  # A restore that only moves the link does not use it.
     return writes.put(store, request)
 
 

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from objstore.authz.admission import VersionAccess
 from objstore.authz.check import denial
 from objstore.authz.removal import expected_refusal
 from objstore.authz.request_parser import VERSION_PARAMETER, keep_operation, requested_version
+from objstore.core.encryption import ObjectEncryption
 from objstore.core.http.headers import is_true
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
@@ -24,6 +26,22 @@ from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.subrequests import redirected
 
 
+class RestoreTerms(NamedTuple):
+    """How a version has been admitted for a restore (versions/restore_terms.py).
+
+    is_private: Whether the new version must not have the old one's ACL.
+    encryption: The encryption of the new version, if it differs from the old one's.
+    """
+
+    access: VersionAccess
+    is_private: bool = False
+    encryption: ObjectEncryption | None = None
+
+    @property
+    def alters_version(self) -> bool:
+        return self.is_private or self.encryption is not None
+
+
 class ObjectRequest(NamedTuple):
     """A request for a visible container or one of its objects.
 
@@ -39,6 +57,7 @@ class ObjectRequest(NamedTuple):
     version_id: str = ""
     is_s3: bool = False
     is_expiry: bool = False
+    restore_terms: RestoreTerms | None = None
 
     @classmethod
     def of(cls, environ: Environ, path: ClientPath, info: ContainerInfo) -> ObjectRequest:
@@ -55,7 +74,8 @@ class ObjectRequest(NamedTuple):
     @property
     def adds_again(self) -> bool:
         """Whether this PUT restores the version that it names as a new version, instead of moving the link."""
-        return query.parameter(self.environ, RESTORE) is not None
+        is_altered = self.restore_terms is not None and self.restore_terms.alters_version
+        return is_altered or query.parameter(self.environ, RESTORE) is not None
 
     def authorize(self) -> None:
         """Checks the client's permissions before steps that use the system's (CVE-2015-1856).

@@ -49,7 +49,7 @@ from objstore.object_layer.snapshots.reads import list_snapshot
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.subrequests import internal_environ, path_of
 from objstore.object_layer.uploads import StoredUpload, UploadContainer
-from objstore.object_layer.versions import deletions, past, reads, restore, writes
+from objstore.object_layer.versions import deletions, past, reads, restore, restore_terms, writes
 from objstore.object_layer.versions.key import with_version
 from objstore.runtime.clock import Clock
 from objstore.wire.object_change import REPLACED_UPLOAD
@@ -82,6 +82,9 @@ class ObjectService:
         return self._run(request, locks.get, reads.get, _without_versions)
 
     def put(self, request: ObjectRequest) -> SubResponse:
+        if request.version_id:
+            locked, versioned = (partial(restore_terms.admitted, put) for put in (locks.put, writes.put))
+            return self.change(request, lambda: self._run(request, locked, versioned, legacy.put))
         return self.change(request, lambda: self._run(request, locks.put, writes.put, legacy.put))
 
     def post(self, request: ObjectRequest) -> SubResponse:

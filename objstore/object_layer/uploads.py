@@ -248,6 +248,11 @@ class StoredUpload:
         self._uploads.prepare()
         return self._store.forward(redirected(self._environ, self._at(self.name), is_authorized=True))
 
+    def begin(self, headers: Mapping[str, str]) -> None:
+        """Works like create(), for an upload whose parts the system stores."""
+        self._uploads.prepare()
+        self._write(self._at(self.name), headers)
+
     def put_part(self, number: int, checksum: Callable[[], Checksum | None]) -> SubResponse:
         """Stores a part. checksum() is called when the body has arrived."""
         return self._put(self.part_name(number), lambda old: self.note_replacement(number, old, checksum()))

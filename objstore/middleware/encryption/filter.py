@@ -251,6 +251,8 @@ class Encryption:
         if not _has_encryption(headers):
             if self._encrypts_all and response.status == HTTPStatus.OK and ("Content-Length", "0") in headers:
                 headers = [*headers, (_ENCRYPTION, SSE_S3)]  # An empty object has nothing to encrypt.
+            elif self._encrypts_all and keys.KEEPS_ENCRYPTION in environ:
+                headers = [*headers, (title(ENCRYPTS_ALL), "true")]
             return headers, response.body
         is_exact_copy = keys.KEEPS_ENCRYPTION in environ
         is_head = environ["REQUEST_METHOD"] == "HEAD"

@@ -4,8 +4,8 @@
     X-Account-Quota-Count                   the number of objects
     X-Account-Quota-Bytes-Policy-<name>     and -Count-Policy-<name>: the quotas of one storage policy
 
-Only reseller administrators can set or remove quotas, and quotas do not apply to them. Any user who may read the
-account can see its quotas.
+Only reseller administrators can set or remove quotas, and quotas apply neither to them nor to the paired site. Any user
+who may read the account can see its quotas.
 
 Usage comes from the account servers, may lag behind, and includes versions. Overwriting an object frees its size,
 unless the old object is kept as a version.
@@ -25,6 +25,7 @@ from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.core.policy import Policies
 from objstore.core.quota import QuotaAllowance, QuotaUsage, is_settable, limit_of
+from objstore.core.replicas import SITE_PEER
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi.environ import INFO, RESELLER, Environ, StartResponse, WSGIApp, client_path_of
@@ -100,7 +101,7 @@ class AccountQuotas:
     # Enforcing quotas
 
     def _quota_refusal(self, environ: Environ, path: ClientPath) -> Response | None:
-        if environ.get(RESELLER):
+        if environ.get(RESELLER) or environ.get(SITE_PEER):
             return None
         infos = environ[INFO]
         account: AccountInfo = infos.account(environ, path.account)

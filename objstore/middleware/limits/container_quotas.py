@@ -4,7 +4,7 @@
 
 The usage of a container with a quota is fetched for each upload, so only concurrent uploads can exceed the quota
 together. An upload of unknown length is aborted once it exceeds the remaining quota (quota_body.py). quota_usage.py
-defines what counts as usage.
+defines what counts as usage. No quota refuses what the paired site has already accepted.
 """
 
 from __future__ import annotations
@@ -18,9 +18,10 @@ from objstore.config.settings import Settings, reads
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.core.quota import EXCEEDED, NO_QUOTA, QuotaAllowance, QuotaExceeded, QuotaUsage, is_settable
+from objstore.core.replicas import SITE_PEER
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
-from objstore.http.wsgi.environ import INFO, Environ, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.environ import INFO, QUOTAS, Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page, response_for_error
 from objstore.middleware.limits.quota_body import limit_body_to_quota
@@ -48,7 +49,7 @@ class ContainerQuotas:
         return body
 
     def _upload_refusal(self, environ: Environ, path: ClientPath) -> Response | None:
-        if environ["REQUEST_METHOD"] != "PUT":
+        if environ["REQUEST_METHOD"] != "PUT" or environ.get(SITE_PEER):
             return None
         assert path.account is not None and path.container is not None
         quota = remaining_quota(environ, path.account, path.container)
@@ -66,6 +67,7 @@ def _setting_refusal(environ: Environ) -> Response | None:
 
 def upload_refusal(app: WSGIApp, environ: Environ, container: ContainerInfo, room: QuotaAllowance) -> Response | None:
     """Returns a 413 if a PUT exceeds the quota. A body of unknown length is limited to the remaining quota instead."""
+    environ[QUOTAS] = (*environ.get(QUOTAS, ()), room)
     request = Request(environ)
     size = request.content_length
     upload = QuotaUsage(size or 0, 1)

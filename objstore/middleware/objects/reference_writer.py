@@ -110,8 +110,13 @@ class ReferenceWriter:
         version = requested_version(self._environ) if self._environ["REQUEST_METHOD"] == "PUT" else ""
         if link is None and prefix is None and not version:
             return
-        self.authorize()
-        if version and not self._is_owner[self._account]:
+        try:
+            self.authorize()
+        except ReferenceRefused as refused:
+            # The object layer authorizes a restore with the version's attributes, which a policy may demand.
+            if link is not None or prefix is not None or refused.response.status != HTTPStatus.FORBIDDEN:
+                raise
+        if version and not self._is_owner.get(self._account):
             self._check_restored(version)
         if link is not None:
             self._check_link(*link)

@@ -1,22 +1,28 @@
 """Restores a version by adding it again as the newest one.
 
 Unlike a link that is moved back, a new version leaves the history of its key as it was. It shares the old version's
-body (sharing.py), or the parts of its manifest (object_layer/parts.py).
+body (sharing.py), or the parts of its manifest (object_layer/parts.py), unless the terms of the restore
+(restore_terms.py) need another encryption.
 
 The functions raise OperationRefused.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import closing
 from dataclasses import dataclass
+from functools import partial
 
+from objstore.authz.bucket_access import OBJECT_ACL_HEADERS
+from objstore.core.encryption import ENCRYPTION_KEY
 from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath
 from objstore.core.object_lock import LOCK_KEY, check_lockable
 from objstore.core.row_etag import joined, split
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import BODY_OF_PARAMETER, IF_LATEST, NO_VERSION, RESTORED_PARAMETER
+from objstore.core.uploads import S3_ETAG, UPLOAD_ID, is_id
 from objstore.core.version_names import NULL, NULL_MARK, NULL_WRITTEN, VERSION_ID, is_deleted
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -29,13 +35,15 @@ from objstore.object_layer.contents import ExactCopy
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.links import OVERRIDE_ETAG
 from objstore.object_layer.order import Committing
-from objstore.object_layer.request import ObjectRequest, is_enabled, version_of
+from objstore.object_layer.request import ObjectRequest, RestoreTerms, is_enabled, version_of
 from objstore.object_layer.shared_bodies import BODY_OF, OF_BODY, SHOWN_BODY_OF
 from objstore.object_layer.store import Applied, InDoubt, Refused, WriteResult
+from objstore.object_layer.upload_copy import UploadCopy
 from objstore.object_layer.versions import sharing
 from objstore.object_layer.versions.commit import commit, new_id, roll_back
 from objstore.object_layer.versions.key import KeyVersions
 from objstore.object_layer.versions.listing import VERSION_PARAMETERS
+from objstore.object_layer.versions.restore_terms import check_quotas
 from objstore.wire.object_read import CHANGED
 
 _REFERENCES = ("x-static-large-object", "x-object-manifest")
@@ -78,34 +86,55 @@ def with_latest_condition(key: KeyVersions, request: ObjectRequest) -> None:
 
 def add_again(key: KeyVersions, request: ObjectRequest, source: Timestamp) -> SubResponse:
     """Executes the PUT of a client who may write the key and read the version `source`."""
+    check_quotas(request)
     with_latest_condition(key, request)
+    terms = request.restore_terms
+    if terms is None:
+        raise _no_version()
+    if terms.encryption is not None:
+        headers = key.store.head(key.environ, version_of(key.path, source)).headers
+        if is_id(upload := headers.get(UPLOAD_ID, "")):
+            parts = UploadCopy(key.store, request, upload, terms.encryption)
+            add = partial(_add, key, request, partial(_store, key, source, terms, parts))
+            return parts.complete(add, headers.get(S3_ETAG, ""))
+    return _add(key, request, partial(_store, key, source, terms, None))
+
+
+def _add(key: KeyVersions, request: ObjectRequest, store: Callable[[Timestamp], Timestamp]) -> SubResponse:
+    """Makes the result of store() current."""
 
     def link(at: Timestamp) -> WriteResult:
         if (version := key.stored(at)) is None:
             raise StoreUnavailable("The version was deleted before it became current.")
         return key.link(version, Committing(at, is_conditional=keys.CONDITION in key.environ))
 
-    first = _store(key, source, new_id(key, key.current())[1])
-    at, linked = commit(key, first, link, lambda _, later: _store(key, source, later))
+    first = store(new_id(key, key.current())[1])
+    at, linked = commit(key, first, link, lambda _, later: store(later))
     if isinstance(linked, InDoubt):
         return linked.response
     headers = {"last-modified": at.http_date, CHANGED: at.internal, VERSION_ID: at.normal}
     return request.respond(Response(HTTPStatus.CREATED, headers))
 
 
-def _store(key: KeyVersions, source: Timestamp, wanted: Timestamp) -> Timestamp:
+def _store(
+    key: KeyVersions, source: Timestamp, terms: RestoreTerms, parts: UploadCopy | None, wanted: Timestamp
+) -> Timestamp:
     """Stores the content of a version under a new id, and returns that."""
     store, environ = key.store, key.environ
     is_there, headers, response = store.open(environ, version_of(key.path, source))
     with closing(response):
         if not is_there or is_deleted(headers.get("content-type", "")):
-            raise OperationRefused(page(HTTPStatus.NOT_FOUND, "The specified version does not exist."))
+            raise _no_version()
         if LOCK_KEY in environ:
             check_lockable(headers.get)
         has_body = headers.get("content-length") != "0" and not any(name in headers for name in _REFERENCES)
-        is_shared = has_body and sharing.may_share(store, environ, key.path)
+        # A shared body does not count towards a quota, although every version gets a copy when its holder is deleted.
+        is_own = terms.encryption is not None or keys.QUOTAS in environ
+        is_shared = has_body and not is_own and sharing.may_share(store, environ, key.path)
         holder = Timestamp.parse(headers.get(SHOWN_BODY_OF, source.normal)) if is_shared else source
-        content = _Restored(response, source, holder if is_shared else None)
+        content = _Restored(
+            parts.manifest(response) if parts else response, source, holder if is_shared else None, terms
+        )
         at, result = store.add_version(environ, key.path, content, max(wanted, Timestamp(source.ticks + 1)))
     if not isinstance(result, Applied):
         raise result.as_error() if isinstance(result, Refused) else StoreUnavailable("The version was not stored.")
@@ -122,6 +151,10 @@ def _store(key: KeyVersions, source: Timestamp, wanted: Timestamp) -> Timestamp:
     return at
 
 
+def _no_version() -> OperationRefused:
+    return OperationRefused(page(HTTPStatus.NOT_FOUND, "The specified version does not exist."))
+
+
 @dataclass(frozen=True, slots=True)
 class _Restored:
     """The version `source` as a new one. It has the request's lock, and the body of `holder` if that is given."""
@@ -129,6 +162,7 @@ class _Restored:
     found: SubResponse
     source: Timestamp
     holder: Timestamp | None
+    terms: RestoreTerms
 
     @property
     def is_repeatable(self) -> bool:
@@ -138,8 +172,11 @@ class _Restored:
         put = ExactCopy(self.found, expires=False).request(environ, name)
         for key in (LOCK_KEY, environ_key(NULL_MARK), environ_key(NULL_WRITTEN)):
             put.pop(key, None)
-        if LOCK_KEY in environ:
-            put[LOCK_KEY] = environ[LOCK_KEY]
+        for header in OBJECT_ACL_HEADERS if self.terms.is_private else ():
+            put.pop(environ_key(header), None)
+        if self.terms.encryption is not None:
+            put[ENCRYPTION_KEY] = self.terms.encryption.dump()
+        put |= {key: environ[key] for key in (LOCK_KEY, keys.BEFORE_COMMIT) if key in environ}
         etag, parameters = split(put.get(_ROW_KEY, ""))
         etag = etag or put["HTTP_ETAG"]
         parameters = {name: value for name, value in parameters.items() if name not in VERSION_PARAMETERS}

@@ -1,0 +1,84 @@
+"""Copies the parts of a multipart object into a new upload, which encrypts them differently.
+
+An object is reported as encrypted only if all its parts are, so a restore cannot share such parts with the old version.
+The functions raise OperationRefused.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Callable, Collection
+from contextlib import closing, suppress
+
+from objstore.core.encryption import ENCRYPTION, ObjectEncryption
+from objstore.core.row_etag import joined, split
+from objstore.core.uploads import S3_ETAG, UPLOAD_ID, commit_marker_name, parts_prefix
+from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_layer.contents import ExactCopy
+from objstore.object_layer.errors import OperationRefused, StoreUnavailable
+from objstore.object_layer.links import OVERRIDE_ETAG
+from objstore.object_layer.parts import PartCleanup
+from objstore.object_layer.request import ObjectRequest
+from objstore.object_layer.store import Applied, ObjectStore
+from objstore.object_layer.uploads import UploadContainer
+from objstore.runtime.concurrency.bounded_map import bounded_map
+
+_CONCURRENCY = 4
+_MANIFEST_BYTES_MAX = 8 << 20
+_MANIFEST_FLAG = "x-static-large-object"
+
+
+class UploadCopy:
+    """A new upload of the request's key, with the parts of the upload `source`."""
+
+    def __init__(self, store: ObjectStore, request: ObjectRequest, source: str, encryption: ObjectEncryption) -> None:
+        self._store, self._environ, self._key, self._source = store, request.environ, request.path, source
+        self._headers = {ENCRYPTION: encryption.dump()}
+        self._uploads = UploadContainer(PartCleanup(store), request)
+        self._upload = self._uploads.upload(request.path.obj or "", store.new_upload_id())
+        self._names: Collection[str] = ()
+
+    def complete(self, put: Callable[[], SubResponse], etag: str) -> SubResponse:
+        """Copies the parts, and then calls put(), which stores the result of manifest(). `etag` is that of S3."""
+        _, names = self._uploads.cleanup.parts(self._environ, self._key, self._source)
+        self._names = dict.fromkeys(name for name in names if name != commit_marker_name(self._source))
+        self._upload.begin(self._headers)
+        try:
+            bounded_map(_CONCURRENCY, self._copy, list(self._names))
+            return self._upload.complete(put, {S3_ETAG: etag}, ())
+        except OperationRefused:
+            with suppress(OperationRefused):  # The upload then stays in progress, until a user or a rule aborts it.
+                self._upload.abort()
+            raise
+
+    def manifest(self, found: SubResponse) -> SubResponse:
+        """Returns a stored manifest of the old upload as one of the new upload."""
+        segments = json.loads(found.read(_MANIFEST_BYTES_MAX))
+        for segment in segments:
+            container, _, name = segment["name"][1:].partition("/")
+            if name not in self._names:
+                raise StoreUnavailable("Not all parts of the version could be listed.")
+            segment["name"] = f"/{container}/{self._renamed(name)}"
+        body = json.dumps(segments).encode()
+        etag = hashlib.md5(body, usedforsecurity=False).hexdigest()
+        headers = found.headers | {"etag": etag, "content-length": str(len(body))}
+        if UPLOAD_ID in headers:
+            headers[UPLOAD_ID] = self._upload.id
+        if OVERRIDE_ETAG in headers:
+            headers[OVERRIDE_ETAG] = joined(etag, split(headers[OVERRIDE_ETAG])[1])
+        return SubResponse(found.status_line, list(headers.items()), (body,))
+
+    def _copy(self, name: str) -> None:
+        is_there, headers, response = self._store.open(self._environ, self._uploads.path._replace(obj=name))
+        with closing(response):
+            if not is_there:
+                raise StoreUnavailable("The parts of the version were changed while they were being copied.")
+            found = self.manifest(response) if _MANIFEST_FLAG in headers else response
+            copy = self._uploads.path._replace(obj=self._renamed(name))
+            result = self._store.write(self._environ, copy, ExactCopy(found, expires=False, headers=self._headers))
+        if not isinstance(result, Applied):
+            raise StoreUnavailable("A part of the version could not be copied.")
+
+    def _renamed(self, name: str) -> str:
+        return parts_prefix(self._upload.id) + name.removeprefix(parts_prefix(self._source))

@@ -1,0 +1,79 @@
+"""Admits a restore as a PUT of the version's attributes by the same user (authz/admission.py).
+
+The functions raise OperationRefused.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from functools import partial
+
+from objstore.authz.admission import AccessRoute, Admission, VersionAccess, VersionEffect, VersionState, admit
+from objstore.authz.admission_check import admission_refusal, bucket_terms, with_terms, without_refused_acl
+from objstore.authz.bucket_access import object_grants
+from objstore.authz.check import denial
+from objstore.authz.s3_acl import Grants
+from objstore.core.encryption import ENCRYPTION, ENCRYPTS_ALL, SSE_S3, ObjectEncryption
+from objstore.core.object_tags import encoded_tags
+from objstore.core.stubs import STORED_CLASS
+from objstore.core.uploads import UPLOAD_ID
+from objstore.core.version_names import parse_id
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, page
+from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_layer.errors import OperationRefused
+from objstore.object_layer.request import ObjectRequest, RestoreTerms, is_enabled, version_of
+from objstore.object_layer.store import ObjectStore
+
+_CONTENT_BYTES = "x-object-sysmeta-slo-size"
+_NEEDS_NEW_VERSION = "The bucket no longer accepts this version's ACL or encryption. Enable versioning to restore it."
+
+
+def admitted(
+    put: Callable[[ObjectStore, ObjectRequest], SubResponse], store: ObjectStore, request: ObjectRequest
+) -> SubResponse:
+    """Executes a PUT that names a version with put(), once the version's attributes have been admitted."""
+    at = parse_id(request.version_id)
+    found = None if at is None else store.head(request.environ, version_of(request.path, at))
+    if found is None or not found.is_there:
+        return put(store, request)
+    bucket, check = bucket_terms(request.path, request.info), partial(_denial, request)
+    if ENCRYPTS_ALL in found.headers and bucket.encryption.default is None:
+        bucket = replace(bucket, encryption=replace(bucket.encryption, default=ObjectEncryption(SSE_S3)))
+    old = _state(found.headers, bucket.owner)
+    access = without_refused_acl(VersionAccess(VersionEffect.CREATE, AccessRoute.RESTORE, bucket, old), check)
+    if (refused := admission_refusal(access, check)) is not None:
+        raise OperationRefused(refused)
+    admission = admit(access)
+    encryption = None if admission.encryption == old.encryption else admission.encryption
+    terms = RestoreTerms(access, is_private=access.wanted != old, encryption=encryption)
+    if terms.alters_version and not is_enabled(request.info):
+        raise OperationRefused(page(HTTPStatus.CONFLICT, _NEEDS_NEW_VERSION))
+    return put(store, request._replace(environ=with_terms(request.environ, admission), restore_terms=terms))
+
+
+def check_quotas(request: ObjectRequest) -> None:
+    """Admits a restore that adds a version. One that only moves the link needs no space."""
+    if request.restore_terms is not None and keys.QUOTAS in request.environ:
+        access = request.restore_terms.access
+        access = replace(access, bucket=replace(access.bucket, quotas=request.environ[keys.QUOTAS]))
+        if (refused := admission_refusal(access, partial(_denial, request))) is not None:
+            raise OperationRefused(refused)
+
+
+def _denial(request: ObjectRequest, admission: Admission) -> Response | None:
+    return denial(Request(with_terms(request.environ, admission)), request.info.write_acl, request.info)
+
+
+def _state(headers: Mapping[str, str], owner: str) -> VersionState:
+    grants = object_grants(headers)
+    return VersionState(
+        size_bytes=int(headers.get(_CONTENT_BYTES if UPLOAD_ID in headers else "content-length") or 0),
+        grants=None if grants is None or grants.is_like(Grants.private(owner)) else grants,
+        tags=encoded_tags(headers.get),
+        encryption=ObjectEncryption.load(headers.get(ENCRYPTION)),
+        storage_class=headers.get(STORED_CLASS, ""),
+    )
