@@ -21,6 +21,7 @@ from objstore.middleware.objects.slo.settings import SloSettings
 from objstore.middleware.objects.symlink import Symlink, SymlinkSettings
 from objstore.middleware.objects.versioning.filter import VersionedWrites
 from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
+from objstore.middleware.signed.formpost import Formpost, FormpostSettings
 from objstore.middleware.signed.tempurl import Tempurl, TempurlSettings
 from objstore.middleware.web.staticweb import Staticweb, StaticwebSettings
 from objstore.s3.filter import S3
@@ -69,7 +70,9 @@ class Site(ProxyClient):
         auth = Tempauth(
             Staticweb(app, StaticwebSettings()), parsed(TempauthSettings, **users), default_key=lambda: bytes(32)
         )
-        swift = ListingFormats(Bulk(Tempurl(auth, TempurlSettings()), BulkSettings(), 1 << 30))
+        swift = ListingFormats(
+            Bulk(Tempurl(Formpost(auth, FormpostSettings()), TempurlSettings()), BulkSettings(), 1 << 30)
+        )
         s3 = S3(swift, parsed(S3Settings, **settings))
         s3.take_access_keys([proxy.app.access_keys, auth.access_keys])
         proxy.app.take_access_keys([auth.access_keys])
