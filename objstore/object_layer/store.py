@@ -48,6 +48,8 @@ _RESPONSE_BYTES_MAX = 65536
 _ORIGINAL_ID = "objstore.original_version_id"
 """The environ key of the id that an imported version has brought with it."""
 _NONCE_KEY = environ_key(NONCE)
+_POSTED = (HTTPStatus.ACCEPTED, HTTPStatus.TEMPORARY_REDIRECT)
+"""The statuses of a POST that has changed an object or a symlink."""
 _CONFLICT_RULES = {AsNewVersion: ConflictRule.UNIQUE, Committing: ConflictRule.TENTATIVE}
 
 
@@ -201,8 +203,7 @@ class ObjectStore:
         """Replaces the metadata of an object or of a symlink itself. `facts` are further environ entries."""
         post = internal_environ(environ, "POST", path_of(name)) | facts
         result = self._send(post | {environ_key(header): value for header, value in headers.items()}, order)
-        is_applied = result.response.status in (HTTPStatus.ACCEPTED, HTTPStatus.TEMPORARY_REDIRECT)
-        return Applied(result.response) if is_applied else result
+        return Applied(result.response) if result.response.status in _POSTED else result
 
     def add_version(
         self, environ: Environ, key: ClientPath, content: WriteContent, at: Timestamp
@@ -278,16 +279,20 @@ class ObjectStore:
             delete[ROLLS_BACK] = True
         return self._send(delete, order)
 
-    def touch(self, environ: Environ, name: ClientPath, found: NameState) -> WriteResult:
+    def touch(self, environ: Environ, name: ClientPath, found: NameState, *, renews_row: bool = False) -> WriteResult:
         """Repeats an object's metadata in a conditional POST, which conflicts if the object has changed since `found`.
 
         Clients see no change, but a conditional write that has read the object before has to read it again.
+
+        renews_row: The listing row changes too. That takes a later tick, because a row does not keep a POST's offset.
         """
         post = internal_environ(environ, "POST", path_of(name))
         posted = (pair for pair in found.headers.items() if not pair[0].startswith(SYSMETA) or pair[0] == ENCRYPTION)
         copy_metadata(post, dict(posted))
         post |= {keys.CONDITION: lambda: None, KEEPS_CONTENT: True}
-        return self._send(post, Exactly(follow_up_timestamp(found.changed)))
+        stamp = Timestamp(found.changed.ticks + 1) if renews_row else follow_up_timestamp(found.changed)
+        result = self._send(post, Exactly(stamp))
+        return Applied(result.response) if result.response.status in _POSTED else result
 
     def delete_as_client(self, environ: Environ, order: Order) -> WriteResult:
         """Executes a client's own DELETE, with its permissions and its condition."""

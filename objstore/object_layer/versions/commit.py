@@ -25,6 +25,7 @@ from objstore.object_layer.store import Applied, InDoubt, Overtaken, Refused, Wr
 from objstore.object_layer.versions import promotion
 from objstore.object_layer.versions.key import CurrentObject, KeyVersions, contended
 from objstore.object_layer.versions.original_time import imported_id
+from objstore.object_layer.versions.replicated import renominate_if_slow
 
 _ATTEMPTS = 10
 """The maximum number of ids that one write tries while other requests change the object."""
@@ -51,6 +52,18 @@ def commit(
 
     Returns the final id, and the result of change_link(), or None if a concurrent PUT has replaced the version.
     """
+    at, result = _commit(key, at, change_link, store_again)
+    if not isinstance(result, InDoubt):
+        renominate_if_slow(key, at)
+    return at, result
+
+
+def _commit(
+    key: KeyVersions,
+    at: Timestamp,
+    change_link: Callable[[Timestamp], WriteResult],
+    store_again: Callable[[Timestamp, Timestamp], Timestamp],
+) -> tuple[Timestamp, Applied | InDoubt | None]:
     clock, started_s = key.store.clock, 0.0
     for attempt in range(_ATTEMPTS):
         try:

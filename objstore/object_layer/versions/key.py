@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from objstore.authz.check import denial
+from objstore.core.bucket_replication.rules import REPLICATION
 from objstore.core.http.headers import is_true
 from objstore.core.names import ClientPath
 from objstore.core.replicas import METADATA_CHANGED, NULL_DELETION, deletion_time
@@ -97,16 +98,23 @@ class VersionRow(NamedTuple):
 
 
 class KeyVersions:
-    """The versions of the object `path`, for the request `environ`. The methods raise OperationRefused."""
+    """The versions of the object `path`, for the request `environ`. The methods raise OperationRefused.
 
-    __slots__ = ("store", "environ", "path")
+    began_s: A monotonic time before the request has stored any version.
+    """
+
+    __slots__ = ("store", "environ", "path", "began_s")
 
     def __init__(self, store: ObjectStore, environ: Environ, path: ClientPath) -> None:
         self.store = store
         self.environ = environ
         self.path = path
+        self.began_s = store.clock.monotonic()
 
     # Reading
+
+    def is_replicated(self) -> bool:
+        return REPLICATION in info_of(self.environ, self.path).sysmeta
 
     def current(self) -> CurrentObject:
         found = self.store.head(self.environ, self.path)
