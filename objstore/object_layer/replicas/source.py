@@ -43,6 +43,7 @@ from objstore.object_layer.request import ObjectRequest, version_of
 from objstore.object_layer.service import ObjectService
 from objstore.object_layer.store import NameState, ObjectStore
 from objstore.object_layer.versions.key import CurrentObject, KeyVersions
+from objstore.object_layer.versions.replicated import COMMIT_WATCH_S
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
@@ -52,15 +53,14 @@ _SMALL_BYTES = 1 << 16
 _MANIFEST_BYTES_MAX = 64 << 20
 _NESTING_MAX = 10
 _COMMIT_WAITS_S = (0.02, 0.1, 0.4)
-_COMMIT_S_MAX, _SLOWEST_BYTES_PER_S = 120.0, 100_000
-"""Together they bound the time from a version's id to its commit. After that, its writer has failed."""
+_COMMIT_S_MAX = COMMIT_WATCH_S
 _CIPHERTEXT = ("x-object-sysmeta-crypto-body-meta", "x-object-transient-sysmeta-crypto-meta")
 _SEALED = SEALED_BODY.lower()
 
 
-@lru_cache(maxsize=4096)
+@lru_cache(maxsize=65536)
 def _first_seen_s(uncommitted: ClientPath, monotonic: Callable[[], float]) -> float:
-    """Returns the monotonic time at which this process first asked about a version."""
+    """Returns the monotonic time at which this process first found a version uncommitted."""
     return monotonic()
 
 
@@ -157,21 +157,22 @@ class _KeyReader:
         return ObjectVersion(self._name, NULL, time, VersionKind.REMOVAL) if time.is_set() else None
 
     def committed(self, at: Timestamp) -> ObjectVersion | None:
-        """Returns a version once its write can no longer be refused, or None if that write has failed."""
+        """Returns a version once its write can no longer be refused. Raises WriteUnfinished before that.
+
+        The result is None once this process has waited for so long that the write has failed, or will nominate its
+        version again. The id says nothing about that, because it is chosen before the body arrives.
+        """
+        clock = self._store.clock
         for wait_s in (*_COMMIT_WAITS_S, 0.0):
+            read_s = clock.monotonic()
             # The link is read first, because a write that is refused removes its version.
             current, found = self._key.current(), self._stored(at)
-            if found is None or found.kind is VersionKind.REMOVAL:
-                return found
+            if found is None or found.kind is VersionKind.REMOVAL or found.is_replica:
+                return found  # A replica that has been stored is never rolled back.
             if self._is_committed(at, found.kind is VersionKind.MARKER, current):
                 return found
             green.sleep(wait_s)
-        assert found is not None
-        upload_s = (found.whole.size_bytes if found.whole else 0) / _SLOWEST_BYTES_PER_S
-        clock = self._store.clock
-        # An id can be far ahead of the clock, if it follows a replica.
-        seen_s = clock.monotonic() - _first_seen_s(version_of(self._key.path, at), clock.monotonic)
-        if max(clock.now().seconds - at.seconds - upload_s, seen_s) < _COMMIT_S_MAX:
+        if read_s - _first_seen_s(version_of(self._key.path, at), clock.monotonic) < _COMMIT_S_MAX:
             raise WriteUnfinished("the write of the version has not ended yet")
         return None
 

@@ -126,9 +126,9 @@ class FlowSender:
         return {nomination: result for some in results for nomination, result in some.items() if not result.is_done}
 
     def is_wanted(self, rules: ReplicationRules, nomination: Nomination) -> bool:
-        """Reads a version, and returns whether send() would send it."""
+        """Reads a version, and returns whether send() would send it. An unfinished write is left to its row."""
         source = LocalSource(self._context.client, self._flow.account, self._flow.bucket)
-        return self._read(source, rules, nomination) != PRESENT
+        return self._read(source, rules, nomination) not in (PRESENT, UNFINISHED)
 
     def _send_batch(self, rules: ReplicationRules, batch: Sequence[Nomination]) -> dict[Nomination, ChangeResult]:
         keys = {each.key for each in batch if self.lanes >> lane_of(each.key) & 1} - self.keys
