@@ -61,3 +61,8 @@ def is_expiry(tombstone: Timestamp) -> bool:
 def is_follow_up(tombstone: Timestamp) -> bool:
     """Returns whether a tombstone is a step of another operation, and not a deletion that was requested."""
     return 0 < tombstone.offset % _OWN_OFFSETS < _POSTPONED
+
+
+def is_own_deletion(tombstone: Timestamp) -> bool:
+    """Returns whether a client or a lifecycle rule has deleted the name itself, so that no version records that."""
+    return tombstone.is_set() and (is_expiry(tombstone) or not is_follow_up(tombstone))

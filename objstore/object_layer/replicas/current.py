@@ -13,6 +13,7 @@ from objstore.object_layer.order import REPLICA_BACKDATE_S, Committing, Correcti
 from objstore.object_layer.store import Applied, Overtaken, Refused
 from objstore.object_layer.versions import promotion
 from objstore.object_layer.versions.key import CurrentObject, KeyVersions, contended
+from objstore.object_layer.versions.replicated import note_unversioned_past
 
 _ATTEMPTS = 10
 
@@ -22,6 +23,8 @@ def settle_link(key: KeyVersions, version: StoredVersion, *, is_suspended: bool)
     at = version.at
     for _ in range(_ATTEMPTS):
         current = key.current()
+        if not current.is_there:
+            note_unversioned_past(key, current)
         if current.is_plain:
             if not version_plain(key, current, at):
                 return

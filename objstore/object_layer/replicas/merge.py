@@ -254,6 +254,10 @@ class ReplicaMerge:
         found = self._store.head(self._environ, name)
         if not found.changed.is_set() and version_plain(key, key.current(), at):
             found = self._store.head(self._environ, name)
+        if not found.changed.is_set() and (null := next((row for row in key.listed() if row.written == at), None)):
+            if null.at != at:  # This cluster has kept the null version under the time of its last POST.
+                self._remove(null.at)
+            found = self._store.head(self._environ, name)
         if found.is_there:
             self._admit(VersionEffect.REMOVE, None, self._state(name, found))
             self._delete_version(at)

@@ -25,7 +25,7 @@ from objstore.object_layer.store import Applied, InDoubt, Overtaken, Refused, Wr
 from objstore.object_layer.versions import promotion
 from objstore.object_layer.versions.key import CurrentObject, KeyVersions, contended
 from objstore.object_layer.versions.original_time import imported_id
-from objstore.object_layer.versions.replicated import renominate_if_slow
+from objstore.object_layer.versions.replicated import note_unversioned_past, renominate_if_slow
 
 _ATTEMPTS = 10
 """The maximum number of ids that one write tries while other requests change the object."""
@@ -36,6 +36,7 @@ _MARGIN_S = 0.01
 def new_id(key: KeyVersions, current: CurrentObject, *, is_marker: bool = False) -> tuple[Timestamp, Timestamp]:
     """Returns the id for a new version, and the time of the link's change. They differ for an imported version."""
     original = imported_id(key, current.stamp if current.is_plain else None)
+    note_unversioned_past(key, current)
     return key.store.new_id(key.environ, current.stamp, original, is_marker=is_marker)
 
 
@@ -78,6 +79,7 @@ def _commit(
             if keys.CONDITION not in key.environ and current.version is not None:
                 if current.version == at or (current.version > at and current.is_unconditional):
                     return at, None
+            note_unversioned_past(key, current)
             # The id leads the clock by more than the last attempt took, so that faster writers cannot always win.
             lead_s = clock.monotonic() - started_s + _MARGIN_S * 2**attempt if attempt else 0.0
             started_s = clock.monotonic()

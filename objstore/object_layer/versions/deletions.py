@@ -23,6 +23,7 @@ from objstore.object_layer.store import Applied, InDoubt, ObjectStore, WriteResu
 from objstore.object_layer.versions import promotion
 from objstore.object_layer.versions.commit import commit, new_id
 from objstore.object_layer.versions.key import KeyVersions, with_version
+from objstore.object_layer.versions.replicated import id_at_destinations, note_removal
 from objstore.object_layer.versions.restore import with_latest_condition
 from objstore.object_layer.versions.sharing import guard_of_removal
 from objstore.wire.object_read import CHANGED
@@ -33,7 +34,7 @@ CURRENT_ID = "X-Object-Current-Version-Id"
 def delete(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     key = KeyVersions(store, request.environ, request.path)
     if request.version_id:
-        return _delete_s3_version(key, request) if request.is_s3 else _delete_swift_version(key, request)
+        return _delete_version(key, request)
     is_null = not is_enabled(request.info)
     if is_null and not request.is_s3:
         return store.forward(request.environ)
@@ -69,6 +70,14 @@ def _hide(key: KeyVersions, request: ObjectRequest, *, is_null: bool) -> tuple[T
 
     at, result = commit(key, key.add_marker(first, is_null=is_null, is_expired=is_expired), unlink, store_again)
     return at, result or Applied(request.respond(Response(HTTPStatus.NO_CONTENT, {CHANGED: at.internal})))
+
+
+def _delete_version(key: KeyVersions, request: ObjectRequest) -> SubResponse:
+    other_id = id_at_destinations(key, parse_id(request.version_id))
+    response = _delete_s3_version(key, request) if request.is_s3 else _delete_swift_version(key, request)
+    if other_id is not None and response.is_success:
+        note_removal(key, other_id, is_expired=request.is_expiry)
+    return response
 
 
 def _delete_swift_version(key: KeyVersions, request: ObjectRequest) -> SubResponse:

@@ -5,11 +5,16 @@ The functions raise OperationRefused. See doc/decisions/0063-following-buckets.m
 
 from __future__ import annotations
 
+from objstore.core.replicas import NULL_DELETION, deletion_time, is_expiry, is_own_deletion
+from objstore.core.row_etag import split
 from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import NULL_PARAMETER, WRITTEN_PARAMETER, is_plain_time
+from objstore.http.wsgi import environ as keys
 from objstore.object_layer.errors import StoreUnavailable
+from objstore.object_layer.order import REPLICA_BACKDATE_S, Expiring
 from objstore.object_layer.request import version_of
-from objstore.object_layer.store import Applied
-from objstore.object_layer.versions.key import KeyVersions
+from objstore.object_layer.store import Applied, is_gone
+from objstore.object_layer.versions.key import CurrentObject, KeyVersions
 
 COMMIT_WATCH_S = 120.0
 """How long the copier waits for a stored version to become current. A write that takes more than half of that gives its
@@ -27,3 +32,50 @@ def renominate_if_slow(key: KeyVersions, at: Timestamp) -> None:
         if not found.is_there or isinstance(key.store.touch(key.environ, name, found, renews_row=True), Applied):
             return
     raise StoreUnavailable("The version was stored, but could not be queued for replication.")
+
+
+def note_unversioned_past(key: KeyVersions, current: CurrentObject) -> None:
+    """Records the end of the null versions from before versioning. A key's first version overwrites the row of that."""
+    if current.is_plain and keys.S3_REQUEST not in key.environ:
+        # Swift's copy of this object is no null version, so it replaces no earlier object at a destination.
+        time = Timestamp(max(current.written.ticks - 1, 0))
+    elif not current.is_there and is_own_deletion(current.stamp):
+        time = deletion_time(current.stamp)
+    else:
+        return
+    # After an earlier version, the tombstone may be that of a link, and the null version may still exist.
+    if not key.is_replicated() or any(row.at <= time for row in key.listed()):
+        return
+    if is_expiry(current.stamp):
+        last = key.store.head(key.environ, version_of(key.path, NULL_DELETION)).changed
+        if deletion_time(last) < time:
+            _leave_tombstone(key, NULL_DELETION, max(time, last), is_expired=True)
+    else:
+        key.note_null_deletion(time)
+
+
+def id_at_destinations(key: KeyVersions, at: Timestamp | None) -> Timestamp | None:
+    """Returns the id under which destinations have a version if that is not `at`, and otherwise None.
+
+    An object from before versioning has the time of its last POST as its id, and its replica the time of its PUT.
+    """
+    if at is None or not key.is_replicated():
+        return None
+    name = version_of(key.path, at)
+    row = next(key.store.rows(key.environ, name._replace(obj=None), name.obj or "", expected=1), {})
+    marks = split(row.get("hash", ""))[1]
+    times = (marks.get(mark, "") for mark in (NULL_PARAMETER, WRITTEN_PARAMETER))
+    return next((Timestamp.parse(each) for each in times if is_plain_time(each) and each != at.normal), None)
+
+
+def note_removal(key: KeyVersions, other_id: Timestamp, *, is_expired: bool) -> None:
+    """Repeats the tombstone of a version under its id_at_destinations()."""
+    if not key.store.head(key.environ, version_of(key.path, other_id)).changed.is_set():
+        _leave_tombstone(key, other_id, key.store.first_time_after(other_id), is_expired=is_expired)
+
+
+def _leave_tombstone(key: KeyVersions, at: Timestamp, after: Timestamp, *, is_expired: bool) -> None:
+    """With `is_expired`, the tombstone has the mark of a lifecycle rule, and the earliest time that is safe."""
+    order = Expiring(Timestamp(after.ticks + 1), REPLICA_BACKDATE_S, key.store.clock, True) if is_expired else None
+    if not is_gone(key.store.delete(key.environ, version_of(key.path, at), order)):
+        raise StoreUnavailable("The deletion could not be recorded for replication.")
