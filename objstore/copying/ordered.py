@@ -288,8 +288,7 @@ class _KeyCopy:
         return has_changed
 
     def _remove(self, removal: ObjectVersion) -> bool:
-        removed = [each for each in self._records if each.source_id == removal.id and each.id != ANNOUNCED]
-        removed = [each for each in removed if removal.id != NULL or each.ticks <= removal.time.ticks]
+        removed = [each for each in self._records if each.id != ANNOUNCED and _is_removed(each, removal)]
         for record in removed:
             # The id `null` may have passed to another writer's object.
             if record.is_stored and (record.id != NULL or record.id in self._ids_with(record.etag)):
@@ -346,6 +345,13 @@ class _KeyCopy:
             except SourceUnavailable as error:
                 raise _LedgerFailed(str(error)) from None
             self._saved = text
+
+
+def _is_removed(record: CopyRecord, removal: ObjectVersion) -> bool:
+    if removal.id == NULL:
+        return record.source_id == NULL and record.ticks <= removal.time.ticks
+    # The Swift API names a null version by its time.
+    return removal.id == (Timestamp(record.ticks).normal if record.source_id == NULL else record.source_id)
 
 
 def _failure(error: Exception) -> ChangeResult:

@@ -20,9 +20,9 @@ from objstore.core.encryption import SEALED_BODY, needs_customer_key
 from objstore.core.errors import DomainError
 from objstore.core.http.headers import is_true
 from objstore.core.names import ClientPath
-from objstore.core.replicas import NULL_DELETION, deletion_time, is_follow_up, is_rollback
+from objstore.core.replicas import NULL_DELETION, deletion_time, is_own_deletion, is_rollback
 from objstore.core.row_etag import split
-from objstore.core.timestamp import Timestamp
+from objstore.core.timestamp import ZERO, Timestamp
 from objstore.core.uploads import (
     CHECKSUM_PARAMETER,
     PART_NUMBER_MAX,
@@ -79,7 +79,9 @@ class LocalSource:
     def version(self, key: str, version_id: str) -> ObjectVersion | None:
         with self._reader(key, with_bodies=self._with_bodies) as reader:
             at = parse_id(version_id)
-            return reader.null() if at is None or at == NULL_DELETION else reader.committed(at)
+            if at == NULL_DELETION:
+                return reader.null_removal()
+            return reader.null() if at is None else reader.committed(at)
 
     @contextmanager
     def open(self, version: ObjectVersion, span: range | None = None) -> Iterator[Iterable[bytes]]:
@@ -151,9 +153,13 @@ class _KeyReader:
         rows = list(self._key.listed())
         if (at := next((row.at for row in rows if row.is_null), None)) is not None:
             return self.committed(at)
-        time = deletion_time(self._store.head(self._environ, version_of(self._key.path, NULL_DELETION)).changed)
-        if not (state.is_there or rows or is_follow_up(state.changed)):
-            time = max(time, deleted)  # The object was deleted before versioning was enabled.
+        is_from_before = not state.is_there and is_own_deletion(state.changed) and all(row.at > deleted for row in rows)
+        return self.null_removal(deleted if is_from_before else ZERO)
+
+    def null_removal(self, deleted: Timestamp = ZERO) -> ObjectVersion | None:
+        """Returns the last removal of a null version. `deleted` is the time of one from before versioning."""
+        noted = self._store.head(self._environ, version_of(self._key.path, NULL_DELETION)).changed
+        time = max(deletion_time(noted), deleted)
         return ObjectVersion(self._name, NULL, time, VersionKind.REMOVAL) if time.is_set() else None
 
     def committed(self, at: Timestamp) -> ObjectVersion | None:

@@ -3,6 +3,7 @@
 import itertools
 import random
 from contextlib import contextmanager
+from dataclasses import replace
 
 import pytest
 
@@ -107,3 +108,12 @@ def test_the_target_converges(is_versioned, is_in_order):
             assert found == wanted, seed
         else:
             assert (set(found), found[-1:]) == (set(wanted), wanted[-1:]), seed
+
+
+def test_a_null_version_is_removed_by_the_id_that_it_has_in_the_swift_api():
+    source, store = MemorySource(), FaultyStore(random.Random(0), is_versioned=True)
+    store.fault_rate, target = 0.0, OrderedTarget(store, store)
+    null, newer = source.put("k", b"a", id="null"), source.put("k", b"b")
+    target.apply([null, newer], source)
+    target.apply([source.remove(replace(null, id=null.time.normal))], source)
+    assert [time for _, time, _ in store.held.values()] == [newer.time]

@@ -11,7 +11,7 @@ from objstore.consistency.object_forms import original_timestamp
 from objstore.copying.version import ObjectVersion, VersionKind
 from objstore.core.bucket_replication.progress import Nomination
 from objstore.core.bucket_replication.rules import BucketChange, ChangeKind, ReplicationRules
-from objstore.core.replicas import NULL_DELETION, deletion_time, is_expiry, is_follow_up, is_rollback
+from objstore.core.replicas import NULL_DELETION, deletion_time, is_expiry, is_own_deletion, is_rollback
 from objstore.core.timestamp import Timestamp, decode
 from objstore.core.version_names import EXPIRED_PARAMETER, NULL, parse_version_name
 from objstore.wire.row_feed import FeedRow
@@ -27,7 +27,7 @@ def nominations_of(rows: Iterable[FeedRow], rules: ReplicationRules, *, has_vers
         if not rules.for_key(key) or (is_expired and not is_site):
             continue
         # The removal of a link has an offset. Its cause has a row among the versions.
-        is_unlinking = has_versions and version_id == NULL and is_follow_up(written)
+        is_unlinking = has_versions and version_id == NULL and not is_own_deletion(written)
         if not (row.is_deleted and is_unlinking):
             is_new = original_timestamp(written) == written  # A move to another policy rewrites every row.
             times = written.internal, changed.internal

@@ -1,0 +1,301 @@
+"""Once everything is sent, a real destination has the versions of its source, however they have come about."""
+
+import json
+from contextlib import contextmanager
+from functools import partial
+
+import pytest
+
+from objstore.copying.peer import PeerTarget
+from objstore.core.bucket_replication.rules import REPLICATION, ReplicationRule, ReplicationRules
+from objstore.core.timestamp import Timestamp
+from objstore.http.wsgi.response import page
+from objstore.http.wsgi.subrequest import call
+from objstore.object_layer.store import InDoubt, ObjectStore
+from objstore.object_layer.versions.key import KeyVersions
+from objstore.runtime.clock import SystemClock
+from tests.integration.s3.test_replicas import CUSTOMER, shown
+from tests.support.copier import ACCOUNT, CopierWorld
+from tests.support.lifecycle import expire, noncurrent, rule, tag
+from tests.support.object_filters import fails
+from tests.support.replicas import ReplicaBucket, site_with_own_secrets
+from tests.support.storage_nodes import StorageNodes
+
+
+class Pair:
+    """The bucket of a CopierWorld, which is replicated to `there`. The key of all objects is `k`."""
+
+    def __init__(self, nodes, site):
+        self.world, self.there = CopierWorld(nodes), ReplicaBucket(site, "")
+        self.world.target = PeerTarget(self.there.client(), self.there.name)
+        self.world.target.applied, self.world.target.expirations = [], []
+        self.path = f"/v1/{ACCOUNT}/{self.world.name}/k"
+
+    def replicate(self, **fields):
+        self.world.replicate(self.world.rule(**{"is_site": True, "copies_existing": True} | fields))
+        self.world.copy()
+
+    def enable_versioning(self):
+        self.world.set_versioning(self.world.name, "Enabled")
+        self.there.set_versioning("Enabled")
+
+    def put(self, body, api="s3"):
+        if api == "s3":
+            return self.world.write("k", body=body)
+        assert self.world.s3.swift.put(self.path, body=body).status == 201
+        return None
+
+    def tag(self):
+        self.world.set_tags(self.world.name, "k", tag("a", "b"))
+
+    def expire(self, actions):
+        self.world.set_rules(self.world.name, rule(actions))
+        self.world.clock.passed_s += 1  # The status of a version is cached briefly.
+        self.world.run(self.world.name, days=3)
+
+    def settled(self):
+        """Sends everything, checks that both sides agree, and returns the bodies of the versions, newest first."""
+        self.world.copy(after_s=3)
+        status = self.world.status()
+        assert (status.pending_count, status.failures) == (0, ())
+        here = _bodies(lambda key, query: self.world.s3("GET", self.world.name, key, query=query))
+        there = _bodies(lambda key, query: self.there.s3("GET", "&".join(map("=".join, query.items())), key=key))
+        assert there == here
+        return here[1:]
+
+
+def _bodies(get):
+    """Returns the current body, and then that of each version. A delete marker is None."""
+    ids = [each.partition(b"<")[0].decode() for each in get("", {"versions": ""}).body.split(b"<VersionId>")[1:]]
+    answers = [get("k", {}), *(get("k", {"versionId": each}) for each in ids)]
+    return [each.body if each.status == 200 else None for each in answers]
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory):
+    with StorageNodes(tmp_path_factory.mktemp("there"), nodes=3) as nodes:
+        yield site_with_own_secrets(nodes.proxy(), min_segment_size="1")
+
+
+@pytest.fixture
+def pair(own_nodes, site, monkeypatch):
+    monkeypatch.setattr("objstore.object_layer.replicas.source._COMMIT_WAITS_S", ())
+    return Pair(own_nodes, site)
+
+
+@pytest.fixture
+def wait(monkeypatch):
+    """Returns a function that advances the monotonic clock of the proxies and the daemons by some seconds."""
+    passed, monotonic = [], SystemClock.monotonic
+    monkeypatch.setattr(SystemClock, "monotonic", staticmethod(lambda: monotonic() + sum(passed)))
+    return passed.append
+
+
+@contextmanager
+def before_commit(action):
+    """Calls action() when a write has stored its version or delete marker, and has not made it current yet."""
+
+    def delayed(step):
+        def run(*arguments):
+            patch.undo()
+            action()
+            return step(*arguments)
+
+        return run
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(KeyVersions, "link", delayed(KeyVersions.link))
+        patch.setattr(ObjectStore, "delete_as_client", delayed(ObjectStore.delete_as_client))
+        yield
+
+
+# Slow writes
+
+
+def test_an_upload_that_began_long_ago_is_awaited(pair, monkeypatch):
+    pair.enable_versioning()
+    pair.replicate()
+    now = SystemClock.now
+
+    def follow_late():
+        with monkeypatch.context() as patch:
+            patch.setattr(SystemClock, "now", lambda clock: Timestamp.from_seconds(now(clock).seconds + 125))
+            pair.world.copy()
+
+    with before_commit(follow_late):
+        pair.put(b"slow")
+    pair.world.copy(after_s=130)
+    assert pair.settled() == [b"slow"]
+
+
+@pytest.mark.parametrize("write", ["put", "overtaken put", "symlink", "delete", "restore"])
+def test_a_write_arrives_although_the_copier_has_ceased_to_wait_for_it(pair, wait, write):
+    pair.enable_versioning()
+    pair.replicate()
+    world, first = pair.world, pair.put(b"old")
+    world.copy()
+
+    def outlast_the_copier():
+        for seconds in (3, 3600, 3):
+            wait(seconds)
+            world.copy(after_s=3)
+        assert world.status().pending_count == 0
+        if write == "overtaken put":
+            pair.put(b"fast")
+
+    with before_commit(outlast_the_copier):
+        if write == "delete":
+            world.delete("k")
+        elif write == "restore":
+            assert world.s3.swift.put(pair.path, query=f"version-id={first}").status == 201
+        elif write == "symlink":
+            assert world.s3.swift.put(pair.path, {"x-symlink-target": f"{world.name}/other"}).status == 201
+        else:
+            pair.put(b"slow")
+    newer = {"put": [b"slow"], "overtaken put": [b"fast", b"slow"], "restore": [b"old"]}.get(write, [None])
+    assert pair.settled() == [*newer, b"old"]
+
+
+@pytest.mark.parametrize("kind", ["plain", "encrypted", "customer key", "locked", "parts"])
+def test_a_slow_write_to_a_replicated_bucket_keeps_its_attributes(site, wait, kind):
+    bucket = ReplicaBucket(site, "Locked" if kind == "locked" else "Enabled")
+    replicated = {f"x-container-sysmeta-{REPLICATION}": ReplicationRules([ReplicationRule("r", "t", "b")]).dump()}
+    assert site.system.post(f"/v1/AUTH_main/{bucket.name}", replicated).status == 204
+    key = CUSTOMER if kind == "customer key" else {}
+    headers = {"x_amz_meta_a": "b", "x_amz_tagging": "c=d", "cache_control": "no-store", "content_type": "a/b", **key}
+    headers |= {"x_amz_server_side_encryption": "AES256"} if kind == "encrypted" else {}
+    headers |= {"x_amz_object_lock_legal_hold": "ON"} if kind == "locked" else {}
+    write = partial(bucket.upload, {1: b"a", 2: b"b"}) if kind == "parts" else bucket.put
+
+    def written():
+        version = write(**headers)
+        body, found = shown(bucket, **key)
+        return version.is_modified, body, found | {"x-amz-version-id": "", "last-modified": ""}
+
+    fast = written()
+    with before_commit(lambda: wait(3600)):
+        assert written() == (True, *fast[1:])
+
+
+def test_a_slow_write_is_not_acknowledged_unless_the_copier_will_learn_of_it(pair, wait):
+    pair.enable_versioning()
+    pair.replicate()
+    pair.world.s3.swift.faults.append(fails("POST", "versions"))
+    with before_commit(lambda: wait(3600)):
+        assert pair.world.s3("PUT", pair.world.name, "k", body=b"slow").status == 503
+    pair.put(b"fast")
+
+
+def test_a_verification_does_not_miss_a_version_whose_write_has_failed(pair, monkeypatch):
+    pair.enable_versioning()
+    pair.replicate()
+    world = pair.world
+    monkeypatch.setattr(KeyVersions, "link", lambda key, version, order: InDoubt(call(page(503), key.environ)))
+    assert world.s3("PUT", world.name, "k", body=b"left over").status == 503
+    world.replication.verify(ACCOUNT, world.name, world.rules.destinations[0])
+    world.copy()
+    assert (world.status().verification.checked_count, world.status().verification.missing_count) == (1, 0)
+
+
+# Objects from before versioning
+
+
+@pytest.mark.parametrize("removal", ["delete", "expire"])
+@pytest.mark.parametrize("later", ["nothing", "s3", "swift", "delete"])
+def test_a_deletion_arrives_although_versioning_was_enabled_before_it_was_sent(pair, removal, later):
+    pair.put(b"deleted")
+    pair.replicate()
+    if removal == "delete":
+        pair.world.delete("k")
+    else:
+        pair.expire(expire(1))
+    pair.enable_versioning()
+    if later == "delete":
+        pair.world.delete("k")
+    elif later != "nothing":
+        pair.put(b"new", later)
+    assert pair.settled() == {"nothing": [], "delete": [None]}.get(later, [b"new"])
+
+
+@pytest.mark.parametrize("removal", ["delete", "expire"])
+def test_such_a_deletion_stays_local_if_the_rule_does_not_copy_it(pair, removal):
+    pair.put(b"kept")
+    pair.replicate(is_site=False, copies_deletions=removal == "expire")
+    if removal == "delete":
+        pair.world.delete("k")
+    else:
+        pair.expire(expire(1))
+    pair.enable_versioning()
+    pair.put(b"new")
+    pair.world.copy()
+    assert pair.there.done("GET", "versionId=null").body == b"kept" and pair.there.content() == b"new"
+
+
+@pytest.mark.parametrize("api", ["s3", "swift"])
+def test_an_overwrite_arrives_although_versioning_was_enabled_before_it_was_sent(pair, api):
+    pair.put(b"overwritten")
+    pair.replicate()
+    pair.put(b"plain")
+    pair.enable_versioning()
+    pair.put(b"new", api)
+    assert pair.settled() == [b"new", b"plain"]
+
+
+def test_the_deletion_of_a_link_removes_no_null_version(pair):
+    pair.put(b"plain")
+    pair.replicate()
+    pair.enable_versioning()
+    pair.put(b"first")
+    assert pair.world.s3.swift.delete(pair.path, query="version-id=null").status == 204
+    pair.put(b"second")
+    assert pair.settled() == [b"second", b"first", b"plain"]
+
+
+@pytest.mark.parametrize("is_tagged", [False, True])
+@pytest.mark.parametrize("api", ["s3", "swift"])
+@pytest.mark.parametrize("removal", ["expire", "delete by id"])
+def test_an_object_from_before_versioning_is_removed_at_both_sites(pair, is_tagged, api, removal):
+    pair.put(b"plain")
+    if is_tagged:
+        pair.tag()
+    pair.replicate()
+    pair.enable_versioning()
+    pair.put(b"new", api)
+    pair.world.copy()
+    if removal == "expire":
+        pair.expire(noncurrent(1))
+    else:
+        listing = pair.world.s3.swift.get(pair.path[:-2], query="versions&format=json")
+        oldest = json.loads(listing.body)[-1]["version_id"]
+        assert pair.world.s3.swift.delete(pair.path, query=f"version-id={oldest}").status == 204
+    assert pair.settled() == [b"new"]
+
+
+def test_the_expiry_of_a_null_version_stays_local_unless_the_destination_is_a_site(pair):
+    pair.put(b"plain")
+    pair.tag()
+    pair.replicate(is_site=False)
+    pair.enable_versioning()
+    pair.put(b"new")
+    pair.world.copy()
+    pair.expire(noncurrent(1))
+    pair.world.copy()
+    assert len(pair.world.versions(pair.world.name)) == 1
+    assert pair.there.done("GET", "versionId=null").body == b"plain"
+
+
+@pytest.mark.parametrize("is_tagged_here", [False, True])
+def test_a_null_version_is_removed_where_it_was_tagged_and_replaced(pair, is_tagged_here):
+    """After a failover, the site that removes the version is not the one that has written it."""
+    pair.put(b"plain")
+    pair.replicate()
+    pair.there.tag(pair.there.source.version("k", "null"), "there")
+    if is_tagged_here:
+        pair.tag()
+    pair.enable_versioning()
+    pair.there.put(b"new")
+    pair.put(b"newer")
+    pair.world.copy()
+    pair.expire(noncurrent(1))
+    pair.world.copy()
+    assert pair.there.s3("GET", "versionId=null").status == 404 and pair.there.content() == b"newer"
