@@ -9,6 +9,15 @@ from typing import Protocol
 from objstore.core.encryption import TAKES_DEFAULT
 from objstore.core.http.headers import environ_key, is_true
 from objstore.core.names import ClientPath, quoted
+from objstore.core.replicas import (
+    ACL_CHANGED,
+    HOLD_CHANGED,
+    METADATA_CHANGED,
+    REPLICA,
+    RETENTION_CHANGED,
+    SENDER,
+    TAGS_CHANGED,
+)
 from objstore.core.row_etag import joined
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import (
@@ -54,6 +63,10 @@ _NOT_COPIED = frozenset(
         "last-modified", "x-timestamp", "x-trans-id", "x-openstack-request-id", "x-put-timestamp",
         "x-object-sysmeta-objstore-crc32c", *LINK_HEADERS,
     }
+)  # fmt: skip
+_OF_ORIGIN = (
+    REPLICA, SENDER, NULL_MARK, NULL_WRITTEN,
+    METADATA_CHANGED, TAGS_CHANGED, ACL_CHANGED, RETENTION_CHANGED, HOLD_CHANGED,
 )  # fmt: skip
 _META_BYTES_MAX = 1 << 16
 
@@ -181,7 +194,7 @@ class ExactCopy:
 
     expires: The copy expires when the original would have.
     is_null: The copy is the null version in S3.
-    is_new_object: The default encryption of the copy's container applies.
+    is_new_object: The default encryption of the copy's container applies, and drop_origin().
     headers: Further headers, which override those of the original.
     keeps_write_time: The copy's row has the time of the original's PUT if a POST has followed that.
     """
@@ -199,6 +212,7 @@ class ExactCopy:
         copy_into_put(put, self.found)
         if self.is_new_object:
             put[TAKES_DEFAULT] = True
+            drop_origin(put)
         if not self.expires:
             put.pop("HTTP_X_DELETE_AT", None)
         written, etag = headers.get(WRITTEN, "").partition("_")[0], headers.get("etag", "").strip('"')
@@ -211,6 +225,12 @@ class ExactCopy:
             row = environ_key(OVERRIDE_ETAG)
             put[row] = joined(put.get(row) or etag, [(WRITTEN_PARAMETER, written)])
         return put
+
+
+def drop_origin(put: Environ) -> None:
+    """Removes from a copy what says where and when its original was written and changed. It is a write of its own."""
+    for name in _OF_ORIGIN:
+        put.pop(environ_key(name), None)
 
 
 def mark_null(put: Environ, etag: str) -> None:

@@ -23,7 +23,7 @@ from objstore.core.row_etag import joined, split
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import BODY_OF_PARAMETER, IF_LATEST, NO_VERSION, RESTORED_PARAMETER
 from objstore.core.uploads import S3_ETAG, UPLOAD_ID, is_id
-from objstore.core.version_names import NULL, NULL_MARK, NULL_WRITTEN, VERSION_ID, is_deleted
+from objstore.core.version_names import NULL, VERSION_ID, is_deleted
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
@@ -31,7 +31,7 @@ from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.query import parameter
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import BytesInput, SubResponse
-from objstore.object_layer.contents import ExactCopy
+from objstore.object_layer.contents import ExactCopy, drop_origin
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.links import OVERRIDE_ETAG
 from objstore.object_layer.order import Committing
@@ -170,8 +170,8 @@ class _Restored:
 
     def request(self, environ: Environ, name: ClientPath) -> Environ:
         put = ExactCopy(self.found, expires=False).request(environ, name)
-        for key in (LOCK_KEY, environ_key(NULL_MARK), environ_key(NULL_WRITTEN)):
-            put.pop(key, None)
+        drop_origin(put)
+        put.pop(LOCK_KEY, None)
         for header in OBJECT_ACL_HEADERS if self.terms.is_private else ():
             put.pop(environ_key(header), None)
         if self.terms.encryption is not None:
