@@ -26,9 +26,10 @@ from objstore.core.replicas import (
     RETENTION_CHANGED,
     TAGS_CHANGED,
 )
-from objstore.core.row_etag import STORAGE_CLASS, joined
+from objstore.core.row_etag import STORAGE_CLASS, joined, split
 from objstore.core.stubs import STORED_CLASS
 from objstore.core.timestamp import ZERO, InvalidTimestamp, Timestamp
+from objstore.core.undo import RESTORED_PARAMETER
 from objstore.core.uploads import S3_ETAG
 from objstore.core.version_names import NULL, is_deleted
 from objstore.object_layer.links import LINK_HEADERS, TARGET, TARGET_ACCOUNT, TARGET_BYTES, TARGET_ETAG
@@ -63,8 +64,9 @@ _TAGS_PIECE = 4096
 def described(key: str, version_id: str, headers: Mapping[str, str], *, is_versioned: bool = True) -> ObjectVersion:
     """Returns the version that has these stored headers, without its parts."""
     time = written_time(headers) if version_id == NULL else Timestamp.parse(version_id)
-    is_replica, content_type = REPLICA in headers, headers.get("content-type", "")
-    is_from_pair = headers.get(REPLICA) == FROM_PAIR
+    # A version that release 0.4 has restored from a replica still has the mark of that replica.
+    is_replica = REPLICA in headers and RESTORED_PARAMETER not in split(headers.get(ROW_ETAG, ""))[1]
+    is_from_pair, content_type = is_replica and headers[REPLICA] == FROM_PAIR, headers.get("content-type", "")
     if is_deleted(content_type):
         return ObjectVersion(
             key, version_id, time, VersionKind.MARKER, is_replica=is_replica, is_from_pair=is_from_pair
