@@ -7,20 +7,24 @@ import http.client
 import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager
+from itertools import accumulate
+from typing import NamedTuple
 
 from objstore.client.errors import ClientError
-from objstore.client.exchange import StreamingResponse
+from objstore.client.exchange import BytesBody, ReplayableBody, StreamingResponse
 from objstore.copying.stores import Source, SourceUnavailable
 from objstore.copying.version import ObjectVersion
 
 _PIECE_BYTES = 256 << 10
+_HELD_BYTES_MAX = 16 << 20
+"""A part up to this size waits in memory while its MD5 is computed. Most clients upload no larger ones."""
 is_md5 = re.compile(r"[0-9a-f]{32}").fullmatch
 
 
 class RelayedBody:
     """A request body that is read from the source. It can be sent only once.
 
-    count: Is called with the size of each piece.
+    count: Is called with the size of each piece that is passed on.
     """
 
     def __init__(self, pieces: Iterable[bytes], size: int, count: Callable[[int], None] = lambda _: None) -> None:
@@ -57,7 +61,8 @@ class RelayedBody:
             raise SourceUnavailable(f"the source's response ended {left} bytes early")
 
     def digest(self) -> str:
-        """Reads the body only for its MD5. Raises ClientError."""
+        """Reads the body only for its MD5, which counts as no progress. Raises ClientError."""
+        self._count = lambda _: None
         for _ in self.pieces():
             pass
         return self.md5
@@ -65,6 +70,40 @@ class RelayedBody:
 
 OpenSpan = Callable[[range], AbstractContextManager[RelayedBody]]
 """Opens a range of one version's bytes, which is not empty."""
+
+
+class DigestedPart(NamedTuple):
+    """is_reread: The MD5 is that of an earlier read, so a store that accepts the body proves that both agree."""
+
+    body: ReplayableBody
+    md5: str
+    is_reread: bool = False
+
+
+@contextmanager
+def digested(open_span: OpenSpan, span: range, md5: str | None) -> Iterator[DigestedPart]:
+    """Opens a range with its MD5, which must precede it in the request. `md5` is the one that the source has stored."""
+    if md5 is None and len(span) <= _HELD_BYTES_MAX:
+        content = b""
+        if span:
+            with open_span(span) as body:
+                if body.size != len(span):
+                    raise ClientError(f"the source has sent {body.size} bytes for a part of {len(span)}")
+                content = b"".join(body.pieces())
+        yield DigestedPart(BytesBody(content), hashlib.md5(content, usedforsecurity=False).hexdigest())
+        return
+    is_reread = md5 is None
+    if md5 is None:
+        with open_span(span) as body:
+            md5 = body.digest()
+    with open_span(span) as body:
+        yield DigestedPart(body, md5, is_reread)
+
+
+def stored_md5s(version: ObjectVersion) -> dict[range, str]:
+    """Returns the MD5s that the source has stored for ranges of a version's bytes. No range is empty."""
+    ends = zip(version.parts, accumulate(part.size_bytes for part in version.parts), strict=True)
+    return {range(end - part.size_bytes, end): part.etag for part, end in ends if part.size_bytes}
 
 
 @contextmanager

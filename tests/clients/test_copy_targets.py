@@ -1,6 +1,7 @@
 """The targets that assign their own ids: MinIO, SeaweedFS, and objstore as a plain S3 store and as a Swift cluster."""
 
 import base64
+import hashlib
 import json
 import os
 import zlib
@@ -14,7 +15,7 @@ from objstore.client.errors import ClientError
 from objstore.copying.comparison import missing_from
 from objstore.copying.stores import MeteredSource, Outcome, TargetFacts
 from objstore.copying.targets import open_target
-from objstore.copying.version import Stamped
+from objstore.copying.version import Stamped, VersionPart
 from objstore.core.body_checksum import Checksum
 from objstore.core.encryption import SSE_C, SSE_KMS, ObjectEncryption
 from objstore.core.object_lock import Retention, parse_date
@@ -352,6 +353,15 @@ def test_each_kind_of_local_object_arrives_or_is_refused(copy, tmp_path):
             assert copy(*changes, options={"plaintext": "true"}) == "refused refused" + outcome * len(bodies)
         assert {key: copy.current(key) for key in bodies} == bodies
         assert [each for key in bodies for each in copy.missing(key)] == []
+
+
+@only_swift
+def test_swift_refuses_a_segment_that_differs_from_its_stored_md5(copy):
+    source = copy.create()
+    version = source.put("k", parts=[b"ab", b"cde"])
+    parts = [VersionPart(1, 2, hashlib.md5(b"ab").hexdigest()), VersionPart(2, 3, hashlib.md5(b"CDE").hexdigest())]
+    assert (copy(replace(version, parts=tuple(parts))), copy.current()) == ("refused", None)
+    assert "damaged" in copy.reasons
 
 
 @only_swift

@@ -8,7 +8,7 @@ from itertools import accumulate
 from typing import TypeVar
 
 from objstore.client.s3 import S3Client, S3Refused, response_document
-from objstore.copying.bodies import md5_of, opened
+from objstore.copying.bodies import md5_of, opened, stored_md5s
 from objstore.copying.errors import NotCopyable, is_transient
 from objstore.copying.ordered import OrderedWrite
 from objstore.copying.records import CopyRecord
@@ -69,9 +69,8 @@ class S3Store:
         if version.part_sizes or version.size_bytes > SINGLE_BYTES_MAX:
             bounds = [0, *accumulate(version.part_sizes)]
             layout = layout_of(bounds, len(bounds) - 1, version.size_bytes, is_exact="-N" not in version.etag)
-            parts = PartSource(
-                layout or own_layout(version.size_bytes), version.etag, partial(opened, source, version), _each
-            )
+            layout, open_span = layout or own_layout(version.size_bytes), partial(opened, source, version)
+            parts = PartSource(layout, version.etag, open_span, _each, stored_md5s(version))
             return upload.put_parts(parts, write.note_upload)
         checksum, md5, stated = version.checksum, md5_of(source, version), {}
         if checksum is not None and checksum.algorithm in CHECKSUMS and checksum.type == FULL_OBJECT:

@@ -2,6 +2,8 @@
 
 The source's ETag is the proof where it is an MD5, or the MD5 of the parts' MD5s. Where it is not, as with SSE-KMS in
 other stores, the body is read twice and the digests must agree.
+
+Every request has the MD5 of its body. AWS refuses an object with a lock otherwise, and each of its parts.
 """
 
 from __future__ import annotations
@@ -15,9 +17,9 @@ from functools import partial
 from typing import NamedTuple, Protocol, TypeVar
 
 from objstore.client.errors import ClientError
-from objstore.client.exchange import BytesBody, ReplayableBody
+from objstore.client.exchange import ReplayableBody
 from objstore.client.s3 import S3Client, S3Refused, response_document
-from objstore.copying.bodies import OpenSpan, RelayedBody
+from objstore.copying.bodies import OpenSpan, RelayedBody, digested
 from objstore.copying.errors import DAMAGED, NotCopyable
 from objstore.copying.s3.parts import PartLayout
 from objstore.copying.version import StoredCopy
@@ -28,7 +30,6 @@ ENCRYPTION, VERSION_ID = "x-amz-server-side-encryption", "x-amz-version-id"
 SINGLE_BYTES_MAX = 5 << 30
 CHECKSUMS = ("crc32", "crc32c", "crc64nvme", "sha1", "sha256")
 """The algorithms that most stores accept."""
-_EMPTY_MD5 = hashlib.md5(usedforsecurity=False).hexdigest()
 _T = TypeVar("_T")
 _R = TypeVar("_R")
 
@@ -42,18 +43,21 @@ class PartSource(NamedTuple):
 
     etag: The source's ETag. With an exact layout, another result means that the body is damaged.
     each: Runs the work on the parts.
+    md5s: Those that the source has stored, by range.
     """
 
     layout: PartLayout
     etag: str
     open: OpenSpan
     each: ConcurrentMap
+    md5s: Mapping[range, str] = {}
 
 
 class _SentPart(NamedTuple):
     md5: str
     size_bytes: int
     etag: str
+    is_reread: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,14 +77,8 @@ class S3Upload:
 
     def put(self, body: RelayedBody, md5: str, checksum: Mapping[str, str]) -> StoredCopy:
         """Stores a body with one request. The store verifies it. `checksum` has at most one header."""
-        digest = base64.b64encode(bytes.fromhex(md5)).decode()
         self.announce(md5)
-        try:
-            stored = self._send({}, body, {**self.headers, **self.conditions, **checksum, "content-md5": digest})
-        except S3Refused as error:
-            if error.code == "BadDigest":
-                raise NotCopyable(DAMAGED) from None
-            raise
+        stored = self._send({}, body, md5, {**self.headers, **self.conditions, **checksum}, NotCopyable(DAMAGED))
         return StoredCopy(stored.get(VERSION_ID, ""), stored.get("etag", md5).strip('"'))
 
     def put_parts(self, source: PartSource, note_upload: Callable[[str, bool], None]) -> StoredCopy:
@@ -101,15 +99,13 @@ class S3Upload:
         return stored
 
     def _send_part(self, source: PartSource, upload_id: str, numbered: tuple[int, range]) -> _SentPart:
-        query = {"partNumber": str(numbered[0]), "uploadId": upload_id}
-        if not numbered[1]:
-            md5, size_bytes, stored = _EMPTY_MD5, 0, self._send(query, BytesBody(), {})
-        else:
-            with source.open(numbered[1]) as body:
-                stored = self._send(query, body, {})
-            md5, size_bytes = body.md5, body.size
+        query, known = {"partNumber": str(numbered[0]), "uploadId": upload_id}, source.md5s.get(numbered[1])
+        mismatch = NotCopyable(DAMAGED) if known else ClientError("a part has arrived with other data than was read")
+        with digested(source.open, numbered[1], known) as (body, md5, is_reread):
+            stored = self._send(query, body, md5, {}, mismatch)
         # The completion fails unless the store has the same MD5.
-        return _SentPart(md5, size_bytes, md5 if has_plain_etag(stored) else stored.get("etag", "").strip('"'))
+        etag = md5 if has_plain_etag(stored) else stored.get("etag", "").strip('"')
+        return _SentPart(md5, body.size, etag, is_reread)
 
     def _complete(self, upload_id: str, sent: Sequence[_SentPart]) -> StoredCopy:
         parts: list[tuple[str, Content]] = [
@@ -125,8 +121,22 @@ class S3Upload:
         etag = text_in(response_document(response.body[start:], "CompleteMultipartUploadResult"), "ETag") or ""
         return StoredCopy(response.headers.get(VERSION_ID, ""), etag.strip('"'))
 
-    def _send(self, query: Mapping[str, str], body: ReplayableBody, headers: Mapping[str, str]) -> Mapping[str, str]:
-        response = self.s3.stream("PUT", self.path, query, body, headers)
+    def _send(
+        self,
+        query: Mapping[str, str],
+        body: ReplayableBody,
+        md5: str,
+        headers: Mapping[str, str],
+        mismatch: ClientError,
+    ) -> Mapping[str, str]:
+        """Returns the headers of the response. Raises `mismatch` if the body does not have this MD5."""
+        digest = base64.b64encode(bytes.fromhex(md5)).decode()
+        try:
+            response = self.s3.stream("PUT", self.path, query, body, {**headers, "content-md5": digest})
+        except S3Refused as error:
+            if error.code == "BadDigest":
+                raise mismatch from None
+            raise
         response.load()
         return response.headers
 
@@ -161,13 +171,12 @@ def _verified_etag(source: PartSource, sent: Sequence[_SentPart]) -> str:
         # One part and a random ETag is how MinIO stores objects if its MD5 computation is turned off.
         if source.layout.is_exact and len(parts) > 1:
             raise NotCopyable(DAMAGED)
-        if source.each(parts, partial(_digest_of_part, source)) != md5s:
+        once = [(span, part.md5) for span, part in zip(parts, sent, strict=True) if span and not part.is_reread]
+        if once and not all(source.each(once, partial(_has_md5, source))):
             raise ClientError("two reads of the source returned different data")
     return etag
 
 
-def _digest_of_part(source: PartSource, part: range) -> str:
-    if not part:
-        return _EMPTY_MD5
-    with source.open(part) as body:
-        return body.digest()
+def _has_md5(source: PartSource, part: tuple[range, str]) -> bool:
+    with source.open(part[0]) as body:
+        return body.digest() == part[1]

@@ -9,13 +9,13 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import partial
 from itertools import accumulate, pairwise
 
 from objstore.client.account import Account
 from objstore.client.errors import ClientError, RequestRefused
-from objstore.copying.bodies import md5_of, opened
+from objstore.copying.bodies import digested, md5_of, opened, stored_md5s
 from objstore.copying.errors import DAMAGED, NotCopyable
 from objstore.copying.ordered import OrderedWrite
 from objstore.copying.records import CopyRecord
@@ -82,7 +82,8 @@ class SwiftStore:
             if spans:
                 self._account.put(f"/{self._segments}")
                 self._has_segments = True
-                segments = bounded_map(PARTS_AT_ONCE, partial(self._put_segment, write, folder), list(enumerate(spans)))
+                put_segment = partial(self._put_segment, write, folder, stored_md5s(version))
+                segments = bounded_map(PARTS_AT_ONCE, put_segment, list(enumerate(spans)))
                 etag = hashlib.md5("".join(md5 for _, md5 in segments).encode(), usedforsecurity=False).hexdigest()
                 write.announce(etag)
                 manifest = json.dumps([{"path": name, "etag": md5} for name, md5 in segments]).encode()
@@ -131,12 +132,14 @@ class SwiftStore:
             raise NotCopyable(f"the target accepts at most {count_max} segments of {bytes_max} bytes")
         return [range(start, min(start + step, size_bytes)) for start in starts]
 
-    def _put_segment(self, write: OrderedWrite, folder: str, numbered: tuple[int, range]) -> tuple[str, str]:
-        """Returns the path and the MD5. The cluster refuses the manifest unless it has stored the same MD5."""
+    def _put_segment(
+        self, write: OrderedWrite, folder: str, md5s: Mapping[range, str], numbered: tuple[int, range]
+    ) -> tuple[str, str]:
+        """Returns the path and the MD5, which the cluster has verified."""
         path = f"/{self._segments}/{folder}{numbered[0]:05}"
-        with opened(write.source, write.version, numbered[1]) as body:
-            self._account.put(path, body)
-        return path, body.md5
+        with digested(partial(opened, write.source, write.version), numbered[1], md5s.get(numbered[1])) as part:
+            self._account.put(path, part.body, {"etag": part.md5})
+        return path, part.md5
 
     def _folder(self, key: str, ticks: int | None = None) -> str:
         return f"objstore/{hashlib.sha256(key.encode()).hexdigest()}/" + ("" if ticks is None else f"{ticks}/")
