@@ -8,7 +8,7 @@ from __future__ import annotations
 import hmac
 import logging
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -17,14 +17,14 @@ from xml.sax.saxutils import escape
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config.site import ACTIVE, LEAVING, SITE_PATH, STANDBY, SiteFile, SitePairing
-from objstore.core.errors import DomainError
+from objstore.core.errors import ClientDisconnected, DomainError
 from objstore.core.http.headers import environ_key
 from objstore.core.replicas import SITE_PEER
 from objstore.core.site import SIGNATURE_HEADER, site_signature
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import AUTHORIZE_OVERRIDE, Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.response import Response
-from objstore.http.wsgi.subrequest import call
+from objstore.http.wsgi.subrequest import SubResponse, call
 from objstore.runtime import green
 from objstore.runtime.process.worker import Program, Worker
 
@@ -74,7 +74,7 @@ class SiteGuard:
             response.close()
             return _refusal(environ, replace(pairing, role=ACTIVE))(environ, start_response)
         start_response(response.status_line, response.header_list)
-        return response.body
+        return response.body if "content-length" in response.headers else _ReportBody(response, self._file)
 
     def _check_other(self, pairing: SitePairing) -> None:
         """Asks the other site before the first write, because it may have taken over while this one was down."""
@@ -140,6 +140,19 @@ def _refusal(environ: Environ, pairing: SitePairing) -> Response:
         return Response(status, {"content-type": "text/plain; charset=UTF-8", **headers}, text.encode())
     body = f"<Error><Code>{code}</Code><Message>{escape(text)}</Message></Error>"
     return Response(status, {"content-type": _XML, **headers}, body.encode())
+
+
+class _ReportBody:
+    """The body of a write whose status precedes its end (http/wsgi/heartbeat.py). It is cut once the site pauses."""
+
+    def __init__(self, response: SubResponse, file: SiteFile) -> None:
+        self._pieces, self._file, self.close = response.body, file, response.close
+
+    def __iter__(self) -> Iterator[bytes]:
+        for piece in self._pieces:
+            if piece and self._file.current().refuses_writes:
+                raise ClientDisconnected("the site has paused, so it closes the connection")
+            yield piece
 
 
 def with_site_follower(program: Program, directory: ClusterDirectory) -> Program:

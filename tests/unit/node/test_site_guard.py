@@ -1,6 +1,7 @@
 """The guard in front of a paired site's proxy, and the wait of objects for their bucket's settings."""
 
 import time
+from contextlib import suppress
 from types import SimpleNamespace
 
 import pytest
@@ -14,6 +15,7 @@ from objstore.container.passes.copier.site import SiteTarget
 from objstore.copying.peer import PeerTarget
 from objstore.copying.stores import APPLIED, PRESENT
 from objstore.core.bucket_replication.targets import OBJSTORE, ReplicationTarget
+from objstore.core.errors import ClientDisconnected
 from objstore.core.info import ContainerInfo
 from objstore.core.replicas import SITE_PEER
 from objstore.core.site import SITE_MARK, site_mark, site_signature
@@ -72,6 +74,21 @@ def test_only_an_active_site_accepts_changes(directory, role, method, target, he
 def test_a_write_that_ends_after_the_pause_is_not_acknowledged(directory):
     set_role(directory, ACTIVE)
     assert status_of(directory, "PUT", "/b/o", meanwhile=lambda: set_role(directory, PAUSED)) == 503
+
+
+@pytest.mark.parametrize("role", [ACTIVE, PAUSED])
+def test_a_write_with_an_early_status_gets_its_report_only_before_the_pause(directory, role):
+    def heartbeat():
+        yield b" "
+        set_role(directory, role)
+        yield b"report"
+
+    set_role(directory, ACTIVE)
+    environ, received = child_environ({}, "POST", "/b/o", source="test", query="uploadId=1", body=b""), []
+    with suppress(ClientDisconnected):
+        received += call(SiteGuard(Response(200, {}, heartbeat()), directory), environ).body
+        received.append(b"end")
+    assert received == ([b" ", b"report", b"end"] if role == ACTIVE else [b" "])
 
 
 @pytest.mark.parametrize(
