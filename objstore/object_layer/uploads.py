@@ -61,6 +61,9 @@ from objstore.wire.request import POLICY_INDEX
 
 COMPLETED_VERSION = "x-object-sysmeta-objstore-version"
 """Stored on a completion record: the version id of the object."""
+COMMIT_S_MAX = 3600.0
+"""The age up to which a commit marker keeps the upload reaper from the parts. A completion that takes more than half of
+that succeeds only if its upload is still open."""
 _CONCURRENCY = 8
 _log = logging.getLogger("objstore.uploads")
 
@@ -303,8 +306,11 @@ class StoredUpload:
 
         self._uploads.prepare()
         check_before_commit(self._environ, check_still_open)
-        response = put()
+        began_s, response = self._store.clock.monotonic(), put()
         if response.is_success:
+            if self._store.clock.monotonic() - began_s >= COMMIT_S_MAX / 2 and self._head(self._at(self.name)) is None:
+                response.discard()
+                raise StoreUnavailable("The upload has ended during its completion, so its parts may be gone.")
             version = response.headers.get(VERSION_ID.lower())
             self._write(self._done, {**record, UPLOAD_ID: self.id, **({COMPLETED_VERSION: version} if version else {})})
             # Another completion of this upload may have stored a locked version that uses the other parts.
