@@ -39,7 +39,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
 from objstore.object_layer.errors import StoreUnavailable
 from objstore.object_layer.service import uploads_for_daemon
-from objstore.object_layer.uploads import StoredUpload, UploadContainer
+from objstore.object_layer.uploads import COMMIT_S_MAX, StoredUpload, UploadContainer
 from objstore.ring.model import Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import Clock
@@ -50,8 +50,6 @@ ROTATION_S = 6 * 3600
 """How long one of an account's primaries is responsible for a bucket. The duty rotates in case that primary is down."""
 MIN_AGE_S = 86400.0
 """Younger uploads may still be in progress."""
-COMMIT_S_MAX = 3600.0
-"""A request that began to commit an object this long ago has ended; its requests to servers time out much sooner."""
 JOB_S = 60.0
 _FILTERS = ("slo", "versioned_writes", "symlink")
 """These filters determine which objects need parts."""
@@ -154,7 +152,8 @@ class AccountUploadReaper:
                 known.add(upload)
                 if job.key in self._markers or row["name"] <= marker or not (is_gone or self._is_due(state, upload)):
                     continue
-                self._end(job, uploads.upload(key, upload), state, counts)
+                if is_gone or state is UploadState.OPEN or not self._may_be_committed(uploads.upload(key, upload)):
+                    self._end(job, uploads.upload(key, upload), state, counts)
                 if self.clock.monotonic() > until_s:
                     self._markers[job.key] = row["name"]
         return known
@@ -172,11 +171,13 @@ class AccountUploadReaper:
         for upload in uploads.ids_with_parts():
             if upload in known or not self._is_due(UploadState.DONE, upload):
                 continue
-            if (found := uploads.upload_of_parts(upload)) is not None:
-                # A request that an abort has overtaken may still store the upload's object.
-                began = found.commit_time()
-                if began is None or self.clock.now().seconds - began.seconds >= COMMIT_S_MAX:
-                    self._end(job, found, UploadState.DONE, counts)
+            if (found := uploads.upload_of_parts(upload)) is not None and not self._may_be_committed(found):
+                self._end(job, found, UploadState.DONE, counts)
+
+    def _may_be_committed(self, upload: StoredUpload) -> bool:
+        """Returns whether a request that an abort or another completion has overtaken may still store the object."""
+        began = upload.commit_time()
+        return began is not None and self.clock.now().seconds - began.seconds < COMMIT_S_MAX
 
     def _end(self, job: ReapUploads, upload: StoredUpload, state: UploadState, counts: Counter[str]) -> None:
         try:

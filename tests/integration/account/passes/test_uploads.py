@@ -7,6 +7,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import UploadState, commit_marker_name, hidden_container, upload_name
 from objstore.daemon.pass_ import EVERYTHING
 from objstore.http.wsgi.internal_client import InternalClient
+from objstore.object_layer.uploads import StoredUpload
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
@@ -130,6 +131,36 @@ def test_parts_that_an_abort_left_for_a_completion_are_removed_once_it_has_ended
     assert reap(nodes, s3, bucket, 0.01) == {}
     assert reap(nodes, s3, bucket, 0.1) == {"removed": 1}
     assert to_go(s3, bucket) == behind(s3, bucket) != []
+
+
+def test_a_repeated_completion_keeps_the_parts_of_an_upload_that_began_long_ago(nodes, s3, bucket, upload, monkeypatch):
+    monkeypatch.setattr("objstore.account.passes.uploads.MIN_AGE_S", 0)
+    assert upload.complete().status == 200
+    # A second request has written its marker, and the object of the first has been deleted meanwhile.
+    marker = f"{ACCOUNT}/{hidden_container(bucket)}/{commit_marker_name(upload.id)}"
+    nodes.proxy().put(marker, {"x-backend-allow-reserved-names": "true"})
+    nodes.proxy().delete(f"{ACCOUNT}/{bucket}/k")
+    assert reap(nodes, s3, bucket, 0.01) == {} and to_go(s3, bucket) == []
+    assert reap(nodes, s3, bucket, 0.1) == {"removed": 1}
+
+
+@pytest.mark.parametrize("is_aborted", [False, True])
+def test_a_completion_that_outlasts_the_reaper_fails_if_its_parts_may_be_gone(
+    nodes, s3, bucket, upload, monkeypatch, is_aborted
+):
+    read, monotonic = StoredUpload.record_headers, SystemClock.monotonic
+
+    def stall_after_the_last_check(stored, *, is_newest=False):
+        found = read(stored, is_newest=is_newest)
+        if is_newest and stored.commit_time() is not None:
+            monkeypatch.setattr(StoredUpload, "record_headers", read)
+            monkeypatch.setattr(SystemClock, "monotonic", staticmethod(lambda: monotonic() + 2 * DAY_S))
+            assert not is_aborted or upload.abort().status == 204
+            reap(nodes, s3, bucket, 2)
+        return found
+
+    monkeypatch.setattr(StoredUpload, "record_headers", stall_after_the_last_check)
+    assert (upload.complete().status, bool(to_go(s3, bucket))) == ((503, True) if is_aborted else (200, False))
 
 
 def test_the_marker_of_a_completion_that_came_after_the_abort_is_removed(nodes, s3, bucket, upload):
