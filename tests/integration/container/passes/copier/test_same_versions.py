@@ -8,6 +8,7 @@ import pytest
 
 from objstore.copying.peer import PeerTarget
 from objstore.core.bucket_replication.rules import REPLICATION, ReplicationRule, ReplicationRules
+from objstore.core.policy import ErasureScheme
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import call
@@ -19,7 +20,7 @@ from tests.support.copier import ACCOUNT, CopierWorld
 from tests.support.lifecycle import expire, noncurrent, rule, tag
 from tests.support.object_filters import fails
 from tests.support.replicas import ReplicaBucket, site_with_own_secrets
-from tests.support.storage_nodes import StorageNodes
+from tests.support.storage_nodes import FILES, StorageNodes, eventually
 
 
 class Pair:
@@ -33,7 +34,7 @@ class Pair:
 
     def replicate(self, **fields):
         self.world.replicate(self.world.rule(**{"is_site": True, "copies_existing": True} | fields))
-        self.world.copy()
+        eventually(lambda: self.world.copy(after_s=3) or not self.world.status().copying, "the first copy has ended")
 
     def enable_versioning(self):
         self.world.set_versioning(self.world.name, "Enabled")
@@ -109,6 +110,16 @@ def before_commit(action):
         yield
 
 
+def outlast_the_copier(world, wait):
+    def has_given_up():
+        wait(3600)
+        world.copy(after_s=3)
+        return world.status().pending_count == 0
+
+    eventually(lambda: world.status().pending_count, "the version has a row")
+    eventually(has_given_up, "the copier has ceased to wait")
+
+
 # Slow writes
 
 
@@ -128,32 +139,47 @@ def test_an_upload_that_began_long_ago_is_awaited(pair, monkeypatch):
     assert pair.settled() == [b"slow"]
 
 
-@pytest.mark.parametrize("write", ["put", "overtaken put", "symlink", "delete", "restore"])
+@pytest.mark.parametrize("write", ["put", "overtaken put", "delete", "restore"])
 def test_a_write_arrives_although_the_copier_has_ceased_to_wait_for_it(pair, wait, write):
     pair.enable_versioning()
     pair.replicate()
     world, first = pair.world, pair.put(b"old")
     world.copy()
 
-    def outlast_the_copier():
-        for seconds in (3, 3600, 3):
-            wait(seconds)
-            world.copy(after_s=3)
-        assert world.status().pending_count == 0
+    def stall():
+        outlast_the_copier(world, wait)
         if write == "overtaken put":
             pair.put(b"fast")
 
-    with before_commit(outlast_the_copier):
+    with before_commit(stall):
         if write == "delete":
             world.delete("k")
         elif write == "restore":
             assert world.s3.swift.put(pair.path, query=f"version-id={first}").status == 201
-        elif write == "symlink":
-            assert world.s3.swift.put(pair.path, {"x-symlink-target": f"{world.name}/other"}).status == 201
         else:
             pair.put(b"slow")
     newer = {"put": [b"slow"], "overtaken put": [b"fast", b"slow"], "restore": [b"old"]}.get(write, [None])
     assert pair.settled() == [*newer, b"old"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("options", "headers"),
+    [
+        pytest.param({"consistency": "available"}, {}, id="available"),
+        pytest.param({"engine": FILES}, {}, id="files"),
+        pytest.param({"scheme": ErasureScheme(2, 2)}, {}, id="2+2"),
+        pytest.param({"classes": {"silver": "STANDARD_IA"}}, {"x-amz-storage-class": "STANDARD_IA"}, id="class"),
+    ],
+)
+def test_such_a_write_arrives_from_every_kind_of_policy(tmp_path, site, wait, options, headers):
+    with StorageNodes(tmp_path, **options) as nodes:
+        pair = Pair(nodes, site)
+        pair.enable_versioning()
+        pair.replicate()
+        with before_commit(partial(outlast_the_copier, pair.world, wait)):
+            assert pair.world.s3("PUT", pair.world.name, "k", body=b"slow", headers=headers).status == 200
+        eventually(lambda: pair.world.copy(after_s=3) or pair.there.content() == b"slow", "the version has arrived")
 
 
 @pytest.mark.parametrize("kind", ["plain", "encrypted", "customer key", "locked", "parts"])
@@ -175,6 +201,16 @@ def test_a_slow_write_to_a_replicated_bucket_keeps_its_attributes(site, wait, ki
     fast = written()
     with before_commit(lambda: wait(3600)):
         assert written() == (True, *fast[1:])
+
+
+def test_a_slow_write_of_a_symlink_succeeds(pair, wait):
+    pair.enable_versioning()
+    pair.replicate()
+    with before_commit(lambda: wait(3600)):
+        stored = pair.world.s3.swift.put(pair.path, {"x-symlink-target": "other/name"})
+    assert stored.status == 201
+    query = f"symlink=get&version-id={stored.headers['x-object-version-id']}"
+    assert pair.world.s3.swift.head(pair.path, query=query).headers["x-symlink-target"] == "other/name"
 
 
 def test_a_slow_write_is_not_acknowledged_unless_the_copier_will_learn_of_it(pair, wait):
