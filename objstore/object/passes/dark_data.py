@@ -6,7 +6,7 @@ are being rebuilt, or if this node is partitioned from the others. An object the
 these hold:
 
 - Every primary of its container has responded from an existing database, and none has the row.
-- The object is older than grace_age.
+- The object is older than grace_age, and has been on this drive for that long.
 - No update for it is pending on this drive.
 
 A 404 without timestamps means that there is no database, which is not evidence. In a sharded container, the same
@@ -93,6 +93,8 @@ class DarkData:
             seen.address.device, _is_row_waiting, self._context.devices_root, seen.address
         ):
             is_dark, why = False, "its row is waiting to be sent"
+        if is_dark and self._settings.grace_age and seen.is_recent(self._settings.grace_age):
+            is_dark, why = False, "it has arrived recently, so its row may still be on its way"
         if not is_dark:
             self._counts["listed" if not why else "undecided"] += 1
             if why:

@@ -46,6 +46,8 @@ class SeenObject:
     directory: The directory that holds its files. If the policy's engine has no directory for each object, this is a
     path that identifies the object and does not exist, as if the object had just been removed. objstore-object-info
     accepts it.
+    is_recent: Returns whether the drive may have received the object within so many seconds. The timestamp does not
+    show that, because imports, replicas and moves keep an object's original time. It reads the object's partition.
     """
 
     address: ObjectAddress
@@ -53,6 +55,7 @@ class SeenObject:
     size_bytes: int
     headers: Mapping[str, str]
     directory: str
+    is_recent: Callable[[float], bool] = lambda age_s: False
 
 
 @dataclass(frozen=True, slots=True)

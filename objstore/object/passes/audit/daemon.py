@@ -25,6 +25,7 @@ from __future__ import annotations
 
 import logging
 import random
+import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -471,7 +472,8 @@ class ObjectAuditor:
     def _run_watchers(self, stored: StoredObject, directory: str, counts: Counter[str]) -> None:
         """Shows an intact object to the watchers, and carries out the first action that one of them requests."""
         for watcher in self._watchers:
-            seen = SeenObject(stored.address, stored.data_timestamp, stored.size, stored.headers, directory)
+            is_recent = partial(self._is_recent, stored.address)
+            seen = SeenObject(stored.address, stored.data_timestamp, stored.size, stored.headers, directory, is_recent)
             action = watcher.see(seen)
             if action == QUARANTINE:
                 self._quarantine(stored.address, stored.data_timestamp, "requested by a watcher", counts)
@@ -483,6 +485,11 @@ class ObjectAuditor:
                 )
                 counts["deleted"] += 1
                 return
+
+    def _is_recent(self, address: ObjectAddress, age_s: float) -> bool:
+        engine, since_ns = self._engines[address.policy_index], time.time_ns() - round(age_s * 1e9)
+        partition = engine.partition(address.device, address.policy_index, address.partition)
+        return self._threads.run(address.device, lambda: address.hash_hex in partition.changed_since(since_ns))
 
     def _tombstone(self, data_timestamp: Timestamp) -> Timestamp:
         """Returns the timestamp of a watcher's tombstone, which is normally just after the object's.

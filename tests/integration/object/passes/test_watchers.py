@@ -1,6 +1,7 @@
 """Audit watchers: the plug-in contract, and the dark-data watcher, which acts only on complete evidence."""
 
 import json
+import time
 from pathlib import Path
 
 import pytest
@@ -156,7 +157,7 @@ class TestDarkData:
         context = WatcherContext(root, str(root), SECRETS, clock)
         self.calls = ScriptedCalls(replies)
         ring = make_ring()
-        return DarkData({"grace_age": "60", **options}, context, calls=self.calls, ring=lambda: ring)
+        return DarkData({"grace_age": "0", **options}, context, calls=self.calls, ring=lambda: ring)
 
     @pytest.mark.parametrize("action, is_there", [("log", True), ("quarantine", False), ("delete", False)])
     def test_does_what_the_operator_chose(self, tmp_path, clock, engine, action, is_there):
@@ -174,9 +175,24 @@ class TestDarkData:
         audit(make_auditor(tmp_path, clock, watchers=[self.watcher(tmp_path, clock, [reply()] * 3)]))
         assert "dark data: device=sda" in caplog.text and "'/AUTH_v/c/o'" in caplog.text
 
+    @pytest.mark.parametrize("stored_s, is_kept", [(0, True), (7200, False)])
+    def test_an_old_object_is_left_alone_if_it_has_just_arrived(
+        self, tmp_path, clock, engine, monkeypatch, stored_s, is_kept
+    ):
+        address = make_address()._replace(partition="0")  # The auditor's ring has one partition.
+        put(engine, address, at=clock.seconds - 86400)
+        monkeypatch.setattr(time, "time_ns", lambda: round((time.time() + stored_s) * 1e9))
+        watcher = self.watcher(tmp_path, clock, [reply()] * 3, action="delete", grace_age="3600")
+        audit(make_auditor(tmp_path, clock, watchers=[watcher]))
+        found = engine.open(address)
+        assert isinstance(found, Absent) != is_kept
+        if is_kept:
+            found.close()
+
     def test_a_young_object_is_left_alone_and_nobody_is_asked(self, tmp_path, clock, engine):
         put(engine, make_address(), at=clock.seconds - 59)
-        audit(make_auditor(tmp_path, clock, watchers=[self.watcher(tmp_path, clock, [reply()], action="delete")]))
+        watcher = self.watcher(tmp_path, clock, [reply()], action="delete", grace_age="60")
+        audit(make_auditor(tmp_path, clock, watchers=[watcher]))
         assert self.calls.paths == []
         engine.open(make_address()).close()
 
