@@ -24,6 +24,10 @@ _S3_NAMES: Mapping[tuple[str, str, str], str] = {
     ("DELETE", OBJECT, "uploadId"): "AbortMultipartUpload",
     ("POST", OBJECT, "restore"): "RestoreObject",
     ("POST", OBJECT, "select"): "SelectObjectContent",
+    ("GET", BUCKET, "snapshots"): "ListBucketSnapshots",
+    ("PUT", BUCKET, "snapshots"): "CreateBucketSnapshot",
+    ("DELETE", BUCKET, "snapshots"): "DeleteBucketSnapshot",
+    ("POST", BUCKET, "objstore-replicas"): "MergeReplicas",
 }
 """The operations whose names do not consist of the method and a noun."""
 _S3_NOUNS = {
@@ -35,8 +39,12 @@ _S3_NOUNS = {
     "legal-hold": "ObjectLegalHold",
 }
 _REGULAR = """
-    abac acl attributes cors encryption location logging ownershipControls policy policyStatus replication
-    requestPayment retention tagging torrent versioning website analytics inventory metrics
+    abac acl analytics annotation annotations append attributes cors default-storage-class encryption
+    intelligent-tiering inventory location logging metadataAnnotationTable metadataConfiguration
+    metadataInventoryTable metadataJournalTable metadataTable metrics notification-targets ownershipControls part
+    policy policyStatus renameObject replication replication-metrics replication-reset replication-reset-status
+    replication-status replication-targets replication-verify requestPayment retention session snapshot-schedule
+    tagging torrent versioning website
     """.split()
 """The subresources whose noun is the level and their own name."""
 _S3_SELECTORS = frozenset({*_S3_NOUNS, *_REGULAR, *(name for _, _, name in _S3_NAMES if name)})
@@ -54,7 +62,7 @@ def s3_action(method: str, level: str, selector: str = "", *, is_copy: bool = Fa
     """Returns the name of an operation in AWS's API reference, such as PutBucketTagging."""
     name = _S3_NAMES.get((method, level, selector))
     if name is None:
-        noun = _S3_NOUNS.get(selector) or level + selector[:1].upper() + selector[1:]
+        noun = _S3_NOUNS.get(selector) or level + "".join(word[:1].upper() + word[1:] for word in selector.split("-"))
         name = _VERBS.get(method, "Other") + noun
     return _S3_COPIES.get(name, name) if is_copy else name
 
