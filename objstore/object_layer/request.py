@@ -31,15 +31,17 @@ class RestoreTerms(NamedTuple):
 
     is_private: Whether the new version must not have the old one's ACL.
     encryption: The encryption of the new version, if it differs from the old one's.
+    has_retention: Whether the new version gets the bucket's default retention.
     """
 
     access: VersionAccess
     is_private: bool = False
     encryption: ObjectEncryption | None = None
+    has_retention: bool = False
 
     @property
     def alters_version(self) -> bool:
-        return self.is_private or self.encryption is not None
+        return self.is_private or self.encryption is not None or self.has_retention
 
 
 class ObjectRequest(NamedTuple):

@@ -7,6 +7,7 @@ daemons and removal rules must all be accounted for, so a new route or rule fail
 import json
 import time
 from importlib.metadata import entry_points
+from itertools import product
 
 import pytest
 
@@ -14,6 +15,7 @@ from objstore.authz import removal
 from objstore.authz.admission import AccessRoute, VersionEffect
 from objstore.config.filters import PROXY_FILTERS
 from objstore.core.activity.access_log import access_log_line, logged_records
+from objstore.core.activity.actions import s3_action, s3_selector
 from objstore.core.rate_limits import BUCKET
 from objstore.db.usage_ledger import UsageLedger
 from objstore.http.wsgi.environ import NOTE, RAW_TARGET
@@ -21,7 +23,7 @@ from objstore.http.wsgi.subrequest import call
 from objstore.middleware.monitoring.activity.feed import RequestFeed
 from objstore.middleware.monitoring.proxy_logging import ProxyLogging, ProxyLoggingSettings
 from objstore.middleware.monitoring.usage import UsageMeter
-from objstore.s3.routes import TABLES
+from objstore.s3.routes import SUBRESOURCES, TABLES
 from tests.authorization.routes import BODY, ROUTES, Case
 from tests.support.both_apis import parsed
 from tests.support.lifecycle import LifecycleWorld
@@ -37,7 +39,7 @@ NOT_LOCKED = "A lock protects neither against reads nor against changes of tags 
 ACCEPTED = "The standby accepts what the active site has accepted."
 AT_ACTIVE_SITE = "The active site has recorded and counted the client's request."
 NO_CALLER = "The daemon acts on the bucket's own rule, and sends no client's request."
-MOVES_LINK = "It makes an existing version current, which has its space and its own lock."
+MOVES_LINK = "It makes an existing version current, which has its space already."
 
 Y = APPLIES
 _UPLOAD = (Y, Y, Y, Y, Y, NO_REFERENCE, Y, Y)
@@ -58,7 +60,7 @@ TABLE = {
     "swift_archive": _SWIFT_UPLOAD,
     "restore": (Y, Y, Y, Y, Y, Y, Y, Y),
     "restore_of_parts": _UPLOAD,
-    "swift_restore": (Y, Y, MOVES_LINK, Y, MOVES_LINK, Y, Y, Y),
+    "swift_restore": (Y, Y, MOVES_LINK, Y, Y, Y, Y, Y),
     "replica": (Y, Y, Y, Y, Y, Y, Y, Y),
     "replica_of_parts": _UPLOAD,
     "replica_from_site": (ACCEPTED, ACCEPTED, ACCEPTED, Y, Y, ACCEPTED, AT_ACTIVE_SITE, AT_ACTIVE_SITE),
@@ -271,6 +273,12 @@ def test_the_access_log_has_the_size_of_the_whole_object(world, api, method, hea
     start_logging(case)
     record = world.recorded(lambda: getattr(case, api)(method, **headers).status < 300)[-1]
     assert access_log_line(record, "main").rpartition('HTTP/1.1" ')[2].split()[3] == str(len(BODY))
+
+
+@pytest.mark.parametrize("subresource", sorted(SUBRESOURCES))
+def test_a_record_does_not_name_a_subresource_like_its_bucket_or_object(subresource):
+    for method, level in product(("GET", "PUT", "DELETE"), ("Bucket", "Object")):
+        assert s3_action(method, level, s3_selector([subresource])) != s3_action(method, level)
 
 
 # Nothing is missing from the tables

@@ -13,17 +13,22 @@ from objstore.authz.admission import AccessRoute, Admission, VersionAccess, Vers
 from objstore.authz.admission_check import admission_refusal, bucket_terms, with_terms, without_refused_acl
 from objstore.authz.bucket_access import object_grants
 from objstore.authz.check import denial
+from objstore.authz.policy.condition_keys import IF_NONE_MATCH
 from objstore.authz.s3_acl import Grants
 from objstore.core.encryption import ENCRYPTION, ENCRYPTS_ALL, SSE_S3, ObjectEncryption
+from objstore.core.object_lock import BUCKET_LOCK, DefaultRetention
 from objstore.core.object_tags import encoded_tags
 from objstore.core.stubs import STORED_CLASS
+from objstore.core.undo import IF_LATEST
 from objstore.core.uploads import UPLOAD_ID
 from objstore.core.version_names import parse_id
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.query import parameter
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_layer.conditions import with_guard
 from objstore.object_layer.errors import OperationRefused
 from objstore.object_layer.request import ObjectRequest, RestoreTerms, is_enabled, version_of
 from objstore.object_layer.store import ObjectStore
@@ -40,6 +45,8 @@ def admitted(
     found = None if at is None else store.head(request.environ, version_of(request.path, at))
     if found is None or not found.is_there:
         return put(store, request)
+    if parameter(request.environ, IF_LATEST) is not None and _denial(request, Admission()) is not None:
+        request = _as_creation(store, request)
     bucket, check = bucket_terms(request.path, request.info), partial(_denial, request)
     if ENCRYPTS_ALL in found.headers and bucket.encryption.default is None:
         bucket = replace(bucket, encryption=replace(bucket.encryption, default=ObjectEncryption(SSE_S3)))
@@ -49,7 +56,8 @@ def admitted(
         raise OperationRefused(refused)
     admission = admit(access)
     encryption = None if admission.encryption == old.encryption else admission.encryption
-    terms = RestoreTerms(access, is_private=access.wanted != old, encryption=encryption)
+    has_retention = DefaultRetention.load(request.info.sysmeta.get(BUCKET_LOCK, "")) is not None
+    terms = RestoreTerms(access, is_private=access.wanted != old, encryption=encryption, has_retention=has_retention)
     if terms.alters_version and not is_enabled(request.info):
         raise OperationRefused(page(HTTPStatus.CONFLICT, _NEEDS_NEW_VERSION))
     return put(store, request._replace(environ=with_terms(request.environ, admission), restore_terms=terms))
@@ -62,6 +70,14 @@ def check_quotas(request: ObjectRequest) -> None:
         access = replace(access, bucket=replace(access.bucket, quotas=request.environ[keys.QUOTAS]))
         if (refused := admission_refusal(access, partial(_denial, request))) is not None:
             raise OperationRefused(refused)
+
+
+def _as_creation(store: ObjectStore, request: ObjectRequest) -> ObjectRequest:
+    """Gives the restore of a deleted key `If-None-Match: *`, which a policy against overwrites demands."""
+    if store.head(request.environ, request.path).is_there:
+        return request
+    guarded = with_guard(store.app, {**request.environ, "HTTP_IF_NONE_MATCH": "*"}, is_linked=True)
+    return request._replace(environ=with_terms(guarded, Admission(values={IF_NONE_MATCH: ("*",)})))
 
 
 def _denial(request: ObjectRequest, admission: Admission) -> Response | None:

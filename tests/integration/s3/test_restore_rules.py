@@ -138,6 +138,13 @@ def test_a_policy_that_demands_encryption_lets_an_encrypted_version_be_restored(
     assert [restore(bucket, versions[1], who) for who in ("alt:guest", None)] == [403, 401]
 
 
+def test_a_policy_against_overwrites_lets_a_deleted_object_be_restored(bucket):
+    old, marker = bucket.put(BODY), bucket.delete()
+    deny_puts(bucket, {"Null": {"s3:if-none-match": "true"}})
+    assert (restore(bucket, old, query=f"&restore&if-latest={marker.id}"), bucket.content()) == (201, BODY)
+    assert restore(bucket, old, query=f"&restore&if-latest={bucket.history()[0][0][1]}") == 403
+
+
 @pytest.mark.parametrize("query", ["&restore", ""])
 def test_a_user_who_may_not_set_acls_restores_a_public_version_as_private(site, bucket, query):
     old, statuses = bucket.put(x_amz_acl="public-read"), []
