@@ -9,9 +9,9 @@ from hypothesis import strategies as st
 
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.core.signatures import Signature
+from objstore.http.archives.tar import FORMATS, ArchiveError, members
 from objstore.http.wsgi.environ import INFO
 from objstore.http.wsgi.form_data import FormError
-from objstore.middleware.bulk.archive import FORMATS, ArchiveError, members
 from objstore.middleware.bulk.filter import Bulk, BulkSettings
 from objstore.middleware.catch_errors import CatchErrors, CatchErrorsSettings
 from objstore.middleware.signed.form_parser import Form

@@ -23,13 +23,13 @@ from objstore.authz.policy.conditions import read_conditions
 from objstore.authz.policy.document import POLICY_BYTES_MAX
 from objstore.authz.policy.wildcards import matches, resolved
 from objstore.core.errors import DomainError
+from objstore.http.archives.tar import ArchiveError, members
 from objstore.http.protocol.framing import ChunkedDecoder, FramingLimits, LengthDecoder
 from objstore.http.protocol.head import HeadError, HeadLimits, parse_request
 from objstore.http.server.input import RequestInput
 from objstore.http.server.yielding import YieldingBody
 from objstore.http.transport.body_reader import BodyReader
 from objstore.http.wsgi.form_data import FormError
-from objstore.middleware.bulk.archive import ArchiveError, members
 from objstore.middleware.objects.slo import client_manifest
 from objstore.middleware.signed.form_parser import Form
 from objstore.runtime.concurrency.bounded_map import bounded_map

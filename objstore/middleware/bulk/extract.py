@@ -22,12 +22,12 @@ from urllib.parse import quote
 
 from objstore.core.errors import BadRequest, ClientDisconnected, ClientTooSlow
 from objstore.core.names import ClientPath, wsgi_of
+from objstore.http.archives.decompress import Readable
+from objstore.http.archives.tar import ArchiveError, ArchiveMember, members
 from objstore.http.status import HTTPStatus, is_success, status_line
 from objstore.http.wsgi.environ import Environ, WSGIApp
 from objstore.http.wsgi.errors import error_response
 from objstore.http.wsgi.subrequest import IteratorInput, child_environ
-from objstore.middleware.bulk.archive import ArchiveError, ArchiveMember, members
-from objstore.middleware.bulk.decompress import Readable
 from objstore.middleware.bulk.report import BulkReport
 from objstore.middleware.bulk.subrequest import status_of
 from objstore.runtime import green

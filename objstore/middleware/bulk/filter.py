@@ -17,6 +17,7 @@ from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
 from objstore.config.settings import Settings, decimal, number, reads, setting
 from objstore.core.names import ClientPath, wsgi_of
+from objstore.http.archives.tar import FORMATS
 from objstore.http.status import HTTPStatus, status_line
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi import environ as keys
@@ -25,7 +26,6 @@ from objstore.http.wsgi.heartbeat import HeartbeatBody
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, page
 from objstore.middleware.bulk import delete, extract
-from objstore.middleware.bulk.archive import FORMATS
 from objstore.middleware.bulk.report import TEXT, BulkReport, report_type
 
 _ARCHIVE, _DELETE = "extract-archive", "bulk-delete"

@@ -1,4 +1,4 @@
-"""The bulk filter and its archive parser in middleware/bulk/."""
+"""The bulk filter in middleware/bulk/, and its archive parser."""
 
 import bz2
 import gzip
@@ -10,9 +10,9 @@ import tracemalloc
 import pytest
 
 from objstore.core.errors import ClientDisconnected
+from objstore.http.archives.tar import ArchiveError, members
 from objstore.http.wsgi.environ import AUTHORIZE_OVERRIDE, BEGAN_S
 from objstore.http.wsgi.response import Response
-from objstore.middleware.bulk.archive import ArchiveError, members
 from objstore.middleware.bulk.filter import Bulk, BulkSettings
 from objstore.middleware.bulk.report import BulkReport
 from tests.support.clock import SimClock

@@ -1,4 +1,4 @@
-"""middleware/bulk/decompress.py: gzip and bzip2 files of one part and of several."""
+"""http/archives/decompress.py: gzip and bzip2 files of one part and of several."""
 
 import bz2
 import gzip
@@ -8,7 +8,7 @@ import zlib
 
 import pytest
 
-from objstore.middleware.bulk.decompress import DecompressingReader, Gunzip, bunzip
+from objstore.http.archives.decompress import DecompressingReader, Gunzip, bunzip
 from objstore.runtime import green
 
 TEXT = b"".join(b"%d " % number for number in range(20_000))

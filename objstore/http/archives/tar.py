@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import IO, Any, Self
 
-from objstore.middleware.bulk.decompress import DecompressingReader, Decompressor, Gunzip, Readable, bunzip
+from objstore.http.archives.decompress import DecompressingReader, Decompressor, Gunzip, Readable, bunzip
 from objstore.runtime.concurrency.time_slice import TimeSlice
 
 FORMATS: Mapping[str, Callable[[], Decompressor] | None] = {"tar": None, "tar.gz": Gunzip, "tar.bz2": bunzip}

@@ -1,0 +1,1 @@
+"""Streaming readers for the archives that clients of both APIs upload to be extracted."""
