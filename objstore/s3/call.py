@@ -127,6 +127,10 @@ class S3Call:
         """Returns a call with the same query and no body, for a long response that checks its client again."""
         return S3Call(self._app, environ, target, self.query, signed, None, self.settings, account)
 
+    def nested(self, environ: Environ, target: S3Target, query: Mapping[str, str]) -> S3Call:
+        """Returns the call for another operation of the same client in the same bucket. It has no payload yet."""
+        return S3Call(self._app, environ, target, query, self.signed, None, self.settings, self.account)
+
     def header(self, name: str) -> str | None:
         """Returns the value of a request header as a WSGI string."""
         return self.environ.get(environ_key(name))
