@@ -177,6 +177,18 @@ def test_website_grants_no_access_by_itself(main, nobody, empty_bucket):
     assert [visitor.get(target).status for target in ("/", "/docs")] == [200, 302]
 
 
+def test_missing_page_has_the_status_403_unless_the_visitor_may_list_it(main, nobody, empty_bucket):
+    main.put(f"{empty_bucket}/error.html", b"error")
+    put_website(main, empty_bucket, INDEX + ERROR)
+    visitor, arn = visitor_of(nobody, empty_bucket), f"arn:aws:s3:::{empty_bucket[1:]}"
+    put_policy(main, empty_bucket, Effect="Allow", Action="s3:GetObject")
+    for response in map(visitor.get, ("/missing", "/missing/", "/" + "x" * 1024)):
+        assert (response.status, response.headers["x-amz-error-code"], response.body) == (403, "AccessDenied", b"error")
+    assert visitor.head("/missing").status == 403
+    put_policy(main, empty_bucket, Effect="Allow", Action=["s3:GetObject", "s3:ListBucket"], Resource=[arn, f"{arn}/*"])
+    assert (visitor.get("/missing").status, visitor.head("/missing/").status) == (404, 404)
+
+
 def test_credentials_have_no_effect_on_a_website(main, bucket, visitor):
     owner = visitor_of(main, bucket)
     assert owner.get("/private.html").status == 403

@@ -20,7 +20,7 @@ from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
 from objstore.s3.call import S3Call
 from objstore.s3.failures import s3_error_of
-from objstore.s3.operations import objects
+from objstore.s3.operations import listings, objects
 from objstore.s3.operations.cors import preflight, with_cors_headers
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.metadata import REDIRECT_LOCATION
@@ -85,13 +85,15 @@ class WebsiteRequest:
         if (rule := site.rule_for(key)) is not None:
             return self._redirect_by(rule, key)
         is_directory = not key or key.endswith("/")
+        page_key = f"{key}{site.index}" if is_directory else key
         try:
-            response = self._read(f"{key}{site.index}" if is_directory else key, self._method, is_requested=True)
+            response = self._read(page_key, self._method, is_requested=True)
         except S3Error as error:
             if error.status in _UNREADABLE and not is_directory and self._try_read(f"{key}/{site.index}", "HEAD"):
                 # Without the slash, the relative links of the index would be wrong.
                 return _redirect(HTTPStatus.FOUND, self._with_slash(key))
-            return self._failure(site, key, error)
+            is_hidden = error.code == "NoSuchKey" and not self._may_list(page_key)
+            return self._failure(site, key, S3Error("AccessDenied") if is_hidden else error)
         location = response.headers.get(REDIRECT_LOCATION)
         if location is None:
             return response
@@ -131,6 +133,19 @@ class WebsiteRequest:
             _close(response)
             response.body = b""
         return response
+
+    def _may_list(self, key: str) -> bool:
+        """Returns whether the visitor could learn from a listing that a key is missing. Raises S3Error."""
+        environ = {name: value for name, value in self._environ.items() if not name.startswith(_CONDITIONS)}
+        environ["REQUEST_METHOD"] = "GET"
+        query = {"prefix": key[:KEY_BYTES_MAX], "max-keys": "0"}
+        try:
+            listings.list_objects(S3Call(self._app, environ, S3Target(self._bucket), query, None, None, self._settings))
+        except S3Error as error:
+            if error.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+                raise
+            return False
+        return True
 
     def _redirect_by(self, rule: RoutingRule, key: str) -> Response:
         location = rule.redirect.location(
