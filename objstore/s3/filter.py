@@ -20,7 +20,7 @@ from objstore.config.settings import reads
 from objstore.core.http.headers import NO_ROUTE, lowered, title
 from objstore.core.memo import by_name
 from objstore.core.snapshots import parse_alias
-from objstore.http.status import status_line
+from objstore.http.status import HTTPStatus, status_line
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import BucketNames, Environ, StartResponse, WSGIApp
@@ -154,6 +154,8 @@ class S3:
             response = admin_response(self._app, environ, self._authentication, self._settings, self._clock)
         else:
             response = self._respond(environ, bucket)
+            if response.status == HTTPStatus.FORBIDDEN and _asks_for_region(environ):
+                response.headers["x-amz-bucket-region"] = self._settings.location
             if THROTTLE in environ and environ[THROTTLE].refusal and TARGET in environ:
                 response = as_slow_down(environ, response, environ[THROTTLE].refusal)
         cohorts.next_stage()
@@ -226,6 +228,11 @@ class S3:
             raise
         cohorts.next_stage()
         return operation(call) if "HTTP_ORIGIN" not in environ else with_cors_headers(call, operation)
+
+
+def _asks_for_region(environ: Environ) -> bool:
+    """Returns whether a request reads a bucket. SDKs learn its region even from a refusal, before they can sign."""
+    return environ["REQUEST_METHOD"] in ("GET", "HEAD") and environ.get(TARGET, S3Target()).level == "bucket"
 
 
 def _is_unsigned_sts_request(environ: Environ) -> bool:

@@ -191,3 +191,10 @@ def test_a_bucket_may_have_the_name_of_another_endpoint(main, nobody, is_ours, n
     finally:
         main.empty(f"/{name}")
         assert main.delete(f"/{name}").status == 204
+
+
+@minio_differs("assert None == ", "MinIO names no region in a refusal. AWS does, and its SDKs rely on that.")
+def test_refused_head_bucket_names_the_region(main, nobody, bucket):
+    refused = nobody.head(bucket)
+    assert refused.status == 403
+    assert refused.headers.get("x-amz-bucket-region") == main.head(bucket).headers.get("x-amz-bucket-region", "")
