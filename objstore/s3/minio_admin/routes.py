@@ -5,7 +5,16 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from objstore.s3.minio_admin import policies, quotas, replication, server_info, service_accounts, trace, users
+from objstore.s3.minio_admin import (
+    data_usage,
+    policies,
+    quotas,
+    replication,
+    server_info,
+    service_accounts,
+    trace,
+    users,
+)
 from objstore.s3.minio_admin.call import AdminRoute
 from objstore.s3.minio_admin.messages import AdminRefused, not_implemented
 
@@ -16,6 +25,7 @@ ROUTES: Mapping[tuple[str, str], AdminRoute] = {
     **quotas.ROUTES,
     **replication.ROUTES,
     **server_info.ROUTES,
+    **data_usage.ROUTES,
     **trace.ROUTES,
 }
 """The route for each method and path below /minio/admin/v3/."""
@@ -25,7 +35,7 @@ _EQUIVALENTS = {
     ".*config": "Use: objstore config set. For notification targets, use: objstore events add",
     "service": "Use: objstore node, objstore down or objstore up",
     "update$": "Install the new release, and restart each node. See doc/operations/upgrade.md",
-    "storageinfo|datausageinfo|accountinfo|top/": "Use: objstore status, or objstore bucket list",
+    "storageinfo|accountinfo|top/": "Use: objstore status, or objstore bucket list",
     "healthinfo|obdinfo|inspect|profil|speedtest": "Use: objstore doctor",
     "metrics|bandwidth": "Prometheus can read /metrics. See: objstore metrics",
     "log$": "Read the logs in the cluster's directory. See doc/operations/probes-and-logs.md",

@@ -9,12 +9,13 @@ from collections import defaultdict
 from collections.abc import Sequence
 
 from objstore import __version__
-from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import INFO, InfoService
 from objstore.http.wsgi.readiness import READINESS, DriveState, Readiness, ReadinessQuestion
 from objstore.http.wsgi.response import Response
 from objstore.s3.minio_admin.call import AdminCall, AdminRoute
+from objstore.s3.minio_admin.data_usage import StoredTotals, totals_by_bucket
 from objstore.s3.minio_admin.messages import json_response
+from objstore.s3.protocol.errors import S3Error
 
 
 def _server(endpoint: str, drives: Sequence[DriveState], is_online: bool) -> dict[str, object]:
@@ -36,24 +37,33 @@ def _backend(readiness: Readiness, drives: Sequence[DriveState]) -> dict[str, ob
     return {**kind, "onlineDisks": online, "offlineDisks": len(drives) - online}
 
 
+def _usage(call: AdminCall) -> dict[str, object]:
+    """Returns the counts of the caller's account. They carry an error if they are unknown, as during an outage."""
+    try:
+        buckets, error = totals_by_bucket(call), {}
+    except S3Error:
+        buckets, error = {}, {"error": "The servers of the account or of one of its buckets are unavailable."}
+    total = StoredTotals.sum_of(buckets.values())
+    return {
+        "buckets": {"count": len(buckets), **error},
+        "objects": {"count": total.object_count, **error},
+        "versions": {"count": total.version_count, **error},
+        "usage": {"size": total.size_bytes, **error},
+    }
+
+
 def _info(call: AdminCall) -> Response:
-    infos: InfoService = call.environ[INFO]
     readiness: Readiness = call.environ[READINESS]
-    account = infos.account(call.environ, call.caller.account)
     drives = readiness.drives() if call.is_cluster_administrator else []
     by_server = defaultdict(list)
     for drive in drives:
         by_server[drive.server].append(drive)
     servers = [_server(name, own, any(each.is_readable for each in own)) for name, own in sorted(by_server.items())]
-    is_known = account.exists or account.status in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
-    error = {} if is_known else {"error": "The account's servers are unavailable."}
     return json_response(
         {
             "mode": "online" if readiness.is_ready(ReadinessQuestion.WRITE) else "offline",
             "region": call.settings.location,
-            "buckets": {"count": account.container_count, **error},
-            "objects": {"count": account.object_count, **error},
-            "usage": {"size": account.bytes_used, **error},
+            **_usage(call),
             "backend": _backend(readiness, drives),
             "servers": servers or [_server(call.environ.get("HTTP_HOST", ""), (), True)],
         }

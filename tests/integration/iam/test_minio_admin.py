@@ -177,3 +177,23 @@ def test_policies_in_minios_grammar(site, iam):
     public = json.loads(policy(allow("s3:ListBucket", f"arn:aws:s3:::{bucket}", Principal="*"))) | {"ID": "x"}
     assert site.s3(OWNER, "PUT", f"/{bucket}?policy", json.dumps(public).encode()).status == 204
     assert site.s3(None, "GET", f"/{bucket}").status == 200
+
+
+def test_data_usage_counts_the_objects_and_versions_of_the_callers_buckets(site, admin):
+    plain, versioned = site.bucket(), site.bucket()
+    for bucket in (plain, versioned):
+        site.s3(OWNER, "PUT", f"/{bucket}/old", b"1")
+    enabled = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+    site.s3(OWNER, "PUT", f"/{versioned}?versioning", enabled)
+    for method, key in (("PUT", "new"), ("PUT", "new"), ("PUT", "gone"), ("DELETE", "gone")):
+        site.s3(OWNER, method, f"/{versioned}/{key}", b"10 bytes.." if method == "PUT" else b"")
+    usage = admin("GET", "datausageinfo")["bucketsUsageInfo"]
+    assert usage[plain] == {"size": 1, "objectsCount": 1, "versionsCount": 0}
+    assert usage[versioned] == {"size": 31, "objectsCount": 2, "versionsCount": 5}
+    info = admin("GET", "info")
+    assert (info["buckets"]["count"], info["objects"]["count"], info["versions"]["count"]) == (
+        len(usage),
+        *(sum(each[name] for each in usage.values()) for name in ("objectsCount", "versionsCount")),
+    )
+    assert plain not in Admin(site, "alt:owner")("GET", "datausageinfo")["bucketsUsageInfo"]
+    assert Admin(site, Iam(site).user(allow("s3:*"))[1]).code("GET", "datausageinfo") == "AccessDenied"
