@@ -15,6 +15,7 @@ from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.response import Response
 from objstore.s3.access import acls, policies, public_access
 from objstore.s3.call import S3Call
+from objstore.s3.minio_extensions.table import extended_operation
 from objstore.s3.operations import (
     attributes,
     bucket_encryption,
@@ -129,10 +130,10 @@ def operation_of(method: str, target: S3Target, query: Mapping[str, str]) -> Ope
 
 
 def checked_operation(environ: Environ, target: S3Target, query: Mapping[str, str]) -> Operation:
-    """Works like operation_of(), and also checks the request's headers."""
+    """Works like operation_of(), and also checks the request's headers and applies MinIO's extensions."""
     route = route_of(environ["REQUEST_METHOD"], target, query)
     check_headers(environ, route)
-    return _OPERATIONS[route]
+    return extended_operation(environ, route, query) or _OPERATIONS[route]
 
 
 def route_of(method: str, target: S3Target, query: Mapping[str, str]) -> Route:

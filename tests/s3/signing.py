@@ -192,7 +192,7 @@ def unsigned_chunks(pieces: Sequence[bytes], trailers: Mapping[str, str]) -> byt
 
 
 def _is_signed(name: str) -> bool:
-    return name in ("host", "content-md5", "content-type") or name.startswith("x-amz-")
+    return name in ("host", "content-md5", "content-type") or name.startswith(("x-amz-", "x-minio-"))
 
 
 def _canonical_query(query: str) -> str:

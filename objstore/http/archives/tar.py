@@ -13,11 +13,12 @@ If both forms are present, SCHILY takes precedence. Source: pax(1).
 
 from __future__ import annotations
 
+import io
 import re
 import tarfile
 import zlib
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import IO, Any, Self
 
 from objstore.http.archives.decompress import DecompressingReader, Decompressor, Gunzip, Readable, bunzip
@@ -53,12 +54,14 @@ class ArchiveMember:
 
     name: The name as text, without a leading / or ./.
     size: The size in bytes.
+    records: Its pax records.
     """
 
     name: str
     size: int
     headers: Mapping[str, str]
     content: IO[bytes]
+    records: Mapping[str, str] = field(default_factory=dict)
 
     def pieces(self, size: int) -> Iterator[bytes]:
         """Yields the content. Raises ArchiveError if the archive is truncated."""
@@ -215,8 +218,10 @@ class _Archive(tarfile.TarFile):
             self._source.left = None
 
 
-def members(source: Readable, format_: str) -> Iterator[ArchiveMember]:
+def members(source: Readable, format_: str, *, with_directories: bool = False) -> Iterator[ArchiveMember]:
     """Yields the regular files in order. `format_` is a key of FORMATS.
+
+    with_directories: Also yield each directory, as an empty file whose name ends with a slash.
 
     Raises ArchiveError. Exceptions from `source` that do not indicate a broken archive propagate unchanged.
     """
@@ -236,7 +241,10 @@ def members(source: Readable, format_: str) -> Iterator[ArchiveMember]:
                 if info.isreg():
                     content = archive.extractfile(info)
                     assert content is not None
-                    yield ArchiveMember(_relative_name(info.name), info.size, _headers(info.pax_headers), content)
+                    name, records = _relative_name(info.name), info.pax_headers
+                    yield ArchiveMember(name, info.size, _headers(records), content, records)
+                elif with_directories and info.isdir():
+                    yield ArchiveMember(_relative_name(f"{info.name}/"), 0, {}, io.BytesIO(), info.pax_headers)
     except _BROKEN as error:
         raise ArchiveError(str(error) or type(error).__name__) from None
 

@@ -1,6 +1,6 @@
 """Translates the fields of a POST upload into the headers of a PutObject. The module is pure.
 
-Every x-amz-* field becomes the header of the same name, so a form supports whatever PutObject supports.
+Every x-amz-* or x-minio-* field becomes the header of that name, so a form supports and refuses what PutObject does.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from objstore.core.names import wsgi_of
 from objstore.s3.forms.reader import invalid_field
 from objstore.s3.protocol import tags
 
-_PREFIX, _METADATA_PREFIX = "x-amz-", "x-amz-meta-"
+_PREFIXES, _METADATA_PREFIX = ("x-amz-", "x-minio-"), "x-amz-meta-"
 _STANDARD = frozenset(
     {
         "cache-control", "content-disposition", "content-encoding", "content-language", "content-md5", "content-type",
@@ -56,7 +56,7 @@ def headers_of(fields: Mapping[str, str]) -> dict[str, str]:
             key, value = "HTTP_X_AMZ_TAGGING", tags.text(tags.of_document(text.encode(), tags.OBJECT_TAGS_MAX))
         elif name == "acl":
             key, value = "HTTP_X_AMZ_ACL", _value(name, text)
-        elif name in _STANDARD or (name.startswith(_PREFIX) and name not in _SIGNATURE):
+        elif name in _STANDARD or (name.startswith(_PREFIXES) and name not in _SIGNATURE):
             key, value = _key(name), _value(name, text)
         else:
             continue

@@ -33,7 +33,7 @@ from objstore.s3.operations.cors import cors_headers
 from objstore.s3.protocol.documents import document
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.target import S3Target, target_of
-from objstore.s3.routes import check_headers, check_owner, operation_of
+from objstore.s3.routes import check_owner, checked_operation
 from objstore.s3.settings import S3Settings
 
 _BUFFERED_BYTES_MAX = 64 << 10
@@ -93,13 +93,13 @@ class FormUpload:
         put = {key: value for key, value in self._environ.items() if not describes_upload(key)}
         put |= headers_of(fields)
         put |= {"REQUEST_METHOD": "PUT", "QUERY_STRING": "", keys.IS_FORM_UPLOAD: True}
-        check_headers(put)
+        operation = checked_operation(put, target, {})
         put |= _body_of(self._form.file(sizes))
         # The Payload carries an error of the form through the pipeline, which then stores nothing.
         payload = payload_of(put, self._signed) or Payload(put["wsgi.input"])
         call = S3Call(self._app, put, target, {}, self._signed, payload, self._settings)
         check_owner(call)
-        return self._success(call.key, operation_of("PUT", target, {})(call).headers)
+        return self._success(call.key, operation(call).headers)
 
     def _success(self, key: str, stored: Mapping[str, str]) -> Response:
         """stored: The response headers of PutObject."""

@@ -36,17 +36,19 @@ SHORT_PAGE = {MAY_END_EARLY: "yes"}
 _UNFINISHED = "[objstore:continue]"
 """Ends a marker that is inside a common prefix that no page has shown yet."""
 Encode = Callable[[str], str]
+Details = Callable[[Sequence[tuple[str, str | None]]], Sequence[str]]
+"""Returns further XML elements for each listed (key, version id). The id is None in a listing of current objects."""
 
 
-def list_objects(call: S3Call) -> Response:
+def list_objects(call: S3Call, details: Details | None = None) -> Response:
     """Handles both versions of the operation. list-type=2 selects the second."""
     version = call.query.get("list-type") or "1"
     if version not in ("1", "2"):
         raise invalid_argument("list-type", version, "list-type must be 2.")
-    return _version_2(call) if version == "2" else _version_1(call)
+    return _version_2(call, details) if version == "2" else _version_1(call, details)
 
 
-def _version_1(call: S3Call) -> Response:
+def _version_1(call: S3Call, details: Details | None) -> Response:
     query = call.query
     marker, delimiter = query.get("marker", ""), query.get("delimiter", "")
     page = ObjectPage.read(call, marker)
@@ -62,10 +64,10 @@ def _version_1(call: S3Call) -> Response:
     ]
     if page.is_truncated and (delimiter or call.has_short_pages or page.is_short):
         head.append(("NextMarker", encode(page.last)))
-    return page.render(head, call.owner, restored=restore_statuses(call))
+    return page.render(head, call.owner, restored=restore_statuses(call), details=details)
 
 
-def _version_2(call: S3Call) -> Response:
+def _version_2(call: S3Call, details: Details | None) -> Response:
     query = call.query
     token, after, delimiter = query.get("continuation-token"), query.get("start-after", ""), query.get("delimiter", "")
     page = ObjectPage.read(call, _marker_of(token) if token else after)
@@ -84,7 +86,7 @@ def _version_2(call: S3Call) -> Response:
     if page.is_truncated:
         head.append(("NextContinuationToken", urlsafe_b64encode(page.last.encode("utf-8", "surrogateescape")).decode()))
     owner = call.owner if query.get("fetch-owner", "").lower() == "true" else None
-    return page.render(head, owner, restored=restore_statuses(call))
+    return page.render(head, owner, restored=restore_statuses(call), details=details)
 
 
 def _marker_of(token: str) -> str:
@@ -160,7 +162,12 @@ class ObjectPage:
         return len(self.objects.names) + len(self.prefixes)
 
     def render(
-        self, head: Sequence[tuple[str, Content]], owner: str | None, *, restored: Mapping[str, str] = {}
+        self,
+        head: Sequence[tuple[str, Content]],
+        owner: str | None,
+        *,
+        restored: Mapping[str, str] = {},
+        details: Details | None = None,
     ) -> Response:
         """Renders the page. If owner is given, it is shown as the owner of every object.
 
@@ -169,15 +176,17 @@ class ObjectPage:
         classes = {name: element("StorageClass", name) + restored.get(name, "") for name in set(self.classes)}
         shown = "" if owner is None else element("Owner", [("ID", owner), ("DisplayName", owner)])
         sizes, etags, names, modified = self.objects
+        further = [""] * len(names) if details is None else details([(name, None) for name in names])
         contents = [
             f"<Contents><Key>{name}</Key><LastModified>{moment}</LastModified><ETag>&quot;{etag}&quot;</ETag>"
-            f"<Size>{size}</Size>{shown}{classes[storage_class]}</Contents>"
-            for size, etag, name, moment, storage_class in zip(
+            f"<Size>{size}</Size>{shown}{classes[storage_class]}{more}</Contents>"
+            for size, etag, name, moment, storage_class, more in zip(
                 sizes,
                 etags,
                 escaped_names(names, is_encoded=self.is_encoded),
                 [document_time(text) for text in modified],
                 self.classes,
+                further,
                 strict=True,
             )
         ]

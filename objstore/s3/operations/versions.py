@@ -6,7 +6,7 @@ page begins (object_layer/listings.py).
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from urllib.parse import unquote
 
 from objstore.core.errors import BadRequest, BodyTooLarge
@@ -23,6 +23,7 @@ from objstore.http.wsgi.response import Response
 from objstore.s3.call import S3Call
 from objstore.s3.operations.listings import (
     SHORT_PAGE,
+    Details,
     is_url_encoded,
     limit_of,
     restore_statuses,
@@ -68,7 +69,7 @@ def switch(call: S3Call) -> Response:
     return Response(HTTPStatus.OK)
 
 
-def list_versions(call: S3Call) -> Response:
+def list_versions(call: S3Call, details: Details | None = None) -> Response:
     query = call.query
     key_marker, id_marker = query.get("key-marker", ""), query.get("version-id-marker")
     if id_marker is not None and not key_marker:
@@ -113,10 +114,24 @@ def list_versions(call: S3Call) -> Response:
         ("IsTruncated", is_truncated),
     ]
     text = "".join([element(name, value) for name, value in head]) + _shown(
-        page, call.owner, restore_statuses(call), is_encoded=is_encoded
+        page, call.owner, restore_statuses(call), details, is_encoded=is_encoded
     )
     body = f'{HEAD}<ListVersionsResult xmlns="{NAMESPACE}">{text}</ListVersionsResult>'.encode()
     return Response(HTTPStatus.OK, {"content-type": "application/xml"}, body)
+
+
+def version_pages(call: S3Call, prefix: str) -> Iterator[list[Row]]:
+    """Yields the rows of all versions with a prefix, in pages. The caller may delete them meanwhile. Raises S3Error."""
+    marker, position, limit = "", "", call.settings.max_bucket_listing
+    while True:
+        rows, next_marker = _page(call, limit, prefix, SHORT_PAGE, marker=marker, version_marker=position)
+        yield rows
+        if len(rows) == limit:
+            marker, position = rows[-1]["name"], _position_of(rows[-1])
+        elif next_marker:
+            marker, position = next_marker, ""
+        else:
+            return
 
 
 def _page(
@@ -170,10 +185,14 @@ def _position(call: S3Call, key: str) -> str:
         position = _position_of(own[-1])
 
 
-def _shown(rows: list[Row], owner: str, restored: dict[str, str], *, is_encoded: bool) -> str:
+def _shown(rows: list[Row], owner: str, restored: dict[str, str], details: Details | None, *, is_encoded: bool) -> str:
     """Renders the versions, delete markers and common prefixes of a page."""
     encode = quoted if is_encoded else escaped
     shown_owner = element("Owner", [("ID", owner), ("DisplayName", owner)])
+    further: Iterator[str] = iter(())
+    if details is not None:
+        objects = [row for row in rows if "name" in row and not row["content_type"].startswith(_DELETED_TYPE)]
+        further = iter(details([(row["name"], row["version_id"]) for row in objects]))
     versions, prefixes = [], []
     for row in rows:
         if "subdir" in row:
@@ -190,7 +209,8 @@ def _shown(rows: list[Row], owner: str, restored: dict[str, str], *, is_encoded:
             storage_class = storage_classes.of_row(row)
             versions.append(
                 f"<Version>{common}<ETag>&quot;{etag_of_row(row)}&quot;</ETag><Size>{row['bytes']}</Size>"
-                f"<StorageClass>{storage_class}</StorageClass>{restored.get(storage_class, '')}</Version>"
+                f"<StorageClass>{storage_class}</StorageClass>{restored.get(storage_class, '')}"
+                f"{next(further, '')}</Version>"
             )
     return "".join(versions + prefixes)
 

@@ -18,6 +18,8 @@ from objstore.s3.protocol.errors import S3Error
 DEFAULT_TYPE = "binary/octet-stream"
 METADATA_BYTES_MAX = 2048
 """The limit for all names and values together."""
+VERBATIM = "x-amz-objstore-verbatim"
+"""With the value `true`, an upload's metadata is only stored, even if it would request the extraction of an archive."""
 REDIRECT_LOCATION = "x-amz-website-redirect-location"
 _STORED_REDIRECT = "x-object-sysmeta-objstore-website-redirect"
 _REDIRECT_KEY, _CLASS_KEY = environ_key(REDIRECT_LOCATION), environ_key(storage_classes.HEADER)
