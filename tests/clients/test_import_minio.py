@@ -106,6 +106,13 @@ def test_objects_keep_their_etags_times_metadata_and_tags(old, new, run, bucket)
     assert history(new, bucket) == history(old, bucket)
 
 
+def test_an_object_whose_metadata_requests_an_extraction_is_copied_as_it_is(old, new, run, bucket):
+    put_parts(old, f"/{bucket}/parts.tar", [bytes(1024)], {"x-amz-meta-snowball-auto-extract": "true"})
+    ok(old.put(f"/{bucket}/whole.tar", bytes(1024), {"x-amz-meta-snowball-auto-extract": "True"}))
+    assert run(bucket) == {"copied": 2}
+    assert history(new, bucket) == history(old, bucket)
+
+
 def test_versions_and_delete_markers_keep_their_order_and_follow_changes(old, new, run, bucket, tmp_path):
     ok(old.put(f"/{bucket}/a", b"before versioning"))
     put_setting(old, f"/{bucket}?versioning", VERSIONING.format("Enabled"))

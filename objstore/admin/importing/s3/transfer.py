@@ -105,6 +105,8 @@ class BodyTransfer:
         return self._upload(headers, announce).put_parts(source, self._note_upload).id
 
     def _upload(self, headers: Mapping[str, str], announce: Callable[[str], None]) -> S3Upload:
+        if "x-amz-meta-snowball-auto-extract" in headers:
+            headers = {**headers, "x-amz-objstore-verbatim": "true"}  # The source has stored the archive as one object.
         return S3Upload(self.destination, self._path, headers, announce, self.conditions)
 
     def _note_upload(self, upload_id: str, is_open: bool) -> None:
