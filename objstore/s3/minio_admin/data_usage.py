@@ -28,7 +28,7 @@ _GONE = (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
 
 
 @dataclass(frozen=True, slots=True)
-class StoredTotals:
+class BucketTotals:
     """What one or more buckets hold. The size includes versions and parts, as it does for quotas."""
 
     size_bytes: int = 0
@@ -36,11 +36,11 @@ class StoredTotals:
     version_count: int = 0
 
     @classmethod
-    def sum_of(cls, totals: Iterable[StoredTotals]) -> StoredTotals:
+    def sum_of(cls, totals: Iterable[BucketTotals]) -> BucketTotals:
         return cls(*map(sum, zip(*map(astuple, totals), strict=True)))
 
 
-def totals_by_bucket(call: AdminCall) -> dict[str, StoredTotals]:
+def totals_by_bucket(call: AdminCall) -> dict[str, BucketTotals]:
     """Returns the usage of the caller's buckets. Raises S3Error.
 
     The account's own counters would not do, because they include the hidden containers of versions and parts.
@@ -51,13 +51,13 @@ def totals_by_bucket(call: AdminCall) -> dict[str, StoredTotals]:
             break
         rows += page
     totals = bounded_map(_CONCURRENCY, lambda row: _usage(call, row["name"]), rows[:_FRESH_BUCKETS_MAX])
-    totals += [StoredTotals(row["bytes"], row["count"]) for row in rows[_FRESH_BUCKETS_MAX:]]
+    totals += [BucketTotals(row["bytes"], row["count"]) for row in rows[_FRESH_BUCKETS_MAX:]]
     return {row["name"]: each for row, each in zip(rows, totals, strict=True)}
 
 
 def _data_usage(call: AdminCall) -> Response:
     buckets = totals_by_bucket(call)
-    total = StoredTotals.sum_of(buckets.values())
+    total = BucketTotals.sum_of(buckets.values())
     return json_response(
         {
             "lastUpdate": datetime.fromtimestamp(call.now_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
@@ -73,12 +73,12 @@ def _data_usage(call: AdminCall) -> Response:
     )
 
 
-def _usage(call: AdminCall, bucket: str) -> StoredTotals:
+def _usage(call: AdminCall, bucket: str) -> BucketTotals:
     response = _send(call, "HEAD", bucket)
     response.discard()
     headers = response.headers
     size_bytes, count = (int(headers.get(f"x-container-{name}", "0")) for name in ("bytes-used", "object-count"))
-    return StoredTotals(
+    return BucketTotals(
         size_bytes, count, _version_count(call, bucket, count) if "x-versions-enabled" in headers else 0
     )
 

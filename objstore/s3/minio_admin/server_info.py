@@ -13,7 +13,7 @@ from objstore.http.wsgi.environ import INFO, InfoService
 from objstore.http.wsgi.readiness import READINESS, DriveState, Readiness, ReadinessQuestion
 from objstore.http.wsgi.response import Response
 from objstore.s3.minio_admin.call import AdminCall, AdminRoute
-from objstore.s3.minio_admin.data_usage import StoredTotals, totals_by_bucket
+from objstore.s3.minio_admin.data_usage import BucketTotals, totals_by_bucket
 from objstore.s3.minio_admin.messages import json_response
 from objstore.s3.protocol.errors import S3Error
 
@@ -43,7 +43,7 @@ def _usage(call: AdminCall) -> dict[str, object]:
         buckets, error = totals_by_bucket(call), {}
     except S3Error:
         buckets, error = {}, {"error": "The servers of the account or of one of its buckets are unavailable."}
-    total = StoredTotals.sum_of(buckets.values())
+    total = BucketTotals.sum_of(buckets.values())
     return {
         "buckets": {"count": len(buckets), **error},
         "objects": {"count": total.object_count, **error},

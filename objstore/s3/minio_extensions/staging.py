@@ -28,7 +28,7 @@ _RANGE_BYTES = 4 << 20
 _log = logging.getLogger("objstore.s3")
 
 
-class StagedBody:
+class StagedPayload:
     """A verified body.
 
     headers: The response headers of UploadPart, which has the ETag and the checksum of the body.
@@ -70,7 +70,7 @@ class StagedBody:
 
 
 @contextmanager
-def staged_body(call: S3Call, attributes: Mapping[str, str]) -> Iterator[StagedBody]:
+def staged_body(call: S3Call, attributes: Mapping[str, str]) -> Iterator[StagedPayload]:
     """Receives and verifies the body of a PUT. `attributes` are headers for the upload, as environ keys.
 
     Raises S3Error.
@@ -82,7 +82,7 @@ def staged_body(call: S3Call, attributes: Mapping[str, str]) -> Iterator[StagedB
     part = step(call, "PUT", call.key, {"uploadId": upload_id, "partNumber": "1"}, {**attributes, **body})
     part.payload = call.payload
     try:
-        yield StagedBody(part, upload_id, parts.put(part).headers)
+        yield StagedPayload(part, upload_id, parts.put(part).headers)
     finally:
         _discard(step(call, "DELETE", call.key, {"uploadId": upload_id}), upload_id)
 
