@@ -6,6 +6,7 @@ first refusal. The current version of a key is deleted last, so an interrupted p
 
 from __future__ import annotations
 
+import time
 from collections.abc import Sequence
 from itertools import groupby
 from operator import itemgetter
@@ -27,6 +28,8 @@ from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implement
 HEADER = "x-minio-force-delete"
 VERSIONS_MAX = ITEMS_MAX
 """The most versions that one request deletes, so that its record names them all."""
+DURATION_S_MAX = 45.0
+"""A request ends before its client times out, so that the retry does not run beside it."""
 _CONDITIONS = (
     "if-match",
     "if-none-match",
@@ -92,6 +95,7 @@ class _Purge:
     def __init__(self, call: S3Call) -> None:
         self._call = call
         self._count = 0
+        self._deadline_s = time.monotonic() + DURATION_S_MAX
 
     def run(self, prefix: str, *, is_exact: bool = False, spared: str = "") -> None:
         """Deletes the versions of all keys with a prefix except `spared`, or only those of the key that equals it."""
@@ -118,9 +122,9 @@ class _Purge:
 
     def _delete_oldest_first(self, rows: Sequence[Row]) -> None:
         for row in reversed(rows):
+            if self._count >= VERSIONS_MAX or (self._count and time.monotonic() >= self._deadline_s):
+                raise S3Error("SlowDown", "The forced deletion is not complete yet. Repeat the request for the rest.")
             self._count += 1
-            if self._count > VERSIONS_MAX:
-                raise S3Error("SlowDown", f"{VERSIONS_MAX} versions were deleted. Repeat the request for the rest.")
             self._delete(row["name"], row["version_id"])
 
     def _delete(self, key: str, version_id: str) -> None:

@@ -7,6 +7,7 @@ first failure ends the extraction, and the stored files stay. If two files have 
 from __future__ import annotations
 
 import posixpath
+import time
 from collections.abc import Iterator, Mapping
 from itertools import chain
 from typing import Any
@@ -38,6 +39,8 @@ FILES_MAX = ITEMS_MAX
 """The most files in an archive, so that the request's record names them all."""
 EXPANSION_MAX, FREE_BYTES = 100, 256 << 20
 """An archive may expand to FREE_BYTES plus this multiple of its size, which bounds the work that an upload causes."""
+DURATION_S_MAX = 900.0
+"""The server does not learn that a client has given up, and a rate limit could stretch an extraction over days."""
 _OPTION = "x-amz-meta-minio-snowball-"
 _FOR_EVERY_FILE = tuple(
     environ_key(f"x-amz-{name}")
@@ -132,6 +135,7 @@ class _Extraction:
         self._ignores_errors = (call.header(f"{_OPTION}ignore-errors") or "").lower() == "true"
         self._batch: dict[str, tuple[ArchiveMember, bytes]] = {}
         self._archive_error: S3Error | None = None
+        self._deadline_s = time.monotonic() + DURATION_S_MAX
 
     def run(self, archive: _Unpacked) -> None:
         try:
@@ -171,6 +175,9 @@ class _Extraction:
         bounded_map(_CONCURRENCY, lambda each: self._store(each[0], each[1][0], BytesInput(each[1][1])), batch)
 
     def _store(self, name: str, member: ArchiveMember, body: BytesInput | IteratorInput) -> None:
+        if time.monotonic() >= self._deadline_s:
+            why = f"The extraction stopped after {DURATION_S_MAX:.0f} seconds. Send the files in smaller archives."
+            raise S3Error("EntityTooLarge", why)
         path = wsgi_of(name)
         try:
             if name.partition("/")[0] == "..":

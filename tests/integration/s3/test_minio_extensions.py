@@ -212,6 +212,12 @@ def test_long_purge_ends_with_a_status_that_clients_retry_and_records_each_versi
     ]
 
 
+def test_slow_purge_advances_with_each_retry(bucket, monkeypatch):
+    monkeypatch.setattr(purge, "DURATION_S_MAX", 0)
+    bucket.put("a", b"1"), bucket.put("a", b"2")
+    assert ([bucket("DELETE", "/a", **FORCE).status for _ in range(2)], stored(bucket)) == ([503, 204], [])
+
+
 # Listings with metadata
 
 
@@ -421,6 +427,12 @@ def test_work_for_an_archive_is_bounded(plain, monkeypatch, body):
     monkeypatch.setattr(snowball, "FREE_BYTES", 100_000)
     monkeypatch.setattr(snowball, "FILES_MAX", 3)
     assert (extract(plain, body).code, stored(plain)) == ("EntityTooLarge", [])
+
+
+def test_extraction_has_a_deadline_even_if_errors_are_ignored(plain, monkeypatch):
+    monkeypatch.setattr(snowball, "DURATION_S_MAX", 0)
+    reply = extract(plain, archive(("a", b"x")), x_amz_meta_minio_snowball_ignore_errors="true")
+    assert (reply.code, stored(plain)) == ("EntityTooLarge", [])
 
 
 def test_archive_in_parts_is_refused(plain):
