@@ -6,6 +6,7 @@ rule is set between the two.
 
 from __future__ import annotations
 
+import gzip
 import hashlib
 import hmac
 import io
@@ -205,6 +206,12 @@ def swift_archive(case):
 
 
 @creates("PutObject")
+def snowball(case):
+    archive = gzip.compress(_archive())
+    return _attempt(case.s3, "PUT", "", archive, "all.tgz", x_amz_meta_snowball_auto_extract="true", **case.acl)
+
+
+@creates("PutObject")
 def imported_version(case):
     return _attempt(case.s3, "PUT", "", BODY, x_amz_objstore_modified="1700000000", **case.acl)
 
@@ -308,6 +315,12 @@ def swift_get_version(case):
     return _attempt(case.swift, "GET", f"version-id={case.existing().id}")
 
 
+@reads("GetObject")
+def listed_metadata(case):
+    case.put(BODY, x_amz_meta_colour="red")
+    return lambda: b">red<" in case.done("GET", "list-type=2&metadata=true", key="").body
+
+
 def _copy_out(case, source):
     return _attempt(ReplicaBucket(case.site).s3, "PUT", x_amz_copy_source=source)
 
@@ -362,6 +375,12 @@ def s3_delete_objects(case):
 @removes("DeleteObjectVersion")
 def swift_delete_version(case):
     return _attempt(case.swift, "DELETE", f"version-id={case.existing().id}")
+
+
+@removes("DeleteObjectVersion")
+def purge(case):
+    case.existing()
+    return _attempt(case.s3, "DELETE", x_minio_force_delete="true")
 
 
 def _removed_at_source(case):

@@ -23,6 +23,7 @@ from objstore.http.wsgi.subrequest import call
 from objstore.middleware.monitoring.activity.feed import RequestFeed
 from objstore.middleware.monitoring.proxy_logging import ProxyLogging, ProxyLoggingSettings
 from objstore.middleware.monitoring.usage import UsageMeter
+from objstore.s3.minio_extensions import table as minio
 from objstore.s3.routes import SUBRESOURCES, TABLES
 from tests.authorization.routes import BODY, ROUTES, Case
 from tests.support.both_apis import parsed
@@ -53,6 +54,7 @@ TABLE = {
     "s3_copy": _UPLOAD,
     "s3_form": _UPLOAD,
     "imported_version": _UPLOAD,
+    "snowball": _UPLOAD,
     "swift_put": (Y, NO_ACL, Y, Y, Y, Y, Y, Y),
     "swift_copy": (Y, NO_ACL, Y, Y, Y, Y, Y, Y),
     "swift_temporary_url": _SWIFT_UPLOAD,
@@ -73,6 +75,7 @@ TABLE = {
     "s3_get_version": _READ,
     "swift_get_version": _READ,
     "source_of_copy": (*_READ[:-1], "A request counts for the bucket that it is sent to."),
+    "listed_metadata": (*_READ[:-2], "Its record is that of a listing, which names no key.", Y),
     "s3_earlier_state": _READ,
     "swift_earlier_state": _READ,
     "snapshot": _READ,
@@ -80,6 +83,7 @@ TABLE = {
     "s3_delete_version": _REMOVAL,
     "s3_delete_objects": _REMOVAL,
     "swift_delete_version": _REMOVAL,
+    "purge": (*_REMOVAL[:4], "A bucket with object lock refuses every purge.", *_REMOVAL[5:]),
     "replicated_removal": _REMOVAL,
     "removal_from_site": (ACCEPTED, NO_ACL, NO_SPACE, KEEPS_ENCRYPTION, Y, NO_REFERENCE, *[AT_ACTIVE_SITE] * 2),
     "lifecycle": (NO_CALLER, NO_ACL, NO_SPACE, KEEPS_ENCRYPTION, Y, NO_REFERENCE, NO_CALLER, NO_CALLER),
@@ -307,6 +311,11 @@ OF_OPERATIONS = {
     **dict.fromkeys(("GET object uploadId", "DELETE object uploadId"), UNRELATED),
     **{f"GET object {name}": "s3_get_version" for name in ("acl", "attributes", "legal-hold", "retention", "tagging")},
 }
+OF_EXTENSIONS = {
+    "x-amz-meta-snowball-auto-extract": "snowball",
+    "x-minio-force-delete": "purge",
+    "metadata": "listed_metadata",
+}
 OF_FILTERS = {
     "s3api": "s3_put s3_form",
     "proxy_logging": "audit usage",
@@ -346,11 +355,12 @@ OF_REMOVAL_RULES = {"ObjectLockRule": "locks", "SnapshotRule": "It shares the re
     "accounted, existing",
     [
         (OF_OPERATIONS, {" ".join(each) for table in TABLES for each in table if {"object", "POST"} & set(each)}),
+        (OF_EXTENSIONS, {name for name, each in (minio.HEADERS | minio.PARAMETERS).items() if each.operations}),
         (OF_FILTERS, {each.name for each in PROXY_FILTERS}),
         (OF_DAEMONS, set(entry_points(group="objstore.daemon").names)),
         (OF_REMOVAL_RULES, {type(each).__name__ for each in removal.RULES}),
     ],
-    ids=["S3 operations", "filters", "daemons", "removal rules"],
+    ids=["S3 operations", "MinIO's extensions", "filters", "daemons", "removal rules"],
 )
 def test_each_part_of_the_product_names_its_routes_or_rules_or_says_why_it_has_none(accounted, existing):
     assert set(accounted) == existing
