@@ -168,12 +168,12 @@ def exchange_once(
     *,
     deadline: float,
     body_max: int,
-    secure: Callable[[socket.socket], ssl.SSLSocket] | None = None,
+    secure: Callable[[socket.socket], socket.socket] | None = None,
 ) -> BoundedResponse:
     """Sends a request on a new connection and reads the whole response. Raises ChannelError or OSError.
 
     deadline: The value of time.monotonic() at which TimeoutError is raised.
-    secure: Starts TLS and authenticates the peer, before anything is sent.
+    secure: Authenticates the peer before the request is sent, and returns the socket to use, which may have TLS.
     """
     peer = format_address(address)
     with socket.create_connection(address, _remaining_s(deadline)) as plain:
