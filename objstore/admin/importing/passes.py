@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from itertools import takewhile
 from queue import SimpleQueue
@@ -72,10 +72,12 @@ class ImportPass:
     rechecks: bool = False
     is_final: bool = False
     is_dry: bool = False
+    _reported: set[ImportProblem] = field(default_factory=set, init=False, repr=False, compare=False)
 
     def run(self, pairs: Sequence[BucketPair]) -> ImportCounts:
         """Returns the total counts. Raises Stopped or sqlite3.Error."""
         total = ImportCounts()
+        self._reported.clear()
         waiting = [(pair, ImportCounts()) for pair in pairs]
         may_wait = True
         for rounds_left in reversed(range(_DEPENDENCY_ROUNDS)):
@@ -167,7 +169,7 @@ class ImportPass:
             for key in pair.hidden_keys():
                 journal.add_listing(SOURCE, pair.source_versions(key))
         progress = self.workers.progress = PlannedProgress(is_complete=True)
-        counts.unchanged, counts.foreign_keys = 0, 0
+        counts.unchanged = counts.foreign_keys = counts.failed = 0  # Each visit of a bucket finds them again.
         journal.add_work(self._keys_with_work(pair, counts, progress, rechecks=rechecks))
         counts.unchanged = max(counts.unchanged - earlier_copies, 0)
         journal.set_fact(pair.name, _SOURCE_NAME, pair.source_name)
@@ -223,5 +225,8 @@ class ImportPass:
         return TransferJob(key, key, sum(version.size_bytes for version in plan.missing), run)
 
     def _report(self, problem: ImportProblem, counts: ImportCounts) -> None:
-        counts.problems += 1
-        self.observer.problem(problem)
+        """Reports a problem once in a pass, although a bucket that waits for others is visited several times."""
+        if problem not in self._reported:
+            self._reported.add(problem)
+            counts.problems += 1
+            self.observer.problem(problem)

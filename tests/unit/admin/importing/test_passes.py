@@ -6,10 +6,11 @@ from unittest.mock import Mock
 import pytest
 
 from objstore.admin.importing.journal import ImportJournal
-from objstore.admin.importing.model import ObjectContent
+from objstore.admin.importing.model import MissingDependency, ObjectContent
 from objstore.admin.importing.passes import ImportPass
 from objstore.client.errors import ClientError
 from objstore.client.transfer.workers import Workers
+from objstore.copying.errors import NotCopyable
 from objstore.copying.version import ListedObject
 
 
@@ -80,6 +81,20 @@ def test_a_pass_gives_up_on_a_store_that_is_down(run):
     counts, reasons = run(pair, is_final=True)
     assert counts.failed < 50 and "the rest was skipped" in reasons[-1]
     assert pair.finals == []
+
+
+def test_a_failure_counts_once_although_its_bucket_is_visited_again(run):
+    pair = MemoryPair(3)
+    copy = pair.copy
+
+    def refuse_two(version, write):
+        if errors := {"key-0": NotCopyable, "key-1": MissingDependency}.get(version.key):
+            raise errors(version.key)
+        return copy(version, write)
+
+    pair.copy = refuse_two
+    counts, reasons = run(pair)
+    assert (counts.copied, counts.failed, counts.problems, sorted(reasons)) == (1, 2, 2, ["key-0", "key-1"])
 
 
 def test_the_final_pass_does_not_end_the_import_while_the_source_changes(run):
