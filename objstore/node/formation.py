@@ -24,7 +24,7 @@ from objstore.cluster.formation.endpoint import PeerEndpoint
 from objstore.cluster.formation.newcomer import Newcomer, NewcomerPlan
 from objstore.cluster.formation.peer_list import NotYet
 from objstore.cluster.formation.returning import check_returning
-from objstore.cluster.formation.secret import PeerKey, store_key
+from objstore.cluster.formation.secret import PeerKey, read_key, store_key
 from objstore.cluster.recovery.restore import set_aside
 from objstore.cluster.setup.drives import prepare_drives
 from objstore.cluster.setup.init import InitError, InitPlan, check_plan
@@ -95,9 +95,12 @@ def prepare_node(directory: ClusterDirectory, settings: PeerSettings, secret: st
     """Waits until the directory belongs to a cluster and the node's name resolves to this machine, and returns whether
     this call has founded the cluster.
 
+    secret: The cluster secret, or "" to use the key that the directory has stored for it.
     Raises InitError, DomainError, ConfigError or OSError for problems that waiting cannot solve.
     """
-    key, fs, is_new = PeerKey.derive(secret), Fs(), not directory.exists
+    key, fs, is_new = PeerKey.derive(secret) if secret else read_key(directory.etc), Fs(), not directory.exists
+    if key is None:
+        raise InitError(f"{directory.etc} has no key for its peers, and no cluster secret was given")
     if not is_new:
         host = connect(directory).me.ip
         _wait_for(lambda: _own_host(settings.peers, host), say)

@@ -2,6 +2,7 @@
 
 import http.client
 import os
+import re
 import shutil
 import time
 from contextlib import ExitStack, closing
@@ -10,6 +11,7 @@ import pytest
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.recovery.drive_copies import EtcSnapshot
+from objstore.cluster.recovery.recovery_key import read_recovery_key
 from objstore.cluster.recovery.sealed_copy import read_copy
 from objstore.cluster.state import members
 from objstore.cluster.state.ring_manifest import read_manifest
@@ -131,6 +133,40 @@ def test_one_node_survives_the_deletion_of_its_directory_while_it_runs(tmp_path,
         os.rename(tmp_path / old, tmp_path / new)
     start([node], *"dax")
     node.check()
+
+
+@pytest.mark.long
+def test_the_generated_secret_key_that_up_prints_is_enough(tmp_path, stack, port, monkeypatch):
+    monkeypatch.delenv("OBJSTORE_ACCESS_KEY")
+    monkeypatch.delenv("OBJSTORE_SECRET_KEY")
+    node = Node(tmp_path, stack, "127.0.0.1", port, "--show-key")
+    start([node], *"abc")
+    keys = until(lambda: re.search(r"  access key \S+\n  secret key (\S+)\n", node.output()), "the keys are shown")
+    assert "the owner's secret key (OBJSTORE_SECRET_KEY)" in node.output()
+    node.lose_directory()
+    monkeypatch.setenv("OBJSTORE_SECRET_KEY", keys[1])
+    for _ in "recovery", "next start":
+        start([node], *"cab")
+        until(lambda: keys[0] in node.output(), "the owner has the same keys")
+        node.stop()
+
+
+@pytest.mark.long
+def test_each_secret_that_a_peer_names_is_enough(peers, monkeypatch):
+    secrets = {name: os.environ[name] for name in ("OBJSTORE_CLUSTER_SECRET", "OBJSTORE_SECRET_KEY")}
+    secrets["OBJSTORE_RECOVERY_KEY"] = read_recovery_key(peers[2].directory.etc)
+    for name in (*secrets, "OBJSTORE_ACCESS_KEY"):
+        monkeypatch.delenv(name, raising=False)
+    for node in peers:
+        node.lose_directory()
+    for node, (name, value) in zip(peers, secrets.items(), strict=True):
+        with monkeypatch.context() as patch:
+            patch.setenv(name, value)
+            node.launch("d1", "d2")
+    for node in peers:
+        node.wait_ready()
+    for node in peers:
+        node.check()
 
 
 @pytest.mark.long

@@ -32,8 +32,8 @@ from objstore.runtime.process import expendable
 RECOVERY_VARIABLE = "OBJSTORE_RECOVERY_KEY"
 _VARIABLES = {
     "peers": SECRET_VARIABLE,
-    "chosen-owner": "OBJSTORE_ACCESS_KEY and OBJSTORE_SECRET_KEY",
-    "owner": "OBJSTORE_ACCESS_KEY and OBJSTORE_SECRET_KEY",
+    "chosen-owner": "OBJSTORE_SECRET_KEY",
+    "owner": "OBJSTORE_SECRET_KEY",
     "recovery": RECOVERY_VARIABLE,
 }
 """The variables for each kind of secret, beginning with the one that the operator most likely has."""
@@ -241,13 +241,20 @@ def _given_secrets(environ: Mapping[str, str]) -> list[SealingSecret]:
         found.append(recovery_secret(key))
     if text := given_secret(environ):
         found.append(SealingSecret("peers", PeerKey.derive(text).key))
-    if (pair := owner_key.chosen_pair(environ)) is not None:
-        found += [SealingSecret("owner", pair.secret.encode()), SealingSecret("chosen-owner", pair.secret.encode())]
+    if key := _owners_secret(environ):
+        found += [SealingSecret("owner", key.encode()), SealingSecret("chosen-owner", key.encode())]
     return found
 
 
+def _owners_secret(environ: Mapping[str, str]) -> str:
+    if key := owner_key.lone_secret(environ):
+        return key
+    pair = owner_key.chosen_pair(environ)
+    return "" if pair is None else pair.secret
+
+
 def _wrong_secret(error: WrongSecret, environ: Mapping[str, str], situation: str) -> str:
-    is_given = secret(environ, RECOVERY_VARIABLE) or given_secret(environ) or owner_key.chosen_pair(environ)
+    is_given = secret(environ, RECOVERY_VARIABLE) or given_secret(environ) or _owners_secret(environ)
     cause = "the given secrets do not open it" if is_given else "no secret was given to open it"
     variables = ", or ".join(name for kind, name in _VARIABLES.items() if kind in error.kinds)
     return (

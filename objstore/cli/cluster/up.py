@@ -58,8 +58,8 @@ example:
 Existing data is never overwritten. If DIR already contains a cluster, up starts it with its data, users and keys, and
 ignores the options that describe a new cluster. SIGHUP reloads the configuration without dropping requests.
 
-If DIR was lost, the same command restores it from the drives, in any order and at any mount points. This needs the
-owner's key, OBJSTORE_CLUSTER_SECRET or OBJSTORE_RECOVERY_KEY.
+If DIR was lost, the same command restores it from the drives, in any order and at any mount points. This needs one of
+OBJSTORE_SECRET_KEY (the owner's secret key), OBJSTORE_CLUSTER_SECRET and OBJSTORE_RECOVERY_KEY.
 
 Every option can also be set as a variable, such as OBJSTORE_PORT for --port. OBJSTORE_BIND, OBJSTORE_PORT,
 --console-bind and --console-port also change an existing cluster. OBJSTORE_ACCESS_KEY and OBJSTORE_SECRET_KEY (or their
@@ -123,10 +123,13 @@ def run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declarat
 
 def _run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declaration | None) -> int:
     directory = directory_or_default(arguments, terminal.environ)
-    pair = owner_key.chosen_pair(terminal.environ)
+    lone_secret = owner_key.lone_secret(terminal.environ)
+    pair = None if lone_secret else owner_key.chosen_pair(terminal.environ)
     is_restored = False
     if not (directory.exists and lock.is_held(directory.run)):
         is_restored = recovery.recover(directory, arguments.drives or (), terminal, has_peers=bool(arguments.peers))
+    if lone_secret and not owner_key.is_owners_secret(directory, lone_secret):
+        pair = owner_key.chosen_pair(terminal.environ)  # A new secret key needs an access key, so this refuses it.
     if arguments.peers and (code := peers.prepare(directory, arguments, terminal, is_restored=is_restored)) is not None:
         return code
     if not directory.exists:

@@ -137,6 +137,8 @@ def _keys(variables: MinioVariables, environ: Mapping[str, str], warn: Warn, *, 
     """Returns the variables for the owner's keys, and for the secret that the peers derive from them."""
     given = {name: variables.exact(name) for names in owner_key.VARIABLES[1:] for name in names}
     own = {name: value for name, value in environ.items() if name.startswith("OBJSTORE_")}
+    if owner_key.lone_secret(own):
+        return {}  # It can only recover an existing cluster, whose owner then keeps the keys.
     pair = owner_key.chosen_pair(own | given)
     # MinIO's image reads these two secrets of Docker without any variable.
     files = {f"{_ACCESS_KEY}_FILE": str(SECRETS / "access_key"), f"{_SECRET_KEY}_FILE": str(SECRETS / "secret_key")}

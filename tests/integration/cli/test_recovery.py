@@ -126,7 +126,13 @@ def test_the_owners_secret_key_opens_the_copy(tmp_path):
     site = Site(tmp_path, environ=OWNER)
     assert "could guess it" in site.first_output
     site.lose()
-    assert "restored" in site.start("a", environ=OWNER)
+    assert "restored" in site.start("a", environ={"OBJSTORE_SECRET_KEY": OWNER["OBJSTORE_SECRET_KEY"]})
+
+
+@pytest.mark.parametrize("name", ["dir", "new"])
+def test_a_new_secret_key_still_needs_an_access_key(site, name):
+    code, _, error = objstore("up", site.root / name, environ={"OBJSTORE_SECRET_KEY": "another secret"})
+    assert code == 78 and "OBJSTORE_ACCESS_KEY is not; set both" in error and not (site.root / "new").exists()
 
 
 @pytest.mark.parametrize(("secret", "count"), [(OWNER["OBJSTORE_SECRET_KEY"], 0), ("a failed guess", 1)])

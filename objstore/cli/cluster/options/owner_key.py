@@ -40,6 +40,25 @@ def chosen_pair(environ: Mapping[str, str]) -> KeyPair | None:
     return None
 
 
+def lone_secret(environ: Mapping[str, str]) -> str:
+    """Returns the secret key if the environment has it without an access key, and otherwise "". Raises CommandError.
+
+    A lone secret key cannot become the owner's key, but it opens the copies on the drives.
+    """
+    for names in VARIABLES:
+        key_id, key = ((secret(environ, name) or "").strip() for name in names)
+        if key_id or key:
+            return "" if key_id else key
+    return ""
+
+
+def is_owners_secret(directory: ClusterDirectory, key: str) -> bool:
+    """Returns whether the directory's owner already has this secret key."""
+    if not (directory.exists and directory.has_proxy):
+        return False
+    return any(each.is_owners and each.secret == key for each in AccessKeyFile.open(directory, Fs()).pairs())
+
+
 def other_minio_variables(environ: Mapping[str, str]) -> list[str]:
     """Returns the names of the MINIO_* variables that are set, apart from the keys."""
     keys = {name for pair in VARIABLES for name in pair}

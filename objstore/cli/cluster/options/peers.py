@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -13,7 +14,7 @@ from objstore.cli.environment import secret
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import DEVICE, ClusterDirectory
 from objstore.cluster.formation.peer_list import PeerListError, parse_peer, parse_peers
-from objstore.cluster.formation.secret import SECRET_CHARACTERS_MIN
+from objstore.cluster.formation.secret import SECRET_CHARACTERS_MIN, read_key
 from objstore.cluster.setup.init import InitError, InitPlan, check_directory
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
@@ -60,7 +61,7 @@ def prepare(
     """
     drives = tuple(arguments.drives or [directory.root / "drives" / DEVICE])
     settings = replace(_settings(arguments, init.plan_of_node(arguments), drives), is_restored=is_restored)
-    cluster_secret = _cluster_secret(terminal)
+    cluster_secret = _cluster_secret(directory, terminal)
     if directory.exists and not directory.members_file.exists():
         raise CommandError(
             f"{directory.root}: contains a single-machine cluster, which cannot have peers; start it without --peers, "
@@ -115,8 +116,12 @@ def _settings(arguments: argparse.Namespace, plan: InitPlan, drives: tuple[Path,
     return PeerSettings(peers, host, plan, drives)
 
 
-def _cluster_secret(terminal: Terminal) -> str:
+def _cluster_secret(directory: ClusterDirectory, terminal: Terminal) -> str:
+    """Returns "" if none is given and the directory has its key, as after a recovery with another secret."""
     text = given_secret(terminal.environ)
+    with suppress(OSError):
+        if not text and read_key(directory.etc) is not None:
+            return ""
     if not text:
         raise CommandError(
             f"--peers requires {SECRET_VARIABLE} or {SECRET_VARIABLE}_FILE, with the same secret on every node; "
