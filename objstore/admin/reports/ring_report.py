@@ -170,6 +170,11 @@ def _differing(rings: RingAdmin, file_name: str, digest: str) -> tuple[str, ...]
     found: dict[str, None] = {}
     for server in rings.servers:
         path = server.swift_dir / file_name
-        if not path.exists() or digest_of(path.read_bytes()) != digest:
+        # The directory's own file is not read again, because a step may have replaced it in the meantime.
+        if not path.exists() or (not _is_same_folder(path, rings) and digest_of(path.read_bytes()) != digest):
             found[server.node] = None
     return tuple(found)
+
+
+def _is_same_folder(path: Path, rings: RingAdmin) -> bool:
+    return path.parent.samefile(rings.directory.etc)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
@@ -47,6 +48,8 @@ example:
 
 Exit codes: 0 success, and all nodes have the same rings; 1 refused, or a node's rings differ; 2 --yes is required.
 """
+_SETTLE_POLLS, _SETTLE_POLL_S = 20, 0.5
+"""Together they exceed one round of the ring coordinator."""
 _NODE_COLUMNS = ("node", "address", "rings", "seen")
 _COLUMNS = ("ring", "version", "digest", "power", "drives", "balance", "dispersion", "waiting", "draining", "differs")
 
@@ -111,14 +114,32 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 def _status(arguments: argparse.Namespace, terminal: Terminal) -> int:
     where = cluster_argument(arguments)
     with console_of(arguments, terminal) as console, as_command_errors():
-        found = (
-            ring_status(RingAdmin(existing_directory(arguments))) if console is None else remote_ring_status(console)
+        found = settled_status(
+            lambda: (
+                ring_status(RingAdmin(existing_directory(arguments)))
+                if console is None
+                else remote_ring_status(console)
+            )
         )
     if arguments.json:
         terminal.say(json.dumps(found, indent=2))
     else:
         _show(found, where, terminal)
     return FAILED if found["notes"] or any(fact["differs"] for fact in found["rings"]) else OK
+
+
+def settled_status(fetch: Callable[[], dict[str, Any]], pause: Callable[[float], None] = time.sleep) -> dict[str, Any]:
+    """Returns the result of `fetch`, after a short wait if new rings are still on their way to the nodes.
+
+    Every step of a change makes the rings differ for a moment. Whatever stops their distribution has a note.
+    """
+    found = fetch()
+    for _ in range(_SETTLE_POLLS):
+        if found["notes"] or not found["nodes"] or not any(fact["differs"] for fact in found["rings"]):
+            break
+        pause(_SETTLE_POLL_S)
+        found = fetch()
+    return found
 
 
 def _show(found: Mapping[str, Any], where: str, terminal: Terminal) -> None:
