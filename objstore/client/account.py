@@ -277,7 +277,8 @@ def _bulk_result(what: str, response: ApiResponse) -> BulkResult:
         raise ClientError(f"{what}: the response cannot be parsed") from None
     if not errors and not status.startswith("2") and not (result.deleted or result.missing):
         raise ClientError(f"{what}: status {status}")
-    return result
+    # After a retry, what is missing was most likely deleted by the attempt whose response was lost.
+    return BulkResult(result.deleted + result.missing, 0, errors) if response.attempts > 1 else result
 
 
 def _tags(response: ApiResponse) -> Mapping[str, str]:

@@ -165,3 +165,38 @@ def test_lock_protects_a_version_until_it_is_released(commands, s3, bucket):
     assert "can only be extended" in commands("lock", key, "--version-id", "null", "--clear")[2]
     commands.ok("lock", key, "--version-id", "null", "--clear", "--bypass", "--hold", "off")
     commands.ok("bucket", "remove", bucket, "--force", "--yes")
+
+
+@pytest.fixture
+def partly_protected(commands, s3, bucket, tmp_path):
+    """A bucket with 25 objects, of which a policy keeps the 15 in keep/. One of each kind has three segments."""
+    for folder, count in ("keep", 15), ("other", 10):
+        (tmp_path / folder).mkdir()
+        for number in range(count):
+            (tmp_path / folder / str(number)).write_bytes(b"x" * (1 if number else 2_200_000))
+    assert commands.copied("-r", tmp_path, f"objstore:{bucket}", "--segment-size", "1M")["copied"] == 25
+    actions = ["s3:PutObject", "s3:DeleteObject", "s3:DeleteObjectVersion"]
+    deny = {"Effect": "Deny", "Principal": "*", "Action": actions, "Resource": f"arn:aws:s3:::{bucket}/keep/*"}
+    assert s3("PUT", f"/{bucket}?policy", json.dumps({"Version": "2012-10-17", "Statement": [deny]}).encode())[0] < 300
+    yield bucket
+    s3("DELETE", f"/{bucket}?policy")
+    commands("rm", "-r", "--yes", bucket)
+
+
+def test_rm_counts_objects_and_neither_requests_nor_segments(commands, partly_protected):
+    code, output, error = commands("rm", "-r", "--yes", partly_protected)
+    assert (code, output) == (1, "10 deleted, 15 failed\n")
+    named = {line.split(": ")[1] for line in error.splitlines()}
+    assert named == {f"objstore:{partly_protected}/keep/{number}" for number in range(15)}
+
+
+def test_rm_continues_after_an_object_that_is_refused(commands, partly_protected):
+    names = [f"{partly_protected}/{name}" for name in ("other/0", "keep/1", "other/1", "keep/0")]
+    assert commands("rm", *names)[:2] == (1, "2 deleted, 2 failed\n")
+
+
+def test_bucket_remove_and_cp_count_each_object(commands, partly_protected, tmp_path):
+    code, output, _ = commands("cp", "-r", "--force", tmp_path, f"objstore:{partly_protected}")
+    assert code == 1 and output.startswith("10 copied") and output.endswith(", 15 failed\n")
+    code, _, error = commands("bucket", "remove", partly_protected, "--force", "--yes")
+    assert code == 1 and "10 deleted, 15 failed" in error

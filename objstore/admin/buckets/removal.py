@@ -17,12 +17,14 @@ _UPLOADS = ("uploads", "ListMultipartUploadsResult", ("Upload",), "UploadId", "u
 def empty_bucket(s3: S3Client, bucket: str) -> Iterator[JobResult]:
     """Deletes the contents and yields the result of each deletion. Raises ClientError if a listing fails.
 
-    It ends after a page in which a deletion has failed, and when a page repeats because the listing lags behind.
+    It ends after a page in which a deletion has failed, and when a lagging listing has nothing new.
     """
     for kind in (_UPLOADS, _VERSIONS):
-        previous: list[str] = []
-        while (jobs := _first_page(s3, bucket, *kind)) and previous != [job.source for job in jobs]:
-            previous = [job.source for job in jobs]
+        previous: set[str] = set()
+        while page := _first_page(s3, bucket, *kind):
+            if not (jobs := [job for job in page if job.source not in previous]):
+                break
+            previous = {job.source for job in page}
             results = list(Workers(_CONCURRENCY, s3.account.session.stop).run(jobs))
             yield from results
             if any(each.kind is JobStatus.FAILED for each in results):

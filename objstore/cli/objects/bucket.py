@@ -198,7 +198,7 @@ def _delete_contents(s3: S3Client, arguments: argparse.Namespace, terminal: Term
         else:
             deleted += 1
     if errors:
-        summary = f"the bucket {shown} was kept: {deleted} deleted, {len(errors)} failed"
+        summary = f"the bucket {shown} was kept: {deleted} deleted, {len(errors)} failed before the command stopped"
         raise CommandError(*errors[:_ERRORS_SHOWN], summary, code=FAILED)
     return deleted
 

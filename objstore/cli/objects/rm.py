@@ -5,8 +5,9 @@ from __future__ import annotations
 import argparse
 import itertools
 import json
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from dataclasses import dataclass, field
 
 from objstore.cli.login import add_arguments as add_login
 from objstore.cli.objects.progress import ProgressLines
@@ -16,8 +17,8 @@ from objstore.client.account import Account, ListingEntry
 from objstore.client.errors import RequestRefused
 from objstore.client.location import RemoteLocation
 from objstore.client.transfer.object_info import container_headers
-from objstore.client.transfer.removal import Remover, remove_container
-from objstore.client.transfer.workers import JobStatus, TransferProgress, Workers
+from objstore.client.transfer.removal import Removed, Remover, remove_container
+from objstore.client.transfer.workers import JobStatus, TransferJob, TransferProgress, Workers
 
 EXAMPLE = """\
 example:
@@ -29,6 +30,7 @@ Segments are kept with --keep-segments, and in a versioned container, because ol
 Exit codes: 0 everything was deleted; 1 some objects could not be deleted, or nothing was found.
 """
 _CONCURRENCY = 4
+_ERRORS_SHOWN = 100
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -51,53 +53,84 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     return with_account(arguments, terminal, lambda account: _remove_all(account, arguments, terminal))
 
 
+Errors = list[tuple[str, str]]
+
+
+@dataclass
+class _Tally:
+    """The number of deleted objects, and a (name, reason) pair for each that could not be deleted."""
+
+    deleted: int = 0
+    errors: Errors = field(default_factory=list)
+
+    def add(self, deleted: int, errors: Iterable[tuple[str, str]]) -> None:
+        self.deleted += deleted
+        self.errors += errors
+
+
 def _remove_all(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    deleted, errors = 0, []
-    for where in arguments.places:
-        count, failed = _remove(account, where, arguments, terminal)
-        deleted += count
-        errors += failed
+    tally = _Tally()
+    try:
+        for where in arguments.places:
+            _remove(account, where, arguments, terminal, tally)
+    except BaseException:
+        if tally.deleted or tally.errors:
+            _report(tally, arguments, terminal)
+        raise
+    _report(tally, arguments, terminal)
+    return FAILED if tally.errors else OK
+
+
+def _report(tally: _Tally, arguments: argparse.Namespace, terminal: Terminal) -> None:
+    deleted, errors = tally.deleted, tally.errors
     if arguments.json:
         terminal.say(json.dumps({"deleted": deleted, "errors": [{"place": name, "why": why} for name, why in errors]}))
     else:
         terminal.say(f"{deleted} deleted" + (f", {len(errors)} failed" if errors else ""))
-    for name, why in errors:
+    for name, why in errors[:_ERRORS_SHOWN]:
         terminal.report_problem(printable(f"{name}: {why}"))
-    return FAILED if errors else OK
-
-
-Errors = list[tuple[str, str]]
+    if len(errors) > _ERRORS_SHOWN:
+        terminal.report_problem(f"and {len(errors) - _ERRORS_SHOWN} more; --json lists them all")
 
 
 def _remove(
-    account: Account, where: RemoteLocation, arguments: argparse.Namespace, terminal: Terminal
-) -> tuple[int, Errors]:
+    account: Account, where: RemoteLocation, arguments: argparse.Namespace, terminal: Terminal, tally: _Tally
+) -> None:
     container = container_headers(account, where.container, where.name)
     if container is None:
-        return 0, [(str(where), "no such container")]
+        tally.add(0, [(str(where), "no such container")])
+        return
     remover = Remover(account, container, keeps_segments=arguments.keep_segments)
     if arguments.recursive:
-        return _remove_tree(account, remover, where, arguments, terminal)
-    removed = remover.one(where)
-    if removed is None:
-        return 0, [(str(where), "no such object")]
-    return removed.count, list(removed.errors)
+        _remove_tree(account, remover, where, arguments, terminal, tally)
+        return
+    try:
+        removed = remover.one(where) or Removed(0, ((str(where), "no such object"),))
+    except RequestRefused as error:
+        removed = Removed(0, ((str(where), str(error)),))
+    tally.add(removed.count, removed.errors)
 
 
 def _remove_tree(
-    account: Account, remover: Remover, where: RemoteLocation, arguments: argparse.Namespace, terminal: Terminal
-) -> tuple[int, Errors]:
+    account: Account,
+    remover: Remover,
+    where: RemoteLocation,
+    arguments: argparse.Namespace,
+    terminal: Terminal,
+    tally: _Tally,
+) -> None:
     rows = _rows(account, where)
     first = next(rows, None)
     if first is None and where.name:
-        return 0, [(str(where), "no such object or folder")]
+        tally.add(0, [(str(where), "no such object or folder")])
+        return
     if not arguments.yes:
         _confirm(where, terminal)
-    deleted, errors = _run(account, remover, where, itertools.chain([first] if first else [], rows), terminal)
-    if not where.name and not errors:
+    earlier_errors = len(tally.errors)
+    _run(account, remover.jobs(where.container, itertools.chain([first] if first else [], rows)), terminal, tally)
+    if not where.name and len(tally.errors) == earlier_errors:
         remove_container(account, where.container)
         _remove_if_empty(account, where.segments_container)
-    return deleted, errors
 
 
 def _remove_if_empty(account: Account, container: str) -> None:
@@ -106,21 +139,15 @@ def _remove_if_empty(account: Account, container: str) -> None:
         account.delete(f"/{container}")
 
 
-def _run(
-    account: Account, remover: Remover, where: RemoteLocation, rows: Iterator[ListingEntry], terminal: Terminal
-) -> tuple[int, Errors]:
+def _run(account: Account, jobs: Iterator[TransferJob], terminal: Terminal, tally: _Tally) -> None:
     progress = TransferProgress()
-    workers = Workers(_CONCURRENCY, account.session.stop, progress)
     lines = ProgressLines(terminal, progress, unit="requests")
-    deleted, errors = 0, Errors()
     try:
-        for done in workers.run(remover.jobs(where.container, rows), lines.draw):
-            deleted += done.size_bytes if not done.why or done.kind is JobStatus.FAILED else 0
-            if done.kind is JobStatus.FAILED:
-                errors.append((done.source, done.why))
+        for done in Workers(_CONCURRENCY, account.session.stop, progress).run(jobs, lines.draw):
+            is_unexplained = done.kind is JobStatus.FAILED and not done.failures
+            tally.add(done.size_bytes, [(done.source, done.why)] if is_unexplained else done.failures)
     finally:
         lines.clear()
-    return deleted, errors
 
 
 def _rows(account: Account, where: RemoteLocation) -> Iterator[ListingEntry]:

@@ -5,13 +5,14 @@ Segments are kept in a container with versioning, where they may still be read.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
+from urllib.parse import unquote
 
-from objstore.client.account import Account, BulkResult, ListingEntry
+from objstore.client.account import Account, ListingEntry
 from objstore.client.errors import ClientError, RequestRefused
-from objstore.client.location import RemoteLocation
+from objstore.client.location import SCHEME, RemoteLocation
 from objstore.client.transfer.object_info import info_of_headers, keeps_versions
 from objstore.client.transfer.workers import JobResult, JobStatus, TransferJob
 from objstore.http.status import HTTPStatus
@@ -19,7 +20,10 @@ from objstore.http.status import HTTPStatus
 
 @dataclass(frozen=True, slots=True)
 class Removed:
-    """The number of objects and segments that were deleted, and a (name, reason) pair for each error."""
+    """The number of objects that were deleted, and a (name, reason) pair for each that was not.
+
+    A large object counts once, whatever the number of its segments.
+    """
 
     count: int
     errors: tuple[tuple[str, str], ...] = ()
@@ -38,18 +42,21 @@ class Remover:
         if headers is None:
             return None
         if self._with_segments and info_of_headers(headers).is_manifest:
-            return _of(self._account.delete_large(place.path))
+            return self._large(place.path)
         self._account.delete(place.path)
         return Removed(1)
 
     def jobs(self, container: str, rows: Iterable[ListingEntry]) -> Iterator[TransferJob]:
-        """Yields one job per request, in listing order. The size of a job's result is the number of deleted objects."""
+        """Yields one job per request, in listing order.
+
+        The size of a job's result is the number of deleted objects, and its `failures` name all that remain.
+        """
         waiting: list[str] = []
         most = max(1, self._account.bulk_lines)
         for row in rows:
             place = RemoteLocation(container, row.name)
             if row.is_manifest and self._with_segments:
-                yield _job(str(place), partial(self._account.delete_large, place.path))
+                yield _job([place.path], partial(self._large, place.path))
                 continue
             waiting.append(place.path)
             if len(waiting) >= most:
@@ -59,13 +66,34 @@ class Remover:
             yield self._many(waiting)
 
     def _many(self, paths: list[str]) -> TransferJob:
-        if self._account.bulk_lines:
-            return _job(f"{len(paths)} objects", partial(self._account.delete_many, paths))
-        return _job(paths[0], partial(self._single, paths[0]))
+        return _job(paths, partial(self._bulk, paths) if self._account.bulk_lines else partial(self._single, paths[0]))
 
-    def _single(self, path: str) -> BulkResult:
-        existed = self._account.delete(path)
-        return BulkResult(int(existed), int(not existed), ())
+    def _bulk(self, paths: list[str]) -> Removed:
+        """A proxy ends a bulk request after a number of failures, so the names that it has not tried are sent again."""
+        count, errors = 0, list[tuple[str, str]]()
+        while paths:
+            try:
+                result = self._account.delete_many(paths)
+            except ClientError as error:
+                return Removed(count, (*errors, *_failures(paths, str(error))))
+            count += result.deleted
+            errors += [(_shown(unquote(path)), status) for path, status in result.errors]
+            if not (tried := result.deleted + result.missing + len(result.errors)):
+                return Removed(count, (*errors, *_failures(paths, "the bulk request had no effect")))
+            paths = paths[tried:]
+        return Removed(count, tuple(errors))
+
+    def _large(self, path: str) -> Removed:
+        """The manifest is deleted last, so the object remains after any error."""
+        result = self._account.delete_large(path)
+        if not result.errors:
+            return Removed(min(result.deleted, 1))
+        (name, status), more = result.errors[0], len(result.errors) - 1
+        why = status if unquote(name) == path else f"its segment {unquote(name).lstrip('/')}: {status}"
+        return Removed(0, _failures([path], why + (f", and {more} more" if more else "")))
+
+    def _single(self, path: str) -> Removed:
+        return Removed(int(self._account.delete(path)))
 
 
 def remove_container(account: Account, container: str, tries: int = 5) -> bool:
@@ -84,15 +112,24 @@ def remove_container(account: Account, container: str, tries: int = 5) -> bool:
     raise ClientError(f"/{container}: the container is not empty")
 
 
-def _job(source: str, do: partial[BulkResult]) -> TransferJob:
+def _job(paths: Sequence[str], do: Callable[[], Removed]) -> TransferJob:
+    source = _shown(paths[0]) if len(paths) == 1 else f"{len(paths)} objects"
+
     def run() -> JobResult:
-        result = do()
-        why = "; ".join(f"{path}: {status}" for path, status in result.errors)
-        kind = JobStatus.FAILED if result.errors else JobStatus.COPIED
-        return JobResult(kind, source, "", result.deleted, why)
+        try:
+            removed = do()
+        except ClientError as error:
+            removed = Removed(0, _failures(paths, str(error)))
+        why = "; ".join(f"{name}: {reason}" for name, reason in removed.errors)
+        kind = JobStatus.FAILED if removed.errors else JobStatus.COPIED
+        return JobResult(kind, source, "", removed.count, why, failures=removed.errors)
 
-    return TransferJob(source, "", 1, run)
+    return TransferJob(source, "", 0, run)
 
 
-def _of(result: BulkResult) -> Removed:
-    return Removed(result.deleted, result.errors)
+def _failures(paths: Iterable[str], why: str) -> tuple[tuple[str, str], ...]:
+    return tuple((_shown(path), why) for path in paths)
+
+
+def _shown(path: str) -> str:
+    return SCHEME + path.removeprefix("/")

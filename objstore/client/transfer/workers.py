@@ -37,6 +37,7 @@ class JobResult:
 
     why: The reason why it was left out or failed.
     is_verified: Whether every byte was verified against a checksum.
+    failures: For a job that concerns several objects, a (name, reason) pair for each that failed.
     """
 
     kind: JobStatus
@@ -45,6 +46,7 @@ class JobResult:
     size_bytes: int = 0
     why: str = ""
     is_verified: bool = True
+    failures: tuple[tuple[str, str], ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,6 +149,9 @@ class Workers:
 
         Jobs are taken from the iterable only as the queue has space. tick() is called regularly in the iterating
         thread. If the iteration ends early, for example by Ctrl-C, the workers are stopped and awaited.
+
+        If the iterable raises an error, no further job starts. The results of the others are yielded before the error
+        is raised, so that the caller's counts are complete. After Ctrl-C that applies to the jobs that have succeeded.
         """
         stream = iter(jobs)
         waiting: set[Future[JobResult]] = set()
@@ -155,7 +160,12 @@ class Workers:
             try:
                 while is_more or waiting:
                     while is_more and len(waiting) < self.at_once * _WAITING_PER_THREAD:
-                        job = next(stream, None)
+                        try:
+                            job = next(stream, None)
+                        except Exception:
+                            waiting, started = set(), waiting
+                            yield from _remaining_results(started)
+                            raise
                         if job is None:
                             is_more, self.progress.is_complete = False, True
                         elif isinstance(job, JobResult):
@@ -164,9 +174,13 @@ class Workers:
                             self.progress.expect(job.size_bytes)
                             waiting.add(pool.submit(self._run_job, job))
                     finished, waiting = wait(waiting, TICK_S, FIRST_COMPLETED)
-                    tick()
                     for future in finished:
                         yield future.result()
+                    tick()
+            except KeyboardInterrupt:
+                self._stop()
+                yield from (each for each in _remaining_results(waiting) if each.kind is not JobStatus.FAILED)
+                raise
             except BaseException:
                 self._stop()
                 for future in waiting:
@@ -206,6 +220,12 @@ class Workers:
                 for future in futures:
                     future.cancel()
                 raise
+
+
+def _remaining_results(futures: set[Future[JobResult]]) -> Iterator[JobResult]:
+    """Cancels the jobs that have not started, and waits for the others."""
+    started = [future for future in futures if not future.cancel()]
+    return (future.result() for future in started)
 
 
 def _failed(job: TransferJob, why: str) -> JobResult:

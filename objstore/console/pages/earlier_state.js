@@ -113,6 +113,8 @@ async function nextRows(account, container, query, marker) {
 function openRestore(account, container, folder, at, restored) {
     /** @type {Step[]} */
     const steps = [];
+    /** @type {string[]} */
+    const leftOut = [];
     let [isPlanned, began] = [false, ""];
     const plan = element("div", {}, element("p", {}, "Planning …"));
     const command = (/** @type {string} */ time) => objstore(account, "restore", `${container}/${folder}`, "--to", time);
@@ -128,7 +130,7 @@ function openRestore(account, container, folder, at, restored) {
         isReady: () => isPlanned && steps.length > 0,
         async run(say) {
             began ||= (await nextRows(account, container, { at: "now", prefix: folder, limit: "0" }, "")).at;
-            const leftOut = await execute(account, container, steps, () => dialog.open, say);
+            await execute(account, container, steps, leftOut, () => dialog.open, say);
             restored();
             const changed = `Left out, because a client has changed them since the plan was made: ${leftOut.slice(0, STEPS_SHOWN).join(", ")} (${countText(leftOut.length, "object")}).`;
             const undo = element("p", {}, `To undo it, restore the state as of ${new Date(Number(began) * 1000).toLocaleString("en-GB")}.`);
@@ -155,18 +157,16 @@ function openRestore(account, container, folder, at, restored) {
 }
 
 /**
- * Executes steps and removes them from their list. Returns the names that a client has changed since the plan.
+ * Executes steps and removes each from their list when it is done, so that another attempt continues with the others.
  *
  * @param {Account} account
  * @param {string} container
  * @param {Step[]} steps
+ * @param {string[]} leftOut receives the names that a client has changed since the plan
  * @param {() => boolean} isWanted
  * @param {(text: string) => void} say
  */
-async function execute(account, container, steps, isWanted, say) {
-    /** @type {string[]} */
-    const leftOut = [];
-
+async function execute(account, container, steps, leftOut, isWanted, say) {
     /** @param {Step} step */
     async function one({ action, name, version_id: id, latest }) {
         const query = { "if-latest": latest, ...(action !== "delete" && { "version-id": id, restore: "" }) };
@@ -182,8 +182,10 @@ async function execute(account, container, steps, isWanted, say) {
 
     while (steps.length > 0 && isWanted()) {
         say(`${countText(steps.length, "change")} left …`);
-        await Promise.all(steps.slice(-CONCURRENCY).map(one));
-        steps.splice(-CONCURRENCY);
+        const batch = steps.splice(-CONCURRENCY);
+        const running = batch.map(one);
+        const results = await Promise.allSettled(running);
+        steps.push(...batch.filter((_, index) => results[index].status === "rejected"));
+        await Promise.all(running);
     }
-    return leftOut;
 }

@@ -2,6 +2,7 @@
 
 import { RequestError, meaningOf, pause } from "./requests.js";
 import { s3Request } from "./s3.js";
+import { countText } from "./text.js";
 
 /** @typedef {import("./account.js").Account} Account */
 /** @typedef {import("./account.js").ObjectRow} ObjectRow */
@@ -175,9 +176,15 @@ export async function mayKeepVersions(account, container) {
 /** @param {Response} response of a bulk request, whose status is 200 even if it failed */
 async function throwBulkErrors(response) {
     const report = await response.json();
-    const [first] = report.Errors;
+    const [first, ...others] = report.Errors;
     if (first) {
         const status = Number.parseInt(first[1], 10);
-        throw new RequestError(`${decodeURIComponent(first[0])}: ${meaningOf(status, first[1])}`, status);
+        const more = others.length > 0 ? ` ${countText(others.length, "other deletion")} failed too.` : "";
+        throw new RequestError(`${decodeURIComponent(first[0])}: ${meaningOf(status, first[1])}${more}`, status);
+    }
+    // A request that is refused as a whole, for example because it has too many names, lists no errors.
+    const status = Number.parseInt(report["Response Status"], 10);
+    if (status >= 300) {
+        throw new RequestError(report["Response Body"] || meaningOf(status, report["Response Status"]), status);
     }
 }

@@ -255,6 +255,21 @@ def test_an_interruption_stops_the_workers_and_waits_for_them():
     assert len(ended) >= 1
 
 
+@pytest.mark.parametrize("error", [ClientError, KeyboardInterrupt])
+def test_jobs_that_were_done_before_the_listing_broke_off_are_reported(error):
+    done, reported = threading.Semaphore(0), []
+
+    def stream():
+        for name in "abc":
+            yield job(name, lambda name=name: done.release() or JobResult(JobStatus.COPIED, name))
+            assert done.acquire(timeout=60)
+        raise error("the listing has failed")
+
+    with pytest.raises(error):
+        reported.extend(each.source for each in Workers(2, lambda: None).run(stream()))
+    assert sorted(reported) == ["a", "b", "c"]
+
+
 def test_pieces_of_one_file_share_the_slots_with_other_files():
     lock, now, most = threading.Lock(), [0], [0]
 
