@@ -18,7 +18,7 @@ from pathlib import Path
 import pytest
 
 from objstore.cli import doctor
-from objstore.cluster.health.diagnosis import DRIVE_STEPS, STEPS, step_for
+from objstore.cluster.health.diagnosis import PHRASE_STEPS, STEPS, step_for
 from objstore.cluster.health.rules import HealthProblem, event_problem
 from objstore.daemon import recon
 from objstore.daemon.event_backlogs import EventBacklog
@@ -200,10 +200,9 @@ def port_in_use(patient):
     patient.stack.enter_context(listen(patient.create().address))
 
 
-def unreadable_report(patient):
-    cluster = patient.start("abc", "--no-daemons")
-    recon.recon_file(cluster.directory.cache("n1"), "object").mkdir(parents=True)
-    cluster.directory.swift_conf.chmod(0o644)
+def unreadable_configuration(patient):
+    conf = patient.start("abc", "--no-daemons").directory.server_conf("n1", "object")
+    conf.write_text(conf.read_text().replace("[DEFAULT]", "[DEFAULT]\nbacklog = perhaps"))
 
 
 REPAIRS = {
@@ -227,12 +226,13 @@ REPAIRS = {
 }
 SHOWING = {
     "copies": ("status", "To list them", stopped_node, "n2"),
-    "unknown": ("status", "objstore doctor", unreadable_report, "swift.conf"),
+    "unknown": ("status", "objstore doctor", unreadable_configuration, "perhaps"),
     "config": ("status", "objstore config diff", setting_edited_by_hand, "encrypt"),
     "doctor: setting": ("doctor", "objstore config check", misspelled_setting, "wokers"),
     "doctor: silent port": ("doctor", "find the cause with", stopped_node, "node n2 is stopped"),
     "doctor: taken port": ("doctor", "find the process with", port_in_use, f"pid={os.getpid()},"),
 }
+STATUS_FIXES = [*STEPS.values(), *(step for steps in PHRASE_STEPS.values() for step in steps.values())]
 EVENTS = "objstore events list"
 SITE = "objstore site status"
 """tests/clients/test_second_site.py runs it, because it needs two clusters."""
@@ -288,7 +288,7 @@ def doctor_fixes():
 
 @pytest.mark.parametrize("tool", ["status", "doctor"])
 def test_every_advised_command_is_in_the_tables(tool):
-    fixes = [*STEPS.values(), *DRIVE_STEPS.values()] if tool == "status" else list(doctor_fixes())
+    fixes = STATUS_FIXES if tool == "status" else list(doctor_fixes())
     known = [
         EVENTS,
         SITE,
@@ -301,6 +301,6 @@ def test_every_advised_command_is_in_the_tables(tool):
 
 
 def test_a_destructive_step_states_its_condition():
-    for fix in *STEPS.values(), *DRIVE_STEPS.values(), *doctor_fixes():
+    for fix in *STATUS_FIXES, *doctor_fixes():
         if re.search(r"--lost|\b(empty|erase|format|rm|mkdir|mount_check)\b", fix):
             assert "Only if" in fix, fix

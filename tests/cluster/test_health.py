@@ -40,11 +40,23 @@ def test_the_verdict_follows_the_nodes_that_answer(cluster):
     assert "object ring: 64 partitions with 2 of 3 replicas available" in copies(found)
     cluster.kill_node("n3")
     code, found = status(cluster)
-    assert (code, found["verdict"]) == (1, "DATA AT RISK")
+    assert (code, found["health"], found["verdict"]) == (1, "OUTAGE", "DATA AT RISK")
     assert found["requests"]["state"] == "failing"
     cluster.start_node("n2")
     cluster.start_node("n3")
     until(lambda: copies(status(cluster)[1]) == [], "every copy answers again")
+
+
+@pytest.mark.long
+def test_servers_that_run_but_do_not_respond_are_an_outage(tmp_path):
+    with Cluster(tmp_path / "c", nodes=3) as cluster:
+        cluster.separate_servers()
+        cluster.reload()
+        with cluster.frozen("n2", "n3"):
+            code, found = status(cluster)
+        causes = {(found["reasons"][index]["what"], found["reasons"][index]["node"]) for index in found["causes"]}
+        assert (code, found["health"]) == (1, "OUTAGE") and causes >= {("unreachable", "n2"), ("unreachable", "n3")}
+        until(lambda: status(cluster)[1]["requests"]["state"] == "served", "the outage is over")
 
 
 @pytest.mark.long

@@ -1,4 +1,4 @@
-"""The status of a cluster of machines while one of them is filled, and after it has died."""
+"""The status of a cluster of machines while one of them is filled, and after some have died."""
 
 import json
 
@@ -30,5 +30,25 @@ def test_a_new_node_learns_the_size_from_another_and_is_not_counted_once_it_is_d
         assert row["drives"] == ["n2/d1"] and 3 * SIZE < row["total_bytes"] < 15 * SIZE
 
         second.crash()
-        text = until(lambda: (found := status(first)) and "(last response" in found and found, "the node is missed")
-        assert "Other nodes: 0 of 1 responding" in text and "backfilling" not in status(first, "--verbose")
+        until(lambda: "(last response" in status(first, "--verbose"), "the node is missed")
+        assert "Other nodes: 0 of 1 responding" in status(first) and "backfilling" not in status(first, "--verbose")
+
+
+@pytest.mark.parametrize("options", [(), ("--encrypt-traffic",)], ids=["plain", "encrypted"])
+def test_the_last_of_four_nodes_reports_the_outage_without_the_coordinator(tmp_path, options):
+    with Machines(tmp_path) as machines:
+        *lost, last = machines.add(options=options), machines.add(), machines.add(), machines.add()
+        machines.wait_for_rings()
+        root = last.directory.root
+        until(lambda: last.request("PUT", "/c")[0] < 300, "the cluster accepts writes")
+        until(lambda: "OUTAGE" not in (text := status(last)) and "unreachable" not in text, "all nodes respond")
+
+        for machine in lost:
+            machine.crash()
+        assert last.request("PUT", "/c/o", b"data")[0] == 503
+        for scope in (), ("--all",):
+            code, text, _ = last.objstore("status", root, *scope)
+            assert code == 1 and text.startswith("Health: OUTAGE. Requests are failing"), text
+            assert all(f"Cause: node {machine.name} is unreachable" in text for machine in lost), text
+            assert "doctor" not in text and f"{root}: ready" not in text
+        until(lambda: last.objstore("ready", root)[0] == 1, "the proxy is not ready")

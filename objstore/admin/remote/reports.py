@@ -56,4 +56,4 @@ def remote_day(console: ConsoleClient, step: int) -> tuple[list[dict[str, Any]],
     return console.request(read, "GET", "requests", str(step))
 
 
-_REPORTED = ("verdict", "reasons", "causes", "requests", "consistency", "nodes")
+_REPORTED = ("health", "verdict", "reasons", "causes", "requests", "consistency", "nodes")

@@ -5,13 +5,15 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
+from itertools import chain
 from typing import Any
 
 from objstore.admin.fan_out import NodeResponses, query_other_nodes
 from objstore.admin.reports.node_report import node_report, reason_to_json
 from objstore.admin.rings import RingAdmin
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.health.diagnosis import cause_indexes, request_impact
+from objstore.cluster.health.availability import DrivePlace
+from objstore.cluster.health.diagnosis import cause_indexes, health_fields, request_impact
 from objstore.cluster.health.rules import (
     ClusterHealth,
     ClusterSnapshot,
@@ -19,7 +21,6 @@ from objstore.cluster.health.rules import (
     MissingReplicas,
     StaleReplicas,
     health_problems,
-    overall_health,
 )
 from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.state.members import NODES_MAX
@@ -58,8 +59,8 @@ class _Finding:
 
 
 def cluster_report(directory: ClusterDirectory) -> dict[str, Any]:
-    """Returns a report with the keys `verdict`, `reasons`, `causes`, `requests`, `consistency`, `totals`, `nodes`,
-    `policies`, `reconstruction`, `progress` and `engines`.
+    """Returns a report with the keys `health`, `verdict`, `reasons`, `causes`, `requests`, `consistency`, `totals`,
+    `nodes`, `policies`, `reconstruction`, `progress` and `engines`.
 
     An unresponsive node has the state "silent", and its `problem` gives the cause. The call blocks for at most
     RESPONSE_TIMEOUT_S longer than node_report(). Raises control.NotRunning.
@@ -82,9 +83,11 @@ def merge_reports(
     here = Fields(mine, "status")
     found = [each for each in _reasons(here) if not _is_outdated(each.reason, mine.get("silent", ()), others)]
     reports = [here, *others.good.values()]
-    copies = _missing_copies(directory, reports)
+    lost = {each for report in reports for each in _places(report, "lost")} | set(_places(here, "lost_elsewhere"))
+    read_only = {each for report in reports for each in _places(report, "read_only")}
     repair = combined_report(ReconstructionReport.of(report.plain().get("reconstruction")) for report in reports)
     stale = [each for report in reports for each in _stale(report)]
+    copies = _missing_copies(directory, lost, stale)
     if others.good:
         found = [finding for finding in found if finding.reason.what not in _RECOUNTED]
         recounted = [
@@ -109,17 +112,20 @@ def merge_reports(
     ]
     nodes = [node.plain() for report in (here, *others.good.values()) for node in report.objects("nodes", NODES_MAX)]
     reasons = [finding.reason for finding in found]
-    lost = _unavailable(directory, reports, others.problems)
+    writable = _missing_copies(directory, lost | read_only, stale) if read_only else ()
+    # A node of an earlier release does not list its full drives, but has been probed unless the cluster is large.
+    impact = request_impact(reasons, copies, writable, has_proxy=mine.get("has_proxy", True))
+    unavailable = _unavailable(directory, lost, others.problems)
     is_upper_bound = hides_stale_replicas(reasons, {node["name"] for node in nodes})
     return {
-        "verdict": overall_health(reasons).value,
+        **health_fields(reasons, impact),
         "causes": cause_indexes(reasons),
-        "requests": asdict(request_impact(reasons, copies)),
+        "requests": asdict(impact),
         "reasons": [_to_json(finding) for finding in found],
         "consistency": consistency(directory, reasons),
         "releases": {node["name"]: str(node.get("release", "")) for node in nodes},
         "totals": _totals(nodes, len(unresponsive)),
-        **policy_status(directory, lost, stale, repair, is_upper_bound=is_upper_bound),
+        **policy_status(directory, unavailable, stale, repair, is_upper_bound=is_upper_bound),
         "progress": progress_rows(dict(each for report in reports for each in _progress(report))),
         "nodes": sorted([*nodes, *unresponsive], key=lambda node: (len(node["name"]), node["name"])),
     }
@@ -175,7 +181,8 @@ def validate_report(report: Fields) -> Fields:
             drive.number("free_bytes")
             drive.number("leaving")
         node.objects("daemons", _LIST_MAX)
-    list(_lost(report))
+    report.objects("lost", _LIST_MAX)
+    list(chain(_places(report, "lost"), _places(report, "read_only")))
     list(_stale(report))
     list(_progress(report))
     return report
@@ -199,23 +206,23 @@ def _is_its_own(reason: HealthProblem, report: Fields) -> bool:
     return reason.what not in _CLUSTER_WIDE
 
 
-def _missing_copies(directory: ClusterDirectory, reports: Sequence[Fields]) -> tuple[MissingReplicas, ...]:
-    """Counts missing replicas across all reports, because no single node sees the losses on the others."""
-    lost = {each for report in reports for each in _lost(report)}
+def _missing_copies(
+    directory: ClusterDirectory, lost: Collection[DrivePlace], stale: Collection[StaleReplicas]
+) -> tuple[MissingReplicas, ...]:
+    """Counts the missing replicas anew, because no single node knows the stale replicas of the others."""
     if not lost:
         return ()
     try:
         rings, policies = RingAdmin(directory).rings, configured_policies(directory)
-        return tuple(available_replica_counts(rings, lost, strong_rings(directory), policies))
+        return tuple(available_replica_counts(rings, lost, strong_rings(directory), policies, stale))
     except (DomainError, ConfigError, OSError):
         return ()  # Problems with the rings are already among the reasons.
 
 
 def _unavailable(
-    directory: ClusterDirectory, reports: Sequence[Fields], silent: Collection[str]
-) -> set[tuple[tuple[str, int], str]] | None:
-    """Returns the drives that are unavailable or on unresponsive nodes, or None if they are unknown."""
-    found = {each for report in reports for each in _lost(report)}
+    directory: ClusterDirectory, found: set[DrivePlace], silent: Collection[str]
+) -> set[DrivePlace] | None:
+    """Adds the drives of unresponsive nodes to the unavailable ones, or returns None if they are unknown."""
     try:
         members = read_members(directory.etc) if silent else None
     except (DomainError, OSError):
@@ -240,8 +247,9 @@ def _progress(report: Fields) -> Iterator[tuple[tuple[str, str], FillProgress]]:
                 yield (node.text("name"), drive.text("name")), progress_of(drive.object("progress"))
 
 
-def _lost(report: Fields) -> Iterator[tuple[tuple[str, int], str]]:
-    for each in report.objects("lost", _LIST_MAX):
+def _places(report: Fields, key: str) -> Iterator[DrivePlace]:
+    """Yields nothing for a key that the report's release does not have. Raises BadFields."""
+    for each in report.objects(key, _LIST_MAX) if key in report else ():
         yield (each.text("ip"), each.number("port")), each.text("drive")
 
 

@@ -14,11 +14,13 @@ from objstore.admin.reports.moves import Drive, left_to_move
 from objstore.admin.rings import RingAdmin
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.fan_out import SMALL_CLUSTER_NODES
+from objstore.cluster.health.availability import DrivePlace
 from objstore.cluster.health.diagnosis import STEPS as STEPS  # This name is public here too.
 from objstore.cluster.health.diagnosis import step_for
 from objstore.cluster.health.rules import DriveSnapshot, HealthProblem, ProcessSnapshot
 from objstore.cluster.local.servers import recon_directories
 from objstore.cluster.state.members import read as read_members
+from objstore.cluster.status.collect import ProbedDrives
 from objstore.cluster.status.progress import FillProgress
 from objstore.cluster.status.report import Status, affects_node_state, cluster_status
 from objstore.config.errors import ConfigError
@@ -35,38 +37,35 @@ report."""
 def peer_report(directory: ClusterDirectory) -> dict[str, Any]:
     """Returns node_report() for the cluster report of another node. Raises control.NotRunning or MembersError.
 
-    All nodes are asked at once, so in a large cluster none of them examines the others.
+    All nodes are asked at once, so none probes the drives of the others, and in a large cluster none examines them.
     """
     members = read_members(directory.etc)
-    return node_report(directory, is_local=members is not None and len(members.nodes) > SMALL_CLUSTER_NODES)
+    is_large = members is not None and len(members.nodes) > SMALL_CLUSTER_NODES
+    return node_report(directory, is_local=is_large, probed="local")
 
 
-def node_report(directory: ClusterDirectory, *, is_local: bool = False) -> dict[str, Any]:
-    """Returns a report with the keys `reasons`, `nodes`, `reconstruction`, `lost`, `stale` and `silent`.
+def node_report(directory: ClusterDirectory, *, is_local: bool = False, probed: ProbedDrives = "all") -> dict[str, Any]:
+    """Returns a report with the keys `reasons`, `nodes`, `reconstruction`, and those below.
 
-    The last three list the drives that are unavailable, the replicas that are not in sync, and the nodes that did not
-    respond to the coordinator.
+    lost, lost_elsewhere, read_only, has_proxy: The fields of ClusterSnapshot.
+    stale: The replicas that are not in sync.
+    silent: The nodes that did not respond to the coordinator.
 
     Raises control.NotRunning.
     """
-    status = cluster_status(directory, control.send_command(directory.run, {"do": "status"}), is_local=is_local)
-    calls = {"leaving": lambda: _leaving(directory), "sharing": lambda: _sharing(directory, status.facts.disks)}
-    results = call_with_timeout(calls, MOVES_S)
-    found = report(str(directory.root), status, results.get("leaving", {}), _errors(directory))
+    supervisor = control.send_command(directory.run, {"do": "status"})
+    status = cluster_status(directory, supervisor, is_local=is_local, probed=probed)
+    leaving = call_with_timeout({"leaving": lambda: _leaving(directory)}, MOVES_S).get("leaving", {})
+    found, sharing = report(str(directory.root), status, leaving, _errors(directory)), _sharing(status.facts.disks)
     for node in found["nodes"]:
         for drive in node["drives"]:
-            drive["sharing"] = results.get("sharing", {}).get((node["name"], drive["name"]), 1)
+            drive["sharing"] = sharing.get((node["name"], drive["name"]), 1)
     return found
 
 
-def _sharing(directory: ClusterDirectory, disks: Iterable[DriveSnapshot]) -> Mapping[Drive, int]:
+def _sharing(disks: Iterable[DriveSnapshot]) -> Mapping[Drive, int]:
     """Returns for each usable drive how many drives are on its file system, whose size must be counted only once."""
-    try:
-        roots = {server.node: server.devices for server in RingAdmin(directory).servers}
-        usable = ((disk.node, disk.device) for disk in disks if not disk.problem and disk.node in roots)
-        systems = {(node, drive): (roots[node] / drive).stat().st_dev for node, drive in usable}
-    except (DomainError, ConfigError, OSError):
-        return {}  # These problems are already among the reasons.
+    systems = {(disk.node, disk.device): disk.file_system for disk in disks if disk.file_system is not None}
     counts = Counter(systems.values())
     return {drive: counts[system] for drive, system in systems.items()}
 
@@ -111,15 +110,21 @@ def report(directory: str, status: Status, leaving: Mapping[Drive, int], errors:
             }
             for name in states
         ],
-        "lost": [{"ip": ip, "port": port, "drive": drive} for (ip, port), drive in sorted(status.facts.lost)],
+        "lost": _places(status.facts.lost),
+        "lost_elsewhere": _places(status.facts.lost_elsewhere),
+        "read_only": _places(status.facts.read_only),
+        "has_proxy": status.facts.has_proxy,
         "stale": [{**each._asdict(), "partitions": list(each.partitions)} for each in status.facts.stale],
         "silent": list(status.facts.others.silent),
         "reconstruction": status.facts.reconstruction.to_json(),
     }
 
 
-def reason_to_json(reason: HealthProblem, directory: str) -> dict[str, str]:
+def _places(places: Iterable[DrivePlace]) -> list[dict[str, Any]]:
+    return [{"ip": ip, "port": port, "drive": drive} for (ip, port), drive in sorted(places)]
 
+
+def reason_to_json(reason: HealthProblem, directory: str) -> dict[str, str]:
     return {
         "severity": reason.severity.value,
         "what": reason.what,

@@ -14,7 +14,7 @@ from typing import Any
 
 from objstore.admin.reports.request_history import cluster_day, request_day
 from objstore.cli.cluster.arguments import add_cluster, existing_directory, supervisor_response
-from objstore.cli.cluster.status_summary import diagnosis_lines, inventory_lines, release_lines
+from objstore.cli.cluster.status_summary import diagnosis_lines, headline, inventory_lines, is_outage, release_lines
 from objstore.cli.recon.numbers import format_bytes
 from objstore.cli.terminal import FAILED, OK, Terminal
 from objstore.cluster.directory import ClusterDirectory
@@ -37,7 +37,7 @@ example:
   objstore status ~/cluster --all          show the drives and problems of all nodes, not only local ones
   objstore status https://storage.example.com:8090 --all    work remotely, through the console
 
-Exit codes: 0 OK; 3 DEGRADED, which needs attention; 1 DATA AT RISK, or not running; 78 no cluster in DIR.
+Exit codes: 0 OK; 3 DEGRADED, which needs attention; 1 OUTAGE, DATA AT RISK, or not running; 78 no cluster in DIR.
 """
 DEGRADED = 3
 EXIT_CODES = {ClusterHealth.OK: OK, ClusterHealth.DEGRADED: DEGRADED, ClusterHealth.DATA_AT_RISK: FAILED}
@@ -195,14 +195,15 @@ def print_node_status(
 ) -> int:
     """Prints the status of one directory's nodes and returns the exit code. `node` is StatusSource.node."""
     status = node()
-    worst = ClusterHealth(status["verdict"])
+    code = _exit_code(status)
     if as_json:
         terminal.say(json.dumps(status, indent=indent))
-        return EXIT_CODES[worst]
-    for line in (*_summary_lines(status, is_verbose), f"{status['directory']}: {status['state']}"):
+        return code
+    state = "running, but requests are failing" if is_outage(status) and status["state"] == "ready" else status["state"]
+    for line in (*_summary_lines(status, is_verbose), f"{status['directory']}: {state}"):
         terminal.say(line)
     if not is_verbose:
-        return EXIT_CODES[worst]
+        return code
     terminal.say()
     for line in table(status["processes"]):
         terminal.say(line)
@@ -210,7 +211,7 @@ def print_node_status(
         terminal.say()
         for line in table([format_daemon_row(row, time.time()) for row in status["daemons"]], _DAEMON_COLUMNS):
             terminal.say(line)
-    return EXIT_CODES[worst]
+    return code
 
 
 def print_cluster_status(
@@ -226,15 +227,19 @@ def print_cluster_status(
     `cluster` is StatusSource.cluster.
     """
     found = cluster()
-    worst = ClusterHealth(found["verdict"])
+    code = _exit_code(found)
     if as_json:
         terminal.say(json.dumps(found, indent=indent))
-        return EXIT_CODES[worst]
+        return code
     for line in (*_summary_lines(found, is_verbose), ""):
         terminal.say(line)
     for line in table([_drive_row(node, drive) for node in found["nodes"] for drive in node["drives"]], _DRIVE_COLUMNS):
         terminal.say(line)
-    return EXIT_CODES[worst]
+    return code
+
+
+def _exit_code(report: Mapping[str, Any]) -> int:
+    return FAILED if is_outage(report) else EXIT_CODES[ClusterHealth(report["verdict"])]
 
 
 def _move_line(move: Mapping[str, Any]) -> str:
@@ -264,9 +269,7 @@ def _replication_line(lags: Sequence[Mapping[str, Any]]) -> list[str]:
 
 def _summary_lines(found: Mapping[str, Any], is_verbose: bool) -> list[str]:
     problems = reasons_of(found)
-    verdict = (
-        health_lines(ClusterHealth(found["verdict"]), problems) if is_verbose else diagnosis_lines(found, problems)
-    )
+    verdict = [headline(found), *_reason_lines(problems)] if is_verbose else diagnosis_lines(found, problems)
     events = [
         f"Events:   {each['backlog']} queued for {each['target']}" + (", which is failing" if each["error"] else "")
         for each in found.get("event_targets", ())
@@ -303,9 +306,11 @@ def _consistency_lines(found: Mapping[str, Any]) -> list[str]:
 
 def health_lines(worst: ClusterHealth, found: Sequence[HealthProblem]) -> list[str]:
     """Returns the lines with the health and its first reasons, consequences included."""
-    assurance = ". No data is known to be at risk." if worst is ClusterHealth.DEGRADED else ""
-    lines = [f"Health: {worst.value}{assurance}"]
-    lines += [
+    return [headline({"verdict": worst.value}), *_reason_lines(found)]
+
+
+def _reason_lines(found: Sequence[HealthProblem]) -> list[str]:
+    lines = [
         f"  {'At risk' if reason.severity is ClusterHealth.DATA_AT_RISK else 'Degraded'}: {reason.text}"
         for reason in found[:REASONS_SHOWN]
     ]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from objstore.cluster.health.diagnosis import cause_indexes, step_for
+from objstore.cluster.health.diagnosis import OUTAGE, cause_indexes, step_for
 from objstore.cluster.health.rules import ClusterHealth, HealthProblem
 from objstore.core.sizes import describe_size
 
@@ -14,16 +14,26 @@ _WITH_ADVICE = ("node", "process", "full", "near-full", "ring")
 """The kinds of problem whose text ends with general advice, which the suggested step replaces."""
 
 
+def is_outage(report: Mapping[str, Any]) -> bool:
+    """Returns whether requests are failing. A report of an earlier release says so only in `requests`."""
+    return bool(report.get("requests", {}).get("state") == "failing")
+
+
+def headline(report: Mapping[str, Any]) -> str:
+    """Returns the first line of status."""
+    if is_outage(report):
+        return f"Health: {OUTAGE}. {report['requests']['text']}"
+    assurance = ". No data is known to be at risk." if report["verdict"] == ClusterHealth.DEGRADED else ""
+    return f"Health: {report['verdict']}{assurance}"
+
+
 def diagnosis_lines(report: Mapping[str, Any], problems: Sequence[HealthProblem]) -> list[str]:
     """Returns the health, its causes with the steps that help, and the effect on requests.
 
     report: The result of status_json() or cluster_report(), possibly of an earlier release.
     problems: Its parsed reasons.
     """
-    health = ClusterHealth(report["verdict"])
-    lines = [
-        f"Health: {health.value}" + (". No data is known to be at risk." if health is ClusterHealth.DEGRADED else "")
-    ]
+    lines = [headline(report)]
     shown = cause_indexes(problems)[:CAUSES_SHOWN]
     steps = [_step(report, report["reasons"][index], problems[index]) for index in shown]
     for place, index in enumerate(shown):
@@ -31,7 +41,7 @@ def diagnosis_lines(report: Mapping[str, Any], problems: Sequence[HealthProblem]
         lines.append(f"  Cause: {problem.text.rsplit('; ', 1)[0] if problem.what in _WITH_ADVICE else problem.text}")
         if steps[place] and steps[place] not in steps[place + 1 : place + 2]:
             lines.append(f"    Fix: {steps[place]}")
-    if "requests" in report and (problems or report["requests"]["state"] != "served"):
+    if "requests" in report and not is_outage(report) and (problems or report["requests"]["state"] != "served"):
         lines.append(f"  {report['requests']['text']}")
     if len(problems) > len(shown):
         lines.append(f"  --verbose lists {len(problems) - len(shown)} more, including the consequences.")
@@ -59,8 +69,10 @@ def inventory_lines(report: Mapping[str, Any]) -> list[str]:
         f"Drives:   {totals['drives_available']} of {totals['drives']} available{known}",
     ]
     if others:
+        unknown = totals.get("other_nodes_unknown", 0)
         responding = f"{totals['other_nodes_responding']} of {others} responding"
-        state = f"{others} in an unknown state" if totals.get("other_nodes_unknown") else responding
+        state = f"{unknown} of {others} in an unknown state" if 0 < unknown < others else responding
+        state = f"{others} in an unknown state" if unknown == others else state
         lines.append(f"Other nodes: {state}; --all shows the whole cluster")
     return lines
 

@@ -2,6 +2,8 @@
 
 One failed drive also leaves partitions short of replicas, fails the passes of daemons and delays container updates.
 While there is such a failure, problems of those kinds count as its consequences.
+
+Requests that fail are an outage, whatever the severity of the single problems.
 """
 
 from __future__ import annotations
@@ -11,10 +13,13 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from objstore.cluster.health.rules import ClusterHealth, HealthProblem, MissingReplicas
+from objstore.cluster.health.rules import ClusterHealth, HealthProblem, MissingReplicas, overall_health
 from objstore.consistency.quorum import fragment_read_quorum, fragment_write_quorum, quorum_size, required_replicas
 
+OUTAGE = "OUTAGE"
 STEPS = {
+    "unreachable": "Start the node, or repair the network between the nodes.",
+    "unusable": "Check these drives on their nodes. To list them: objstore status {directory} --all",
     "copies": "Restore or replace the unavailable nodes and drives. To list them: objstore status {directory} --all",
     "fragments": "Keep all nodes running until the reconstructor has restored them.",
     "lost-objects": "Reconnect any drive that was removed or replaced, or restore the objects from a backup.",
@@ -43,7 +48,7 @@ STEPS = {
     "unconfirmed": "Start or reconnect the other nodes, or repair the file that the cause names.",
     "config": "Compare the nodes, and set the right value: objstore config diff {directory}",
     "site": "Check that the other site is running and reachable: objstore site status {directory}",
-    "unknown": "Check that all nodes are running and reachable, and then: objstore doctor {directory}",
+    "unknown": "Check that all nodes are running, and that their agents can reach each other.",
 }
 """The suggested fix for each kind of reason (HealthProblem.what).
 
@@ -60,9 +65,26 @@ DRIVE_STEPS = {
     " is refused": "Mount the right drive there.",
 }
 """The fixes that replace STEPS["disk"], by the first of these phrases that the problem's text has."""
-_FAILURES = ("wrong-server", "disk", "node", "process", "full", "empty", "ring", "unknown")
+_DOCTOR = "Check this node's drives and files: objstore doctor {directory}"
+PHRASE_STEPS = {
+    "disk": DRIVE_STEPS,
+    "process": {" is starting": "Wait a few seconds. If it does not become ready, check the logs in {directory}/log."},
+    "unknown": {
+        "drives did not respond within": _DOCTOR,
+        "drive {node}/": _DOCTOR,
+        "the configuration cannot be read": _DOCTOR,
+        ".recon cannot be read": "Repair the permissions of the file, or delete it. The daemons write it again.",
+        "; to ": "",
+    },
+}
+"""The same for each kind of problem. Doctor examines only its own node. A text with "; to …" names its own fix."""
+_FAILURES = ("wrong-server", "disk", "node", "process", "unreachable", "full", "unusable", "empty", "ring", "unknown")
 """The kinds of problem that cause others, in the order in which they are shown."""
 _CONSEQUENCES = frozenset({"copies", "fragments", "pass-failed", "handoffs", "async-pending", "votes"})
+_OF_BACKFILL = frozenset({"fragments", "pass-failed", "handoffs", "async-pending"})
+"""The consequences that outlast a failure while its drive is being filled."""
+_EXPLAINED_BY = {"unknown": ("unreachable",), "unreachable": ("node", "process"), "unusable": ("disk", "full")}
+"""The kinds of problem that only repeat one of some other kinds, if that concerns the same node."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,9 +100,9 @@ def step_for(problem: HealthProblem, directory: str) -> str:
     # The text is the only place in which reports, also those of other releases, name the drive.
     prefix = f"drive {problem.node}/"
     drive = problem.text.removeprefix(prefix).partition(" is ")[0] if problem.text.startswith(prefix) else "DRIVE"
-    step = STEPS.get(problem.what, "")
-    if problem.what == "disk":
-        step = next((each for phrase, each in DRIVE_STEPS.items() if phrase in problem.text), step)
+    special = PHRASE_STEPS.get(problem.what, {}).items()
+    fitting = (each for phrase, each in special if phrase.format(node=problem.node) in problem.text)
+    step = next(fitting, STEPS.get(problem.what, ""))
     policy = shlex.quote(problem.text.rpartition("--policy ")[2])
     return step.format(directory=shlex.quote(directory), node=problem.node, drive=shlex.quote(drive), policy=policy)
 
@@ -94,9 +116,25 @@ def cause_indexes(problems: Sequence[HealthProblem]) -> list[int]:
             return _FAILURES.index(problem.what)
         return -1 if problem.severity is ClusterHealth.DATA_AT_RISK else len(_FAILURES)
 
-    has_failure = any(problem.what in _FAILURES for problem in problems)
-    kept = (index for index, problem in enumerate(problems) if not (has_failure and problem.what in _CONSEQUENCES))
-    return sorted(kept, key=rank)
+    def is_consequence(problem: HealthProblem) -> bool:
+        is_repeated = any((what, problem.node) in found for what in _EXPLAINED_BY.get(problem.what, ()))
+        is_of_backfill = (
+            "votes" in kinds and problem.what in _OF_BACKFILL and problem.severity is ClusterHealth.DEGRADED
+        )
+        return is_repeated or is_of_backfill or (problem.what in _CONSEQUENCES and not kinds.isdisjoint(_FAILURES))
+
+    found, kinds = {(problem.what, problem.node) for problem in problems}, {problem.what for problem in problems}
+    return sorted((index for index, problem in enumerate(problems) if not is_consequence(problem)), key=rank)
+
+
+def health_fields(problems: Sequence[HealthProblem], impact: RequestImpact) -> dict[str, str]:
+    """Returns the fields `health` and `verdict` of a report.
+
+    Scripts and earlier releases know only three values of `verdict`, so it has the worst of them during an outage.
+    """
+    if impact.state == "failing":
+        return {"health": OUTAGE, "verdict": ClusterHealth.DATA_AT_RISK.value}
+    return dict.fromkeys(("health", "verdict"), overall_health(problems).value)
 
 
 def request_impact(
@@ -115,12 +153,14 @@ def request_impact(
     kinds, known = {problem.what for problem in problems}, tuple(copies)
     if not has_proxy:
         return RequestImpact("failing", "Requests to this node are failing, because its proxy is not ready.")
-    if any(left < _needed_to_read(fact) for fact in known for left in fact.short):
+    if any(fact.fewest < _needed_to_read(fact) for fact in known):
         return RequestImpact("failing", "Requests are failing (503) for the data that has too few available replicas.")
-    if any(left < _needed(fact) for fact in known for left in fact.short):
+    if not all(map(_accepts_writes, known)):
         return RequestImpact("failing", "Writes that need the unavailable drives are failing (503). Reads are served.")
-    if any(left < _needed(fact) for fact in writable or () for left in fact.short):
+    if not all(map(_accepts_writes, writable or ())):
         return RequestImpact("failing", "Uploads that need the full drives are failing. Downloads are served.")
+    if fenced := [problem.node for problem in problems if problem.what == "unconfirmed"]:
+        return RequestImpact("failing", f"Requests to {', '.join(fenced)} are failing (503).")
     if kinds & {"unknown", "ring"}:
         return RequestImpact("uncertain", "Requests may be failing: the state of some replicas is not known.")
     if "full" in kinds and writable is None:
@@ -130,14 +170,19 @@ def request_impact(
     return RequestImpact("served", "Requests are served" + (" by the remaining replicas." if known else "."))
 
 
-def _needed(fact: MissingReplicas) -> int:
-    """Returns the primaries that a request needs. Without strong consistency, handoffs take the writes."""
+def _accepts_writes(fact: MissingReplicas) -> bool:
     if fact.scheme is not None:
-        return fragment_write_quorum(fact.scheme)
-    return required_replicas(fact.expected, is_strong=True) if fact.is_strong else 1
+        return fact.fewest >= fragment_write_quorum(fact.scheme)
+    needed = required_replicas(fact.expected, is_strong=fact.is_strong)
+    if fact.is_strong:
+        return fact.fewest >= needed
+    # Handoffs take the place of the primaries.
+    return fact.fewest > 0 if fact.usable_drives is None else max(fact.fewest, fact.usable_drives) >= needed
 
 
 def _needed_to_read(fact: MissingReplicas) -> int:
     if fact.scheme is not None:
         return fragment_read_quorum(fact.scheme)
-    return min(_needed(fact), quorum_size(fact.expected)) if fact.accepts_half else _needed(fact)
+    if not fact.is_strong:
+        return 1
+    return quorum_size(fact.expected) if fact.accepts_half else required_replicas(fact.expected, is_strong=True)

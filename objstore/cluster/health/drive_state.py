@@ -16,6 +16,7 @@ from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.core.policy import FILE_ENGINE
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
+from objstore.ring.identity.drive_label import DIRECTORY as LABELS
 from objstore.runtime.disk.devices import is_mounted, lacks_inodes
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.quarantine import quarantined
@@ -52,7 +53,15 @@ def inspect_drive(node: str, path: Path, mount_check: bool, *, may_estimate: boo
         pending_oldest_s=oldest_s,
         file_system=file_system,
         lacks_inodes=lacks_inodes(status),
+        labelled_s=_labelled_s(path),
     )
+
+
+def _labelled_s(path: Path) -> float | None:
+    try:
+        return os.stat(path / LABELS).st_mtime
+    except OSError:
+        return None
 
 
 def stranded_problem(path: Path, swift_dir: Path) -> str:

@@ -6,6 +6,8 @@ next fault would lose or hide acknowledged data. It also applies when a node has
 DEGRADED: The cluster needs attention, but every partition can survive another fault. An unknown state is also degraded.
 
 OK: There is no problem.
+
+An outage outranks all three. diagnosis.py derives it from the replicas that requests need.
 """
 
 from __future__ import annotations
@@ -16,6 +18,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from objstore.cluster.health.availability import DrivePlace, ProbeFailure
 from objstore.cluster.state.config_summary import UNCONFIRMED, ConfigSummary
 from objstore.consistency.quorum import required_replicas
 from objstore.core.names import quoted
@@ -76,7 +79,7 @@ class HealthProblem:
 
 @dataclass(frozen=True, slots=True)
 class ProcessSnapshot:
-    """A supervised process. `state` is starting, ready, held or draining (runtime/process/supervisor.py)."""
+    """A supervised process. `state` is starting, ready, waiting, held or draining (runtime/process/supervisor.py)."""
 
     role: str
     node: str
@@ -126,6 +129,8 @@ class DriveSnapshot:
     file_system: The device number of its file system, which several drives may share, or None if it is unknown.
     lacks_inodes: Whether its file system has no free inodes.
     reserved: The bytes that uploads must leave free.
+    rings: The names of the rings that have the drive.
+    labelled_s: The time at which its servers last labelled it, as they do when they take it into use, or None.
     """
 
     node: str
@@ -144,6 +149,8 @@ class DriveSnapshot:
     stale: tuple[StaleReplicas, ...] = ()
     lacks_inodes: bool = False
     reserved: float = 0.0
+    rings: frozenset[str] = frozenset()
+    labelled_s: float | None = None
 
     @property
     def is_full(self) -> bool:
@@ -172,6 +179,9 @@ class MissingReplicas:
     is_strong: Whether the ring has strong consistency, whose quorum is a majority.
     scheme: The scheme, if the replicas are the fragments of an erasure-coded policy.
     accepts_half: Whether this is a database ring that can be read from half of its replicas.
+    fewest_in_sync: With strong consistency, the fewest replicas that count towards the quorum of any partition. Stale
+    and moving replicas can make it lower than the keys of `short`.
+    usable_drives: The number of available drives in the ring that can be handoffs, or None if it is unknown.
     """
 
     ring: str
@@ -180,6 +190,13 @@ class MissingReplicas:
     is_strong: bool = False
     scheme: ErasureScheme | None = None
     accepts_half: bool = False
+    fewest_in_sync: int | None = None
+    usable_drives: int | None = None
+
+    @property
+    def fewest(self) -> int:
+        """The fewest replicas that can serve any partition."""
+        return min([*self.short, self.expected if self.fewest_in_sync is None else self.fewest_in_sync])
 
 
 @dataclass(frozen=True, slots=True)
@@ -221,6 +238,9 @@ class ClusterSnapshot:
     writable: Like `copies`, but full drives count as unavailable too.
     reconstruction: The combined report of the nodes that are running on this machine.
     reclaim_horizon_s: The time up to which every drive is known to be replicated (replication/horizon.py), or None.
+    probe_failures: The nodes and drives that have failed their probes, unless another field has the cause.
+    lost_elsewhere: Like `lost`, for the drives of other machines that have failed their probes.
+    read_only: The drives that are full or otherwise refuse writes, on all machines.
     """
 
     processes: tuple[ProcessSnapshot, ...] = ()
@@ -237,6 +257,20 @@ class ClusterSnapshot:
     others: OtherNodes = field(default_factory=OtherNodes)
     reconstruction: ReconstructionReport = field(default_factory=ReconstructionReport)
     reclaim_horizon_s: float | None = None
+    probe_failures: tuple[ProbeFailure, ...] = ()
+    lost_elsewhere: frozenset[DrivePlace] = frozenset()
+    read_only: frozenset[DrivePlace] = frozenset()
+
+    @property
+    def unreachable(self) -> set[str]:
+        """The nodes with a server that did not respond to its probes."""
+        return {failure.node for failure in self.probe_failures if failure.what == "unreachable"}
+
+    @property
+    def has_proxy(self) -> bool:
+        """False if this machine has a proxy, but none of its workers is ready."""
+        states = [process.state for process in self.processes if process.role == "proxy-server"]
+        return not states or "ready" in states
 
     @property
     def stale(self) -> list[StaleReplicas]:
@@ -254,13 +288,15 @@ def overall_health(found: Iterable[HealthProblem]) -> ClusterHealth:
 
 def health_problems(facts: ClusterSnapshot, now_s: float) -> list[HealthProblem]:
     """Returns all health problems, the most severe first. `now_s` is in seconds since the epoch."""
+    labelled_s = max((disk.labelled_s or 0.0 for disk in facts.disks), default=0.0)
     found = [
         *_replica_problems(facts.copies),
         *(_degraded("wrong-server", node, text) for node, text in facts.wrong_servers),
         *_process_problems(facts.processes),
+        *(_degraded(*failure) for failure in facts.probe_failures),
         *(reason for disk in facts.disks for reason in _drive_problems(disk, now_s)),
         *_empty_drive_problems(facts.disks),
-        *(reason for daemon in facts.daemons if (reason := _daemon_problem(daemon, now_s)) is not None),
+        *(reason for daemon in facts.daemons if (reason := _daemon_problem(daemon, now_s, labelled_s)) is not None),
         *(reason for last in facts.replication if (reason := _replication_problem(last, now_s)) is not None),
         *(_backfill_problem(node, f"node {node}", count) for node, count in facts.stale_partitions.items() if count),
         *_reclaim_problems(facts, now_s),
@@ -356,9 +392,12 @@ def _process_problems(processes: Iterable[ProcessSnapshot]) -> Iterator[HealthPr
             continue
         for role, each in roles.items():
             down = [state for state in each if state != "ready"]
-            if down:
+            is_starting = set(down) == {"starting"}
+            # The nodes of a directory share one daemon process, which is replaced when any of them stops or starts.
+            if down and not (is_starting and role == "daemons"):
                 part = "" if len(down) == len(each) else f" in {len(down)} of {len(each)} processes"
-                yield _degraded("process", node, f"{role}{_at(node)} is not ready{part}; see its log in DIR/log")
+                how = "starting" if is_starting else "not ready"
+                yield _degraded("process", node, f"{role}{_at(node)} is {how}{part}; see its log in DIR/log")
 
 
 def _drive_problems(disk: DriveSnapshot, now_s: float) -> Iterator[HealthProblem]:
@@ -400,17 +439,20 @@ def _backfill_problem(node: str, where: str, partitions: int) -> HealthProblem:
 
 def _empty_drive_problems(disks: Iterable[DriveSnapshot]) -> Iterator[HealthProblem]:
     """Reports drives that were replaced, emptied or wrongly mounted. Their replicas are missing until replication
-    refills them."""
+    refills them.
+
+    A drive is compared only with those whose data it should share. The own drives of an unused policy are all empty.
+    """
     usable = [disk for disk in disks if not disk.problem]
-    if max((disk.partitions for disk in usable), default=0) < EMPTY_BESIDE:
-        return
+    filled = {disk.rings for disk in usable if disk.partitions >= EMPTY_BESIDE}
     for disk in usable:
-        if not disk.partitions and not disk.is_drained:
+        if not disk.partitions and not disk.is_drained and any(rings <= disk.rings for rings in filled):
             text = f"drive {disk.node}/{disk.device} is empty, unlike the others; replication will fill it"
             yield _degraded("empty", disk.node, text)
 
 
-def _daemon_problem(daemon: DaemonSnapshot, now_s: float) -> HealthProblem | None:
+def _daemon_problem(daemon: DaemonSnapshot, now_s: float, labelled_s: float) -> HealthProblem | None:
+    """`labelled_s` is the time at which a drive was last taken into use, for example in place of a failed one."""
     where = f"{daemon.name} of {daemon.node}"
     if not daemon.is_current or daemon.started_s is None or daemon.elapsed_s is None:
         return None  # There has been no pass yet, or the process is down, which is reported separately.
@@ -418,7 +460,7 @@ def _daemon_problem(daemon: DaemonSnapshot, now_s: float) -> HealthProblem | Non
     allowed_s = max(OVERDUE_MIN_S, daemon.interval_s) + (0.0 if daemon.is_complete else BACK_OFF_MAX_S)
     if daemon.state == "waiting" and late_s > allowed_s:
         return _degraded("overdue", daemon.node, f"{where}: the next pass is overdue by {duration(late_s)}")
-    if not daemon.is_complete:
+    if not daemon.is_complete and daemon.started_s >= labelled_s:
         cause = _count(daemon.failures, "failure") if daemon.failures else "it was interrupted"
         return _degraded("pass-failed", daemon.node, f"{where}: the last pass did not complete ({cause})")
     if daemon.handoffs:

@@ -1,22 +1,24 @@
 """Collection of a cluster's state from its nodes' recon caches, drives and rings, for `objstore status`.
 
 Each node and each drive is inspected in its own thread, and a drive that is out of service is not accessed at all.
-Anything that cannot be determined before the deadline is reported as unknown.
+Anything that cannot be determined before the deadline is reported as unknown. Meanwhile the drives of all machines are
+probed through their servers, as requests would reach them.
 """
 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from heapq import nlargest
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.health.availability import DriveAccess, DrivePlace, ProbeResult, probe_failures
 from objstore.cluster.health.backfill import BackfillCounter
 from objstore.cluster.health.drive_state import inspect_drive, stranded_problem
 from objstore.cluster.health.rules import (
@@ -33,9 +35,12 @@ from objstore.cluster.health.rules import (
 from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.local.identity import drive_problem, identity_of, inspecting_guards
 from objstore.cluster.local.servers import ServerFile, recon_directories, scan_servers
-from objstore.cluster.status.policies import configured_policies, unavailable_ids
+from objstore.cluster.state.members import read as read_members
+from objstore.cluster.status.drive_probes import probe_drives
+from objstore.cluster.status.policies import configured_policies, fewest_serving, unavailable_ids
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
+from objstore.core.errors import DomainError
 from objstore.core.policy import Policies
 from objstore.daemon import recon
 from objstore.daemon.reconstruction_report import ReconstructionReport, combined_report
@@ -49,7 +54,9 @@ from objstore.runtime.disk import failed_drives
 from objstore.runtime.net.listen import Address, format_address
 
 DEADLINE_S = 1.5
-"""Deadline for all nodes together, so that status returns within two seconds."""
+"""Deadline for the inspection of all local nodes together."""
+DRIVE_PROBE_S = 2.0
+"""A drive whose server takes longer to respond is unavailable, as for a proxy's readiness check."""
 PROBE_S = 0.8
 """Deadline for the identity checks of all servers that are not running on this machine."""
 DRIVE_SHARE = 0.8
@@ -58,6 +65,7 @@ STALE_LISTED = 64
 """The number of stale partitions that a report lists for each drive and ring."""
 _KINDS = ("account", "container", "object")
 
+ProbedDrives = Literal["none", "local", "all"]
 Rings = Mapping[Path, Mapping[str, Ring]]
 """Rings by swift_dir, and then by name without the .ring.gz suffix."""
 
@@ -69,7 +77,6 @@ class _NodeInspection:
     disks: list[DriveSnapshot] = field(default_factory=list)
     replication: list[ReplicationSnapshot] = field(default_factory=list)
     horizons: dict[str, float] = field(default_factory=dict)
-    digests: dict[str, str] = field(default_factory=dict)
     unknown: list[str] = field(default_factory=list)
     reconstruction: ReconstructionReport = field(default_factory=ReconstructionReport)
 
@@ -81,12 +88,14 @@ def gather(
     *,
     deadline_s: float = DEADLINE_S,
     is_local: bool = False,
+    probed: ProbedDrives = "none",
 ) -> ClusterSnapshot:
-    """Returns a snapshot of the cluster. Blocks for the longer of `deadline_s` and PROBE_S at most.
+    """Returns a snapshot of the cluster. Blocks for `deadline_s`, or up to twice DRIVE_PROBE_S for probes.
 
     processes: The rows of the supervisor's response.
     daemons: The entries of daemons.recon, with their "daemon" and "node".
     is_local: The servers and the state of other machines are left out.
+    probed: The drives to probe.
 
     A drive or file that cannot be read is reported in the snapshot instead of raising an error.
     """
@@ -99,24 +108,34 @@ def gather(
     try:
         servers = [server for server in scan_servers(directory) if server.node != "-"]
     except ConfigError as error:
-        return ClusterSnapshot(process_facts, daemon_facts, unknown=(("", f"{directory.etc}: {error.problems[0]}"),))
+        text = f"the configuration cannot be read: {directory.etc}: {error.problems[0]}"
+        return ClusterSnapshot(process_facts, daemon_facts, unknown=(("", text),))
     rings = load_rings(servers)
     inspections = _inspections(directory, servers, rings, DRIVE_SHARE * deadline_s)
-    with ThreadPoolExecutor(1) as pool:
-        probes = pool.submit(_wrong_servers, process_facts, servers, rings, is_local)
+    own_rings = next(iter(rings.values())) if rings else load_rings_in(directory.etc)  # A proxy may have no drives.
+    with ThreadPoolExecutor(3) as pool:
+        identities = pool.submit(_wrong_servers, process_facts, servers, rings, is_local)
+        probes = pool.submit(_probe, directory, own_rings, servers, _lost(process_facts, servers, ()), probed)
+        view = pool.submit(OtherNodes) if is_local else pool.submit(_remote_nodes, directory, set(inspections))
         found = call_with_timeout(inspections, deadline_s)
-    wrong = probes.result()
-    elsewhere = OtherNodes() if is_local else _remote_nodes(directory, set(inspections))
+    wrong, results, elsewhere = identities.result(), probes.result(), view.result()
     disks = tuple(disk for each in found.values() for disk in each.disks)
-    # The replicas of an unresponsive node are not counted as lost, because the machine may only be busy.
+    # A slow inspection alone does not make replicas count as lost, because this process may only be busy.
     unresponsive = [node for node in inspections if node not in found]
-    lost = _lost(process_facts, servers, disks) | {(address, "") for address in wrong}
     node_at = {server.address: server.node for server in servers}
+    lost = _lost(process_facts, servers, disks) | {(address, "") for address in wrong}
     full = _places_of(servers, (disk for disk in disks if disk.is_full))
-    own_rings, strong, policies = (
-        next(iter(rings.values()), {}),
-        strong_rings(directory),
-        configured_policies(directory),
+    results = {place: each for place, each in results.items() if lost.isdisjoint([place, (place[0], "")])}
+    unexplained = {place: each for place, each in results.items() if each.is_lost or place not in full}
+    full |= {place for place, each in results.items() if each.access is DriveAccess.READ_ONLY}
+    lost |= {place for place, each in results.items() if each.is_lost and place[0] in node_at}
+    lost_elsewhere = _lost_elsewhere(results, elsewhere, node_at) if probed == "all" else frozenset()
+    count_replicas = partial(
+        available_replica_counts,
+        own_rings,
+        strong=strong_rings(directory),
+        policies=configured_policies(directory),
+        stale=[each for disk in disks for each in disk.stale],
     )
     running = {process.node for process in process_facts if process.state == "ready"}
     return ClusterSnapshot(
@@ -124,8 +143,8 @@ def gather(
         daemon_facts,
         disks,
         tuple(fact for each in found.values() for fact in each.replication),
-        tuple(available_replica_counts(own_rings, lost, strong, policies)),
-        _digests_by_ring({**{node: each.digests for node, each in found.items()}, **elsewhere.digests}),
+        tuple(count_replicas(lost | lost_elsewhere)),
+        _digests_by_ring({**_local_digests(servers), **elsewhere.digests}),
         (
             *((node, text) for node, each in found.items() for text in each.unknown),
             *elsewhere.unknown,
@@ -134,11 +153,68 @@ def gather(
         lost,
         elsewhere.stale_partitions,
         tuple((node_at.get(address, ""), text) for address, text in wrong.items()),
-        tuple(available_replica_counts(own_rings, lost | full, strong, policies)) if full else (),
+        tuple(count_replicas(lost | lost_elsewhere | full)) if full else (),
         elsewhere,
         combined_report(each.reconstruction for node, each in found.items() if node in running),
         _reclaim_horizon([each.horizons for each in found.values()]),
+        tuple(probe_failures(unexplained, _member_names(directory) | node_at)),
+        lost_elsewhere,
+        full,
     )
+
+
+def _probe(
+    directory: ClusterDirectory,
+    rings: Mapping[str, Ring],
+    servers: Sequence[ServerFile],
+    stopped: Collection[DrivePlace],
+    probed: ProbedDrives,
+) -> dict[DrivePlace, ProbeResult]:
+    """Probes the drives in the rings, except those of the local servers that are not running."""
+    devices = (device for ring in rings.values() for device in ring.devices if device is not None)
+    places = {((device.ip, device.port), device.device) for device in devices} if probed != "none" else set()
+    local = {server.address for server in servers}
+    places = {each for each in places if (each[0], "") not in stopped and (probed == "all" or each[0] in local)}
+    # A report for another node has no time for a second attempt, and that node probes these drives too.
+    attempts = 2 if probed == "all" else 1
+    try:
+        return probe_drives(identity_of(load_cluster(directory.etc)), places, DRIVE_PROBE_S, attempts=attempts)
+    except (ConfigError, OSError):
+        return {}
+
+
+def _lost_elsewhere(
+    results: Mapping[DrivePlace, ProbeResult], view: OtherNodes, local: Container[Address]
+) -> frozenset[DrivePlace]:
+    """Returns the unavailable drives of other machines. The coordinator's view stands in for missing probes."""
+    responding = {address for (address, _), each in results.items() if each.access is not DriveAccess.UNREACHABLE}
+    unprobed = (
+        (address, drive)
+        for address, drive in view.lost or ()
+        if (address, drive) not in results and (drive or address not in responding)
+    )
+    return frozenset({*unprobed, *(place for place, each in results.items() if each.is_lost and place[0] not in local)})
+
+
+def _member_names(directory: ClusterDirectory) -> dict[Address, str]:
+    """Returns the node of each storage server of a multi-node cluster."""
+    try:
+        members = read_members(directory.etc)
+    except (DomainError, OSError):  # The state of the other nodes is then reported as unknown.
+        return {}
+    return {(node.ip, port): node.name for node in (members.nodes if members else ()) for port in node.ports.values()}
+
+
+def _local_digests(servers: Sequence[ServerFile]) -> dict[str, dict[str, str]]:
+    """Returns the ring digests of each local node. A shared file is read once, because a step may replace it."""
+    by_directory = {
+        swift_dir: {path.name: _digest(path) for path in swift_dir.glob("*.ring.gz")}
+        for swift_dir in {server.swift_dir for server in servers}
+    }
+    found: dict[str, dict[str, str]] = {server.node: {} for server in servers}
+    for server in sorted(servers, key=lambda each: each.swift_dir):
+        found[server.node] |= by_directory[server.swift_dir]
+    return found
 
 
 def _reclaim_horizon(by_node: Sequence[Mapping[str, float]]) -> float | None:
@@ -234,8 +310,6 @@ def _inspect_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_
             found.replication.append(ReplicationSnapshot(node, kind, last))
         if horizon_s := _number(entries.get(recon.RECLAIM_HORIZON)):
             found.horizons[kind] = horizon_s
-    for swift_dir in sorted({server.swift_dir for server in files}):
-        found.digests |= {path.name: _digest(path) for path in swift_dir.glob("*.ring.gz")}
     guards = inspecting_guards(files)
     failed, weights = failed_drives.read(cache), _weights(files, rings)
 
@@ -258,7 +332,7 @@ def _inspect_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_
     for root, mount_check in sorted({(server.devices, server.settings.mount_check) for server in files}):
         calls = {str(root / name): partial(look, root / name, mount_check) for name in weights if name not in failed}
         facts = call_on_drives(calls, drive_deadline_s)
-        for name, weight in sorted(weights.items()):
+        for name, by_ring in sorted(weights.items()):
             fact = facts.get(str(root / name))
             if name in failed:
                 fact = DriveSnapshot(
@@ -267,18 +341,18 @@ def _inspect_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_
             if fact is None:
                 found.unknown.append(f"drive {node}/{name} did not respond within {drive_deadline_s:g} s")
             else:
-                found.disks.append(replace(fact, is_drained=not weight))
+                found.disks.append(replace(fact, is_drained=not any(by_ring.values()), rings=frozenset(by_ring)))
     return found
 
 
-def _weights(files: Sequence[ServerFile], rings: Rings) -> dict[str, float]:
-    """Returns the devices that the rings place at these servers, each with its highest weight in any ring."""
-    found: dict[str, float] = {}
+def _weights(files: Sequence[ServerFile], rings: Rings) -> dict[str, dict[str, float]]:
+    """Returns the devices that the rings place at these servers, each with its weight by ring."""
+    found: dict[str, dict[str, float]] = {}
     for server in files:
         for name, ring in rings[server.swift_dir].items():
             if name.partition("-")[0] == server.role.partition("-")[0]:
                 for device in devices_of_server(ring, server.address):
-                    found[device.device] = max(device.weight, found.get(device.device, 0.0))
+                    found.setdefault(device.device, {})[name] = device.weight
     return found
 
 
@@ -296,6 +370,7 @@ def available_replica_counts(
     lost: Collection[tuple[Address, str]],
     strong: Collection[str] = (),
     policies: Policies | None = None,
+    stale: Collection[StaleReplicas] = (),
 ) -> Iterator[MissingReplicas]:
     """Yields a count for each ring that has unavailable replicas.
 
@@ -305,9 +380,22 @@ def available_replica_counts(
     lost = frozenset(lost)
     schemes = {policy.ring_name: policy.erasure for policy in policies or ()}
     for name, ring in rings.items():
-        if short := copies_missing(ring, unavailable_ids(ring, lost)):
-            accepts_half = policies is not None and policies.has_erasure_coding and not name.startswith("object")
-            yield MissingReplicas(name, len(ring.rows), dict(short), name in strong, schemes.get(name), accepts_half)
+        if not (gone := unavailable_ids(ring, lost)):
+            continue
+        short = copies_missing(ring, gone)
+        if short or any(move.source in gone for move in ring.moves.values()):
+            yield MissingReplicas(
+                name,
+                len(ring.rows),
+                dict(short),
+                name in strong,
+                schemes.get(name),
+                accepts_half=policies is not None and policies.has_erasure_coding and not name.startswith("object"),
+                fewest_in_sync=fewest_serving(name, ring, gone, stale) if name in strong else None,
+                usable_drives=sum(
+                    each is not None and each.weight > 0 and each.id not in gone for each in ring.devices
+                ),
+            )
 
 
 def load_rings(servers: Iterable[ServerFile]) -> Rings:

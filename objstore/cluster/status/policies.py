@@ -7,7 +7,7 @@ what a fully written object has left. The reconstructors report objects that lac
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection, Container, Iterable, Iterator, Mapping
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass
 from typing import Any
 
@@ -148,10 +148,7 @@ def policy_rows(
             drives = object_tolerance(slots, policy.erasure, is_strong=is_strong)
         stale_drives = _by_partition(stale, name)
         in_sync = drives.after(slots - fewest_available(ring, gone, stale_drives))
-        # Stale replicas count once all members of their partition have responded (consistency/read_quorum.py). They
-        # therefore use up the tolerance, but make requests fail only together with an unavailable member.
-        uncounted = {each: ids for each, ids in stale_drives.items() if not gone.isdisjoint(_member_ids(ring, each))}
-        serving = drives.after(slots - fewest_available(ring, gone, uncounted))
+        serving = drives.after(slots - fewest_serving(name, ring, gone, stale))
         drives = weakest([serving, FailureCounts(*(max(count, 0) for count in in_sync))])
         if policy is not None and (health := report.policies.get(policy.index)) is not None:
             drives = weakest([drives, drives._replace(data=health.tolerance, reads=health.tolerance)])
@@ -176,6 +173,17 @@ def policy_rows(
             }
         )
     return rows
+
+
+def fewest_serving(name: str, ring: Ring, gone: Set[int], stale: Collection[StaleReplicas]) -> int:
+    """Returns the fewest replicas that count towards the quorum of a partition, without the drives with these IDs.
+
+    Stale replicas count once all members of their partition have responded (consistency/read_quorum.py). They therefore
+    use up the tolerance, but make requests fail only together with an unavailable member.
+    """
+    by_partition = _by_partition(stale, name).items()
+    uncounted = {each: ids for each, ids in by_partition if not gone.isdisjoint(_member_ids(ring, each))}
+    return fewest_available(ring, gone, uncounted)
 
 
 def _by_partition(stale: Collection[StaleReplicas], ring: str) -> dict[int, set[int]]:

@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 
 from objstore.cluster.configuration.agreement import config_problems, local_summary
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.health.diagnosis import RequestImpact, cause_indexes, request_impact
+from objstore.cluster.health.diagnosis import RequestImpact, cause_indexes, health_fields, request_impact
 from objstore.cluster.health.rules import (
     ClusterHealth,
     ClusterSnapshot,
@@ -24,11 +24,10 @@ from objstore.cluster.health.rules import (
     event_problem,
     health_problems,
     lag_problem,
-    overall_health,
     sharding_problem,
 )
 from objstore.cluster.local.servers import recon_directories
-from objstore.cluster.status.collect import gather, load_rings_in
+from objstore.cluster.status.collect import ProbedDrives, gather, load_rings_in
 from objstore.cluster.status.consistency import consistency
 from objstore.cluster.status.engines import engine_rows
 from objstore.cluster.status.policies import configured_policies, fragment_problems, hides_stale_replicas, policy_status
@@ -68,20 +67,12 @@ class Status:
 
     @property
     def verdict(self) -> ClusterHealth:
-        return overall_health(self.reasons)
+        return ClusterHealth(health_fields(self.reasons, self.impact)["verdict"])
 
     @property
     def impact(self) -> RequestImpact:
         facts = self.facts
-        proxies = [process.state for process in facts.processes if process.role == "proxy-server"]
-        found = request_impact(self.reasons, facts.copies, facts.writable, has_proxy=not proxies or "ready" in proxies)
-        if found.state != "failing" and (fenced := [each.node for each in self.reasons if each.what == "unconfirmed"]):
-            return RequestImpact("failing", f"Requests to {', '.join(fenced)} are failing (503).")
-        if found.state == "served" and facts.others.unavailable:
-            return RequestImpact(
-                "uncertain", "Requests may be failing: other nodes have unavailable drives; see --all."
-            )
-        return found
+        return request_impact(self.reasons, facts.copies, facts.writable, has_proxy=facts.has_proxy)
 
     @property
     def totals(self) -> dict[str, int]:
@@ -93,16 +84,17 @@ class Status:
         nodes = {process.node for process in servers}
         down = {process.node for process in servers if process.state not in ("ready", "draining")}
         stopped = nodes - {process.node for process in servers if process.state == "ready"}
+        unknown = max(0, facts.others.count - len(facts.unreachable - nodes)) if facts.others.lost is None else 0
         return {
             "size_bytes": sum(disk.size for disk in systems),
             "free_bytes": sum(disk.avail for disk in systems),
             "nodes": len(nodes),
-            "nodes_running": len(nodes - down),
+            "nodes_running": len(nodes - down - facts.unreachable),
             "drives": len(facts.disks),
-            "drives_available": sum(disk.node not in stopped for disk in usable),
+            "drives_available": sum(disk.node not in stopped | facts.unreachable for disk in usable),
             "other_nodes": facts.others.count,
-            "other_nodes_responding": len(facts.others.digests),
-            "other_nodes_unknown": facts.others.count if facts.others.lost is None else 0,
+            "other_nodes_responding": len(facts.others.digests.keys() - facts.unreachable),
+            "other_nodes_unknown": unknown,
         }
 
     @property
@@ -116,7 +108,7 @@ class Status:
         return {
             **{name: value for name, value in self.supervisor.items() if name != "ok"},
             "daemons": self.daemons,
-            "verdict": self.verdict.value,
+            **health_fields(self.reasons, self.impact),
             "reasons": [asdict(reason) for reason in self.reasons],
             "causes": cause_indexes(self.reasons),
             "requests": asdict(self.impact),
@@ -138,14 +130,18 @@ def affects_node_state(process: ProcessSnapshot) -> bool:
     return process.node != "-" and (process.role, process.state) != ("daemons", "starting")
 
 
-def cluster_status(directory: ClusterDirectory, supervisor: control.Message, *, is_local: bool = False) -> Status:
-    """Collects the status. Blocks for collect.DEADLINE_S, and somewhat longer in a multi-node cluster.
+def cluster_status(
+    directory: ClusterDirectory, supervisor: control.Message, *, is_local: bool = False, probed: ProbedDrives = "all"
+) -> Status:
+    """Collects the status. Blocks for about twice collect.DRIVE_PROBE_S if a server or a drive does not respond.
 
     It raises nothing. Anything that cannot be determined is reported as a health problem. `is_local` leaves out
     the other machines.
     """
     daemons = daemon_rows(directory)
-    facts = gather(directory, supervisor["processes"], daemons, is_local=is_local)
+    facts = gather(
+        directory, supervisor["processes"], daemons, is_local=is_local, probed="local" if is_local else probed
+    )
     now_s = time.time()
     events = _latest_reports(directory, partial(event_backlogs, now_s=now_s), lambda queue: queue.target)
     lags = _latest_reports(
@@ -201,10 +197,11 @@ def status_json(directory: ClusterDirectory, supervisor: control.Message) -> dic
     status = cluster_status(directory, supervisor)
     engines = engine_rows(directory, supervisor)
     facts = status.facts
-    lost = None if facts.others.lost is None else facts.lost | facts.others.lost
-    counted_nodes = {*(process.node for process in facts.processes), *facts.others.digests}
+    lost = facts.lost | facts.lost_elsewhere
+    counted_nodes = {problem.node for problem in status.reasons} - facts.unreachable
     # Other machines report only how many of their partitions are stale, and not which.
     is_upper_bound = any(facts.stale_partitions.values()) or hides_stale_replicas(status.reasons, counted_nodes)
+    is_upper_bound |= facts.others.lost is None
     return {
         **status.to_json(),
         "engines": engines,

@@ -20,7 +20,7 @@ import { toleranceSection } from "./tolerance.js";
  * @typedef {{name: string, state: string, problem?: string, drives: Drive[], daemons: Daemon[]}} ClusterNode
  * @typedef {{severity: string, what: string, node: string, text: string, step: string, machine: string}} Reason
  * @typedef {{partitions: number, left_s: number | null, steps: string}} Moving left_s is null while it is unknown
- * @typedef {{directory: string, has_users: boolean, takes_nodes: boolean, verdict: string, reasons: Reason[], moving: Moving,
+ * @typedef {{directory: string, has_users: boolean, takes_nodes: boolean, health: string, reasons: Reason[], moving: Moving,
  *     causes: number[], requests: {state: string, text: string}, consistency: string[], nodes: ClusterNode[],
  *     capacity: {policy: string, scheme: string, is_default: boolean, size_bytes: number, free_bytes: number}[],
  *     progress: (Transfer & {drives: string[]})[], totals: {size_bytes: number}, policies: import("./tolerance.js").PolicyState[], reconstruction: import("./tolerance.js").Progress}} ClusterReport
@@ -34,14 +34,14 @@ const MEANINGS = /** @type {Record<string, string>} */ ({
 });
 const STATES = /** @type {Record<string, string>} */ ({ ready: "running", held: "stopped", silent: "unresponsive" });
 /** Kinds of problems whose text begins with a short sentence, such as "drive n2/d1 is missing". */
-const HEADLINES = ["disk", "node", "process", "full", "near-full"];
+const HEADLINES = ["disk", "node", "process", "unreachable", "unusable", "full", "near-full"];
 
 /**
  * Summarizes the health in one line, such as "Drive n2/d1 is missing. Requests are served by the remaining replicas."
  *
  * @param {ClusterReport} report
  */
-export function summary({ verdict, reasons, causes, requests }) {
+export function summary({ health: verdict, reasons, causes, requests }) {
     const first = reasons[causes[0]];
     const cause = HEADLINES.includes(first?.what) ? first.text.split(/[:;] | \(/)[0] : "";
     const headline = cause && `${cause[0].toUpperCase()}${cause.slice(1)}.`;
@@ -74,7 +74,7 @@ export function clusterView(administration) {
 
     /** @param {ClusterReport} report */
     function sheet(report) {
-        const { verdict, reasons, causes, consistency, moving, nodes, takes_nodes: takesNodes } = report;
+        const { health: verdict, reasons, causes, consistency, moving, nodes, takes_nodes: takesNodes } = report;
         const rest = reasons.filter((_, index) => !causes.includes(index));
         const more = element("button", { type: "button", class: "link", "aria-label": "Show the consequences", click: () => openConsequences(rest) }, `Show ${countText(rest.length, "consequence")}`);
         const add = element("button", { type: "button", click: () => void addNode(administration) }, icon("add"), "Add a node");

@@ -69,7 +69,7 @@ const unit = (text) => element("span", { class: "faint" }, ` ${text}`);
 
 /** @param {ClusterReport} report */
 function healthOf(report) {
-    const { verdict, causes, nodes } = report;
+    const { health: verdict, causes, nodes } = report;
     const drives = nodes.flatMap((node) => node.drives.map((drive) => node.state === "ready" && !drive.problem));
     const running = nodes.filter(({ state }) => state === "ready").length;
     const counts = `${running} of ${countText(nodes.length, "node")} and ${drives.filter(Boolean).length} of ${countText(drives.length, "drive")} online${omitted(nodes)}`;

@@ -73,7 +73,7 @@ export function showAccount(session, left) {
     }
 
     /** Adds the cluster's pages to the navigation. @param {import("./cluster.js").ClusterReport} report */
-    function showCluster({ verdict, has_users: hasUsers }) {
+    function showCluster({ health: verdict, has_users: hasUsers }) {
         health.replaceChildren("Cluster", verdictMark(verdict));
         identities.hidden &&= !hasUsers;
         if (!health.isConnected) {

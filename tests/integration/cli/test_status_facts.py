@@ -12,12 +12,20 @@ import pytest
 from objstore.cli.cluster.status import EXIT_CODES, format_daemon_row, health_lines, watch
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health import backfill
-from objstore.cluster.health.diagnosis import cause_indexes, step_for
+from objstore.cluster.health.diagnosis import cause_indexes, request_impact, step_for
 from objstore.cluster.health.drive_state import count_async_pendings, inspect_drive
-from objstore.cluster.health.rules import ClusterHealth, HealthProblem, OtherNodes, health_problems, overall_health
+from objstore.cluster.health.rules import (
+    EMPTY_BESIDE,
+    ClusterHealth,
+    HealthProblem,
+    OtherNodes,
+    health_problems,
+    overall_health,
+)
 from objstore.cluster.status.collect import daemon_snapshot, gather
 from objstore.consistency.sync_state import SyncState, SyncStateStore, mark_stale
 from objstore.daemon import recon
+from objstore.ring.identity import drive_label
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk.fs import Fs
@@ -280,3 +288,44 @@ def test_the_drive_or_node_that_suspends_reclaiming_is_named(directory, age_h, f
     shown = [problems[index] for index in cause_indexes(problems) if problems[index].what.startswith("reclaim")]
     assert [step_for(problem, "DIR").partition(": ")[2] for problem in shown] == expected
     assert all("no node reclaims deletions" in each.text and "3 days ago" in each.text for each in shown)
+
+
+def fill(drive, count=EMPTY_BESIDE):
+    for partition in range(count):
+        (drive / "containers" / str(partition)).mkdir(parents=True)
+
+
+def test_the_own_drives_of_an_unused_policy_are_not_suspected_of_a_wrong_mount(directory):
+    assert objstore("policy", "add", directory.root, "cold:3", "--own-drives", "h1", "--yes")[0] == 0
+    for node in directory.node_names():
+        (directory.nodes / node / "h1").mkdir(exist_ok=True)
+        fill(directory.nodes / node / "d1")
+    assert whats(gathered(directory)) == set()
+    fill(directory.nodes / "n1" / "h1")
+    empty = [each.text.split()[1] for each in health_problems(gathered(directory), NOW_S) if each.what == "empty"]
+    assert empty == ["n2/h1", "n3/h1"]
+
+
+def test_a_failed_pass_from_before_a_drive_was_replaced_is_not_reported(directory):
+    failed = {"pid": 1, "node": "n1", "daemon": "object-auditor", "state": "running", "is_complete": False}
+    labels = directory.nodes / "n2" / "d1" / drive_label.DIRECTORY
+    labels.mkdir(exist_ok=True)
+    replaced_s = max(path.stat().st_mtime for path in directory.nodes.glob(f"*/d1/{labels.name}"))
+    for started_s, expected in (replaced_s - 60, set()), (replaced_s + 60, {"pass-failed"}):
+        assert whats(gathered(directory, daemons=[failed | {"started": started_s, "elapsed": 1}])) == expected
+
+
+@pytest.mark.parametrize(
+    ("role", "state", "advice"),
+    [("daemons", "starting", []), ("daemons", "waiting", ["Check"]), ("agent", "starting", ["Wait"])],
+)
+def test_only_a_process_that_has_died_is_said_to_exit(directory, role, state, advice):
+    facts = gather(directory, [*processes(), {"role": role, "node": "n1", "state": state}], (), deadline_s=60)
+    steps = [step_for(each, "DIR") for each in health_problems(facts, NOW_S) if each.what == "process"]
+    assert [step.split()[0] for step in steps] == advice
+
+
+def test_a_stale_replica_and_a_stopped_node_together_are_an_outage(directory):
+    mark_stale(Fs(), directory.nodes / "n2" / "d1")
+    states = [request_impact((), gathered(directory, *held).copies).state for held in ((), ("n2",), ("n3",))]
+    assert states == ["served", "served", "failing"]

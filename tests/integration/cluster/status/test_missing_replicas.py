@@ -6,7 +6,6 @@ from objstore.admin.reports.cluster_report import _missing_copies
 from objstore.cluster.health.rules import ClusterHealth, ClusterSnapshot, health_problems
 from objstore.cluster.local.servers import scan_servers
 from objstore.cluster.status.collect import gather
-from objstore.cluster.strict_json import Fields
 from tests.support.cluster import Cluster
 
 ALL = {"account", "container", "object"}
@@ -42,6 +41,5 @@ def test_half_of_the_replicas_are_no_quorum_under_strong_consistency(cluster, of
     assert rings_at_risk(health_problems(gather(cluster.directory, running, []), 0)) == at_risk
 
     stopped = [each.address for each in servers if each.node in ("n3", "n4")]
-    report = Fields({"lost": [{"ip": ip, "port": port, "drive": ""} for ip, port in stopped]}, "report")
-    merged = ClusterSnapshot(copies=_missing_copies(cluster.directory, [report]))
+    merged = ClusterSnapshot(copies=_missing_copies(cluster.directory, {(address, "") for address in stopped}, ()))
     assert rings_at_risk(health_problems(merged, 0)) == at_risk

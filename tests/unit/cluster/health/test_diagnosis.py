@@ -2,7 +2,7 @@
 
 import pytest
 
-from objstore.cluster.health.diagnosis import cause_indexes, request_impact
+from objstore.cluster.health.diagnosis import cause_indexes, request_impact, step_for
 from objstore.cluster.health.rules import ClusterHealth, HealthProblem, MissingReplicas
 
 
@@ -16,7 +16,15 @@ def left(count, *, is_strong=True):
 
 @pytest.mark.parametrize(
     ("kinds", "expected"),
-    [("copies votes disk pass-failed", [2]), ("quarantined copies node", [2, 0]), ("pass-failed votes", [0, 1])],
+    [
+        ("copies votes disk pass-failed", [2]),
+        ("quarantined copies node", [2, 0]),
+        ("pass-failed votes handoffs", [1]),
+        ("pass-failed", [0]),
+        ("unknown unreachable copies", [1]),
+        ("unreachable node unknown", [1]),
+        ("unusable disk", [1]),
+    ],
 )
 def test_consequences_are_left_out_while_a_failure_explains_them(kinds, expected):
     assert cause_indexes(problems(kinds)) == expected
@@ -38,3 +46,19 @@ def test_consequences_are_left_out_while_a_failure_explains_them(kinds, expected
 )
 def test_requests_fail_below_the_quorum(kinds, copies, writable, state):
     assert request_impact(problems(kinds), copies, writable).state == state
+
+
+@pytest.mark.parametrize(
+    ("text", "is_advised"),
+    [
+        ("drive n1/d1 did not respond within 1.2 s", True),
+        ("n1: its drives did not respond within 1.5 s", True),
+        ("the configuration cannot be read: /c/etc: line 1", True),
+        ("n1: its agent does not respond", False),
+        ("the state of other nodes is unknown, because the ring coordinator has not reported yet", False),
+        ("n1: /c/cache/n1/object.recon cannot be read (Is a directory)", False),
+        ("n1: object.ring.gz was copied there by hand and is kept; to replace it, run: objstore ring push DIR", False),
+    ],
+)
+def test_doctor_is_advised_only_for_what_it_checks(text, is_advised):
+    assert ("doctor" in step_for(HealthProblem(ClusterHealth.DEGRADED, "unknown", "n1", text), "/c")) == is_advised
