@@ -200,17 +200,12 @@ def print_node_status(
         terminal.say(json.dumps(status, indent=indent))
         return code
     state = "running, but requests are failing" if is_outage(status) and status["state"] == "ready" else status["state"]
-    for line in (*_summary_lines(status, is_verbose), f"{status['directory']}: {state}"):
-        terminal.say(line)
-    if not is_verbose:
-        return code
-    terminal.say()
-    for line in table(status["processes"]):
-        terminal.say(line)
-    if status["daemons"]:
-        terminal.say()
-        for line in table([format_daemon_row(row, time.time()) for row in status["daemons"]], _DAEMON_COLUMNS):
-            terminal.say(line)
+    lines = [*_summary_lines(status, is_verbose), f"{status['directory']}: {state}"]
+    if is_verbose:
+        lines += ["", *table(status["processes"])]
+    if is_verbose and status["daemons"]:
+        lines += ["", *table([format_daemon_row(row, time.time()) for row in status["daemons"]], _DAEMON_COLUMNS)]
+    _say_at_once(lines, terminal)
     return code
 
 
@@ -231,11 +226,15 @@ def print_cluster_status(
     if as_json:
         terminal.say(json.dumps(found, indent=indent))
         return code
-    for line in (*_summary_lines(found, is_verbose), ""):
-        terminal.say(line)
-    for line in table([_drive_row(node, drive) for node in found["nodes"] for drive in node["drives"]], _DRIVE_COLUMNS):
-        terminal.say(line)
+    drives = [_drive_row(node, drive) for node in found["nodes"] for drive in node["drives"]]
+    _say_at_once([*_summary_lines(found, is_verbose), "", *table(drives, _DRIVE_COLUMNS)], terminal)
     return code
+
+
+def _say_at_once(lines: Sequence[str], terminal: Terminal) -> None:
+    """Uses one write, because a command whose reader has left, as `head` does, exits with 0 whatever the health."""
+    terminal.stdout.write("".join(f"{line}\n" for line in lines))
+    terminal.stdout.flush()
 
 
 def _exit_code(report: Mapping[str, Any]) -> int:
