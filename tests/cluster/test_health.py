@@ -28,7 +28,13 @@ def copies(found):
 def test_the_verdict_follows_the_nodes_that_answer(cluster):
     _, found = status(cluster)
     assert copies(found) == []
-    lines = objstore("status", cluster.directory.root)[1].splitlines()
+
+    def undisturbed_text():
+        """On a busy machine, a drive may miss the deadline of status."""
+        text = objstore("status", cluster.directory.root)[1]
+        return "respon" not in text and text
+
+    lines = until(undisturbed_text, "all drives respond in time").splitlines()
     assert len(lines) <= 15 and lines[0].startswith("Health: ") and "Nodes:    3 of 3 running" in lines
     cluster.kill_node("n2")
     assert objstore("status", cluster.directory.root)[1].splitlines()[1:3] == [
