@@ -58,8 +58,10 @@ def _change(history: KeyHistory, wanted: Row | None) -> Row | None:
 
 def _last_loss(history: KeyHistory) -> Row | None:
     """Returns the step for a key's newest version that has been deleted or overwritten, and is not shown again."""
-    lost: Row = {}
+    lost: Row = {"lost": Timestamp.parse(history.linked).isoformat} if history.linked else {}
     for version in history.versions:
+        if history.linked and version.written >= history.linked:
+            continue  # It is the current version, a copy of it, or an upload that has not become current.
         if not version.is_marker and not history.shows(version.id):
             return _step(history, past.listed_row(history, version)) | lost
         lost = {"lost": Timestamp.parse(version.written).isoformat}

@@ -675,6 +675,8 @@ def test_an_earlier_version_is_restored(commands, owner, bucket):
     newest, first = json.loads(commands.ok("versions", f"{bucket}/o", "--json"))
     assert (newest["is_latest"], first["is_latest"]) == (True, False)
     assert commands.ok("versions", f"{bucket}/o", "--restore", first["version_id"]).count("current") == 1
+    restored, *others = json.loads(commands.ok("versions", f"{bucket}/o", "--json"))
+    assert (restored["is_latest"], others) == (True, [newest | {"is_latest": False}, first])
     assert owner.get(bucket, "o").body == b"first"
 
 

@@ -10,6 +10,8 @@ from objstore.cli.objects.remote import format_size, not_found_message, place, p
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.location import RemoteLocation
+from objstore.core.http.headers import is_true
+from objstore.core.undo import RESTORE
 
 EXAMPLE = """\
 example:
@@ -23,7 +25,7 @@ Exit codes: 0 success; 1 no such object or version, or the request was refused.
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("place", type=place, metavar="[objstore:]CONTAINER/OBJECT")
-    parser.add_argument("--restore", metavar="ID", help="make this version the current one")
+    parser.add_argument("--restore", metavar="ID", help="add this version again as the current one")
     parser.add_argument("--json", action="store_true", help="print one JSON list")
     add_login(parser)
 
@@ -37,7 +39,9 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 def _versions(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
     where: RemoteLocation = arguments.place
     if arguments.restore is not None:
-        account.put(where.path, query={"version-id": arguments.restore})
+        # While versioning is suspended, no version can be added, and the old one itself becomes current.
+        is_enabled = is_true((account.head(f"/{where.container}") or {}).get("x-versions-enabled"))
+        account.put(where.path, query={"version-id": arguments.restore} | ({RESTORE: ""} if is_enabled else {}))
     found = account.versions(where.container, where.name)
     if not found:
         raise CommandError(not_found_message(where), code=FAILED)

@@ -37,7 +37,7 @@ def delete(store: ObjectStore, request: ObjectRequest) -> SubResponse:
         return _delete_version(key, request)
     is_null = not is_enabled(request.info)
     if is_null and not request.is_s3:
-        return store.forward(request.environ)
+        return _delete_name(key, request)
     request.authorize()
     with_latest_condition(key, request)
     at, result = _hide(key, request, is_null=is_null)
@@ -56,6 +56,7 @@ def _hide(key: KeyVersions, request: ObjectRequest, *, is_null: bool) -> tuple[T
     if current.is_plain and not is_null:
         key.keep_current()
     first, changed = new_id(key, current, is_marker=True)
+    key.keep_restored(current, first)
     is_expired = request.is_expiry and REPLICATION in request.info.sysmeta
 
     def unlink(at: Timestamp) -> WriteResult:
@@ -64,8 +65,10 @@ def _hide(key: KeyVersions, request: ObjectRequest, *, is_null: bool) -> tuple[T
         return key.store.delete_as_client(key.environ, order)
 
     def store_again(_: Timestamp, later: Timestamp) -> Timestamp:
-        if not is_null:
-            key.keep_current()  # The write that came first may have been unversioned.
+        if is_null:
+            key.keep_restored(key.current())
+        else:
+            key.keep_current()  # The write that came first may have been unversioned, or a restore.
         return key.add_marker(later, is_null=is_null, is_expired=is_expired)
 
     at, result = commit(key, key.add_marker(first, is_null=is_null, is_expired=is_expired), unlink, store_again)
@@ -84,8 +87,7 @@ def _delete_swift_version(key: KeyVersions, request: ObjectRequest) -> SubRespon
     environ, at = request.environ, parse_id(request.version_id)
     shown = {VERSION_ID: request.version_id, CURRENT_ID: NULL}
     if at is None:
-        # Delete the object under the name itself: an unversioned object, or the link to the current version.
-        response = key.store.forward({**environ, "QUERY_STRING": without_id(environ)})
+        response = _delete_name(key, request)
     else:
         current, denied = key.current(), _deletion_refusal(key, at)
         # Remove the link first. A version without a link can still be listed, but a dangling link is an error.
@@ -97,6 +99,14 @@ def _delete_swift_version(key: KeyVersions, request: ObjectRequest) -> SubRespon
             version[keys.CONDITION] = guard
         response = request.respond(denied) if denied else key.store.forward(version)
     return SubResponse(response.status_line, [*response.header_list, *shown.items()], response.body)
+
+
+def _delete_name(key: KeyVersions, request: ObjectRequest) -> SubResponse:
+    """Deletes the object under the name itself: an unversioned object, or the link to the current version."""
+    if (current := key.current()).restored.is_set():
+        request.authorize()
+        key.keep_restored(current)
+    return key.store.forward({**key.environ, "QUERY_STRING": without_id(key.environ)})
 
 
 def _delete_s3_version(key: KeyVersions, request: ObjectRequest) -> SubResponse:

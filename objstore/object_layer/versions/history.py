@@ -1,7 +1,7 @@
 """Finds the version that each key had at a time, from the rows of a bucket and of its versions container.
 
-The version at a time is the last one that was written by then. A key whose last version is a delete marker did not
-exist. Only write times count, so the result does not change unless a version is deleted permanently.
+The version at a time is the last one that was written or made current by then. A key whose last version is a delete
+marker did not exist. The result does not change unless a version is deleted permanently.
 
 The reads have the system's permissions. The functions raise StoreUnavailable.
 """
@@ -64,11 +64,13 @@ class KeyHistory:
     """The versions of a key, newest first. A long history has only its newest versions and those around one time.
 
     current_id: The id of the version that readers see, or '' if there is none.
+    linked: When the key's link was pointed at that version, in the form of an id, or '' if it has no link.
     """
 
     name: str
     versions: list[HistoryEntry] = field(default_factory=list)
     current_id: str = ""
+    linked: str = ""
 
     @property
     def current(self) -> HistoryEntry | None:
@@ -83,6 +85,8 @@ class KeyHistory:
     def version_at(self, at: Timestamp) -> HistoryEntry | None:
         """Returns the version that the key had at a time, or None if it did not exist."""
         found = next((version for version in self.versions if version.written <= at.normal), None)
+        if found is not None and found.written <= self.linked <= at.normal:
+            found = self.current or found  # Swift's PUT with a version id makes an older version current.
         return None if found is None or found.is_marker else found
 
 
@@ -159,22 +163,34 @@ class BucketHistory:
         return [history for history in found if history.name < cut] or [self._completed(found[0])], True
 
     def _completed(self, history: KeyHistory) -> KeyHistory:
-        """Adds the two versions around the time. The later one may be a null version that was written before it."""
+        """Adds the two versions around the time, and the current one.
+
+        The later of the two may be a null version that was written before the time.
+        """
+        prefix = f"\0{history.name}\0"
         if all(version.written > self._at.normal for version in history.versions):
-            prefix, marker = f"\0{history.name}\0", version_name(history.name, Timestamp(self._at.ticks + 1))
+            marker = version_name(history.name, Timestamp(self._at.ticks + 1))
             later = self._reads.rows(self._hidden, 1, prefix=prefix, marker=f"{marker}{AFTER_IDS}", reverse="true")
             rows = [*later, *self._reads.rows(self._hidden, 1, prefix=prefix, marker=marker)]
-            history.versions += self._grouped([], rows).get(history.name, KeyHistory("")).versions
+            self._extend(history, rows)
+        if history.linked and history.current is None:
+            name = version_name(history.name, Timestamp.parse(history.current_id))
+            self._extend(history, self._reads.rows(self._hidden, 1, prefix=name))
         return history
+
+    def _extend(self, history: KeyHistory, rows: list[Row]) -> None:
+        history.versions += self._grouped([], rows).get(history.name, KeyHistory("")).versions
 
     def _grouped(self, current: list[Row], versions: list[Row]) -> dict[str, KeyHistory]:
         found = {}
         for row in current:
             linked = version_of_row(row, self._bucket.container or "")
             history = found[row["name"]] = KeyHistory(row["name"], [], linked or NULL)
+            put = f"{datetime.fromisoformat(row['last_modified']).replace(tzinfo=UTC).timestamp():016.5f}"
             if linked is None:
-                put_s = datetime.fromisoformat(row["last_modified"]).replace(tzinfo=UTC).timestamp()
-                history.versions.append(HistoryEntry(NULL, f"{put_s:016.5f}", True, "", row))
+                history.versions.append(HistoryEntry(NULL, put, True, "", row))
+            else:
+                history.linked = put
         for row in versions:
             if (parsed := parse_version_name(row["name"])) is not None:
                 name, version_id = parsed

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import NamedTuple
 
 from objstore.authz.check import denial
+from objstore.consistency.object_forms import original_timestamp
 from objstore.core.bucket_replication.rules import REPLICATION
 from objstore.core.http.headers import is_true
 from objstore.core.names import ClientPath
@@ -33,7 +35,7 @@ from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer.contents import DeleteMarker, ExactCopy, StoredVersion, VersionLink
+from objstore.object_layer.contents import DeleteMarker, ExactCopy, StoredVersion, VersionLink, WriteContent
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.links import TARGET_ETAG, VERSIONS_SYMLINK, SymlinkTarget, as_stored, row_etags_of
 from objstore.object_layer.order import Committing, Correcting, Exactly, Order, Replicating
@@ -42,6 +44,7 @@ from objstore.object_layer.store import (
     Applied,
     Conflicted,
     InDoubt,
+    NameState,
     ObjectStore,
     Overtaken,
     Refused,
@@ -49,6 +52,7 @@ from objstore.object_layer.store import (
     Written,
     is_gone,
 )
+from objstore.object_layer.versions.restored_copy import RestoredCopy
 from objstore.object_layer.versions.sharing import guard_of_removal
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import WRITTEN
@@ -65,6 +69,7 @@ class CurrentObject:
     stamp: The timestamp of the link, the object or its deletion, if known.
     etag: The ETag that the link expects of its version.
     written: The original time of an object that is not a link, or ZERO.
+    restored: The time at which Swift's PUT with a version id has pointed the link at its version, or ZERO.
     """
 
     is_there: bool
@@ -72,6 +77,7 @@ class CurrentObject:
     stamp: Timestamp
     etag: str = ""
     written: Timestamp = ZERO
+    restored: Timestamp = ZERO
 
     @property
     def is_plain(self) -> bool:
@@ -117,13 +123,18 @@ class KeyVersions:
         return REPLICATION in info_of(self.environ, self.path).sysmeta
 
     def current(self) -> CurrentObject:
-        found = self.store.head(self.environ, self.path)
+        return self._described(self.store.head(self.environ, self.path))
+
+    def _described(self, found: NameState) -> CurrentObject:
         link = SymlinkTarget.of(as_stored(found.headers), self.path)
         version_id = link.version_id(self.path) if link is not None else ""
-        if version_id:
-            return CurrentObject(True, Timestamp.parse(version_id), found.changed, found.headers.get(TARGET_ETAG, ""))
-        written = written_time(found.headers) if found.is_there else ZERO
-        return CurrentObject(found.is_there, None, found.changed, written=written)
+        if not version_id:
+            written = written_time(found.headers) if found.is_there else ZERO
+            return CurrentObject(found.is_there, None, found.changed, written=written)
+        version, linked = Timestamp.parse(version_id), original_timestamp(timestamp_in(found.headers, WRITTEN))
+        # The link of an upload or of a promotion has an offset (object_layer/order.py).
+        restored = linked if linked > version and not linked.offset else ZERO
+        return CurrentObject(True, version, found.changed, found.headers.get(TARGET_ETAG, ""), restored=restored)
 
     def stored(self, at: Timestamp) -> StoredVersion | None:
         """Returns a stored version or delete marker, or None."""
@@ -175,17 +186,19 @@ class KeyVersions:
 
     # Changing versions
 
-    def keep_current(self, *, as_written: bool = False) -> None:
-        """Copies the current object to a version unless it is one, and leaves it in place.
+    def keep_current(self, *, as_written: bool = False, successor: Timestamp | None = None) -> None:
+        """Copies the current object to a version unless it is the newest one, and leaves it in place.
 
         as_written: The id is the time of the object's write, and not that of its last POST.
+        successor: As in keep_restored().
         """
         # A snapshot may contain the object although it has expired, and finds the copy by its mark as the null version.
         has_snapshots = info_of(self.environ, self.path).has_snapshots
-        is_there, headers, response = self.store.open(self.environ, self.path, if_expired=has_snapshots)
+        is_there, headers, response = found = self.store.open(self.environ, self.path, if_expired=has_snapshots)
         try:
             if not is_there or is_true(headers.get(VERSIONS_SYMLINK)):
                 response.discard()
+                self.keep_restored(self._described(found), successor)
                 return
             at, changed = Timestamp.parse(headers.get("x-timestamp", "")), {}
             if as_written:
@@ -193,12 +206,34 @@ class KeyVersions:
             # Expiry applies only to the current object. Like a DELETE, it leaves the versions in place.
             is_null = has_snapshots or keys.S3_REQUEST in self.environ
             copy = ExactCopy(response, expires=False, is_null=is_null, keeps_write_time=True, headers=changed)
-            name = version_of(self.path, at)
-            result = self.store.write(self.environ, name, copy, Exactly(at))
+            self._store_copy(copy, at)
         except InvalidTimestamp:
             raise StoreUnavailable("The current object has no timestamp.") from None
         finally:
             response.close()
+
+    def keep_restored(self, current: CurrentObject, successor: Timestamp | None = None) -> None:
+        """Copies a version that is current although newer ones exist. Call it before the link is replaced or expires.
+
+        Only the link records that the version has been current again. The copy has the time of the link as its id, so
+        that lifecycle rules, the trash and reads of earlier states find the versions in the order in which they were
+        current.
+
+        successor: The id of the version that replaces the link. No copy is made that would be newer.
+        """
+        source, at = current.version, current.restored
+        if source is None or not at.is_set() or (successor is not None and successor < at):
+            return
+        newest = next((row.at for row in self.listed(is_brief=True) if row.at <= at), source)
+        if source < newest < at:
+            found = self.store.open(self.environ, version_of(self.path, source))
+            with closing(found.response):
+                if found.is_there:
+                    self._store_copy(RestoredCopy(found.response, source), at)
+
+    def _store_copy(self, copy: WriteContent, at: Timestamp) -> None:
+        name = version_of(self.path, at)
+        result = self.store.write(self.environ, name, copy, Exactly(at))
         # The other write may be the copy of a concurrent request, or the deletion of that copy.
         is_done_by_other = isinstance(result, Conflicted) and self.store.head(self.environ, name).changed >= at
         if not (isinstance(result, Written) or is_done_by_other):
@@ -243,7 +278,8 @@ class KeyVersions:
     def link(self, version: StoredVersion, order: Order) -> WriteResult:
         """Makes a version current for a client's write. The current object is first copied to a version."""
         link = VersionLink(version, is_of_client=True)
-        return self.store.write(self.environ, self.path, link, order, before_commit=self.keep_current)
+        keep = partial(self.keep_current, successor=version.at if isinstance(order, Committing) else None)
+        return self.store.write(self.environ, self.path, link, order, before_commit=keep)
 
     def relink(self, version: StoredVersion, after: Timestamp) -> bool:
         """Overwrites the object with a link, unless it has changed since `after`. Returns whether it has done so."""

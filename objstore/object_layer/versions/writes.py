@@ -3,7 +3,7 @@
 A PUT has three steps:
 
 1. The new data is stored as a version.
-2. If the current object is not yet a version, it is copied to one.
+2. If the current object is not the newest version, it is copied to one.
 3. The link is pointed at the new version.
 
 Nothing is therefore replaced before it has a copy. At worst, a crash leaves a version that no link points to.
@@ -42,7 +42,15 @@ from objstore.object_layer.request import (
     version_of,
     without_id,
 )
-from objstore.object_layer.store import Applied, InDoubt, ObjectStore, Overtaken, WriteResult, Written
+from objstore.object_layer.store import (
+    Applied,
+    InDoubt,
+    ObjectStore,
+    Overtaken,
+    WriteResult,
+    Written,
+    check_before_commit,
+)
 from objstore.object_layer.subrequests import redirected
 from objstore.object_layer.versions.commit import commit, new_id
 from objstore.object_layer.versions.key import KeyVersions, with_version
@@ -58,6 +66,7 @@ def put(store: ObjectStore, request: ObjectRequest) -> SubResponse:
         return _restore(key, request)
     if is_enabled(request.info):
         return _add(key, request)
+    check_before_commit(request.environ, lambda: key.keep_restored(key.current()))
     response = store.forward(request.environ)
     if not (request.is_s3 and response.is_success):
         return response
@@ -122,6 +131,8 @@ def _restore(key: KeyVersions, request: ObjectRequest) -> SubResponse:
     linked = key.link(version, None)
     if not isinstance(linked, Written):
         return linked.response
+    if sets_expiry(environ):
+        key.keep_restored(key.current())
     return request.respond(_without_body(linked.response, {"etag": version.etag, VERSION_ID: request.version_id}))
 
 
@@ -137,9 +148,11 @@ def post(store: ObjectStore, request: ObjectRequest) -> SubResponse:
             if response.is_success and LIFECYCLE in request.info.sysmeta and _may_be_expiring(key, at):
                 store.forward(environ).discard()  # The rule's DELETE then has to read the tags again.
             return response
-    elif sets_expiry(environ) and is_enabled(request.info):
+    elif sets_expiry(environ):
         request.authorize()
-        if key.current().is_plain:
+        current = key.current()
+        key.keep_restored(current)
+        if current.is_plain and is_enabled(request.info):
             # A DELETE would keep this object as a version, but its expiry destroys it.
             _check_side_effect(null_version_deletion(environ), request.info.write_acl)
     response = store.forward(environ)

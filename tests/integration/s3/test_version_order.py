@@ -177,7 +177,7 @@ def test_swift_writes_are_current_after_the_clock_was_fast(site, key, fast_clock
     assert site.get(key.path).body == b"a"
     assert site.delete(key.path).status == 204
     assert site.put(key.path, {"x-delete-after": "300"}, body=b"c").status == 201
-    assert key.history() == ["c", "-", "b", "a"]
+    assert key.history() == ["c", "-", "a", "b", "a"]
 
 
 def test_a_legacy_delete_marker_follows_an_object_from_a_fast_clock(site, fast_clock):
