@@ -19,7 +19,8 @@ from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable, unavailable
 from objstore.object_layer.order import Committing, Exactly
 from objstore.object_layer.request import ObjectRequest, at_version, is_enabled, without_id
-from objstore.object_layer.store import Applied, InDoubt, ObjectStore, WriteResult, is_gone
+from objstore.object_layer.store import Applied, InDoubt, ObjectStore, Refused, WriteResult, is_gone
+from objstore.object_layer.unversioned_writes import NOT_WRITTEN
 from objstore.object_layer.versions import promotion
 from objstore.object_layer.versions.commit import commit, new_id
 from objstore.object_layer.versions.key import KeyVersions, with_version
@@ -62,7 +63,8 @@ def _hide(key: KeyVersions, request: ObjectRequest, *, is_null: bool) -> tuple[T
     def unlink(at: Timestamp) -> WriteResult:
         # While versioning is suspended, uploads are not repeated, so a lifecycle rule's backdated tombstone is kept.
         order = None if is_null and request.is_expiry else Committing(max(at, changed))
-        return key.store.delete_as_client(key.environ, order)
+        result = key.store.delete_as_client(key.environ, order)
+        return Refused(result.response) if NOT_WRITTEN in result.response.headers else result
 
     def store_again(_: Timestamp, later: Timestamp) -> Timestamp:
         if is_null:

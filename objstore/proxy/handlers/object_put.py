@@ -28,6 +28,7 @@ from objstore.http.wsgi.free_space import is_part_of_deletion
 from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page
+from objstore.object_layer.unversioned_writes import NOT_WRITTEN
 from objstore.proxy.consistency.conditional_write import TOO_LATE, WriteAttempt, is_conditional, may_be_stored
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.handlers.object_change import ObjectChange, ObjectChanges, WriteComparison
@@ -146,7 +147,7 @@ class ObjectPuts:
             footers = upload_footers(request, etag)
         except EtagMismatch:
             return _mismatch(change.stamp)
-        refused = _before_commit(request) or self._last_check(change)
+        refused = self._refusal_before_commit(change)
         if refused is not None:
             return refused
         if (later := self._changes.with_current_move(change)) is not change:
@@ -173,6 +174,14 @@ class ObjectPuts:
         if written.status == HTTPStatus.ACCEPTED:
             written.headers["etag"] = etag
         return written
+
+    def _refusal_before_commit(self, change: ObjectChange) -> Response | None:
+        """Calls the filters' hook and the last check, after the body has been received and verified."""
+        hook: BeforeCommit | None = change.request.environ.get(BEFORE_COMMIT)
+        refused = (None if hook is None else hook()) or self._last_check(change)
+        if refused is not None:
+            refused.headers[NOT_WRITTEN] = "true"
+        return refused
 
     def _put_large(self, change: ObjectChange, length: int | None) -> Response:
         conditional = self._changes.comparison(change)
@@ -235,7 +244,7 @@ class ObjectPuts:
             footers = upload_footers(change.request, etag)
         except EtagMismatch:
             return _mismatch(change.stamp)
-        refused = _before_commit(change.request) or self._last_check(change)
+        refused = self._refusal_before_commit(change)
         if (later := self._changes.with_current_move(change)) is not change:
             change, conditional = later, self._changes.comparison(later)
         if refused is None and isinstance(conditional, SpanningWrite):
@@ -400,12 +409,6 @@ def upload_footers(request: Request, etag: str) -> Mapping[str, str]:
     # A listing ETag that consists only of parameters is completed here, whether it is a footer or a header.
     row_etag = found.get(_ROW_ETAG) or request.environ.get(_ROW_ETAG_KEY, "")
     return {**found, _ROW_ETAG: completed(row_etag, etag)} if row_etag[:1] == ";" else found
-
-
-def _before_commit(request: Request) -> Response | None:
-    """Calls the filters' hook after the body has been received and verified. Returns their error response, if any."""
-    hook: BeforeCommit | None = request.environ.get(BEFORE_COMMIT)
-    return None if hook is None else hook()
 
 
 def _mismatch(stamp: Timestamp) -> Response:

@@ -20,6 +20,7 @@ from objstore.http.wsgi.environ import CONDITION, CONTENT_TYPE_PARAMETERS, META_
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, bad_request, page
 from objstore.object_layer.snapshots.guard import SnapshotGuard
+from objstore.object_layer.unversioned_writes import versioning_refusal
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.conditional_write import WriteAttempt
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
@@ -76,7 +77,7 @@ class ObjectWrites:
         self._deletions = deletions
         self._changes = ObjectChanges(services, MoveRecords(infos, ContainerWrites(services, infos)), infos)
         self._snapshots = snapshots
-        self._puts = ObjectPuts(services, deletions, self._changes, self._snapshot_refusal)
+        self._puts = ObjectPuts(services, deletions, self._changes, self._last_check)
         self._bodies = ClassBodies(infos, self._changes, self._puts)
         self._with_class = ClassUploads(services, self._changes, self._puts, self._bodies)
 
@@ -119,12 +120,14 @@ class ObjectWrites:
             request.headers(), "object", self._services.cluster.limits, request.environ.get(META_VALUE_LENGTH)
         )
         change = self._change(request, path, *authorized, may_expire=True)
-        return self._snapshot_refusal(change) or self._where_stored(change, self._post)
+        return self._last_check(change) or self._where_stored(change, self._post)
 
-    def _snapshot_refusal(self, change: ObjectChange) -> Response | None:
-        """Keeps what the bucket's snapshots contain. It reads the info again, because an upload can outlast a lease."""
+    def _last_check(self, change: ObjectChange) -> Response | None:
+        """Keeps what the bucket's versioning and snapshots need. It reads the info again, which an upload outlasts."""
         environ = change.request.environ
         info = self._infos.container_leased(environ, *change.names[:2])
+        if (refused := versioning_refusal(environ, info)) is not None:
+            return refused
         if not info.has_snapshots:
             is_unknown = not info.exists and is_unavailable(info) and self._infos.is_strong
             return failure(HTTPStatus.SERVICE_UNAVAILABLE) if is_unknown else None
@@ -236,7 +239,7 @@ class ObjectWrites:
         if isinstance(authorized, Response):
             return authorized
         change = self._change(request, path, *authorized, may_expire=False)
-        return self._snapshot_refusal(change) or self._released(change, self._where_stored(change, self._delete))
+        return self._last_check(change) or self._released(change, self._where_stored(change, self._delete))
 
     def _delete(self, change: ObjectChange) -> Response:
         written = self._changes.execute(change, self._changes.comparison(change), partial(self._remove, change))

@@ -15,11 +15,11 @@ from objstore.core.row_etag import PLACED, with_parameters
 from objstore.core.stubs import STORED_CLASS, STUB, ClassUnsupported, Stub
 from objstore.core.version_names import ID_TAKEN
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION, UPLOAD_FOOTERS, Environ
-from objstore.http.wsgi.hooks import BeforeCommit
+from objstore.http.wsgi.environ import CONDITION, UPLOAD_FOOTERS
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page, response_for_error
 from objstore.http.wsgi.subrequest import BytesInput
+from objstore.object_layer.unversioned_writes import NOT_WRITTEN
 from objstore.proxy.consistency.removal_check import read_stored
 from objstore.proxy.handlers.object_change import ObjectChange, ObjectChanges
 from objstore.proxy.handlers.object_put import ObjectPuts, upload_footers
@@ -64,10 +64,11 @@ class ClassUploads:
         is_unused = True
         try:
             of_stub = self._stub_change(change, stub)
-            refusals = _refusals_of_filters(of_stub.request.environ)
             is_unused = False
             response = self._puts.put(of_stub, 0)
-            is_unused = bool(refusals) or response.status in _NEVER_STORED or ID_TAKEN in response.headers
+            is_unused = response.status in _NEVER_STORED or any(
+                mark in response.headers for mark in (NOT_WRITTEN, ID_TAKEN)
+            )
         except EtagMismatch:
             return page(HTTPStatus.UNPROCESSABLE_ENTITY)
         finally:
@@ -105,18 +106,3 @@ class ClassUploads:
             environ.setdefault(CONDITION, lambda: None)
             change = change._replace(stamp=timestamp_after_upload(change.stamp, self._services.clock, change.expires))
         return change._replace(request=Request(environ))
-
-
-def _refusals_of_filters(environ: Environ) -> list[Response]:
-    """Returns a list that gets the response if a filter refuses the PUT before its commit, as for a wrong checksum."""
-    refusals: list[Response] = []
-    hook: BeforeCommit | None = environ.get(BEFORE_COMMIT)
-    if hook is not None:
-
-        def recorded() -> Response | None:
-            if (refused := hook()) is not None:
-                refusals.append(refused)
-            return refused
-
-        environ[BEFORE_COMMIT] = recorded
-    return refusals

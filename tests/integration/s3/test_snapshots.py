@@ -200,7 +200,7 @@ def test_an_upload_that_began_before_versioning_cannot_replace_what_a_snapshot_h
         bucket.snapshot()
 
     late = site.system.put(f"{ACCOUNT}/{bucket.name}/k", body=b"new", environ={BEFORE_COMMIT: meanwhile})
-    assert (late.status, bucket.contents()) == (403, {"k": b"old"})
+    assert (late.status, bucket.contents()) == (503, {"k": b"old"})
 
 
 def test_objects_from_before_versioning_are_kept(site):

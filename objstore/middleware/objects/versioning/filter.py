@@ -31,6 +31,7 @@ from objstore.middleware.objects.versioning.settings import VersionedWritesSetti
 from objstore.object_layer.errors import OperationRefused
 from objstore.object_layer.request import ObjectRequest
 from objstore.object_layer.service import ObjectCall, ObjectService
+from objstore.object_layer.unversioned_writes import note_versioning
 from objstore.runtime.clock import Clock, SystemClock
 
 _OPERATIONS: dict[str, ObjectCall] = {
@@ -71,6 +72,8 @@ class VersionedWrites:
         info = self._info(environ, path)
         if _is_unknown(info):
             return _unavailable(environ, start_response)
+        if method in ("PUT", "DELETE"):
+            note_versioning(environ, info)
         try:
             response = operation(self._objects, ObjectRequest.of(environ, path, info))
         except OperationRefused as refused:
