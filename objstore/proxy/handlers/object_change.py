@@ -39,7 +39,7 @@ from objstore.proxy.consistency.write_abort import abort_write
 from objstore.proxy.headers import object_headers, trace_headers
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.lock_servers import replica_time
-from objstore.proxy.moves.outcome import is_write_visible
+from objstore.proxy.moves.outcome import ReleaseBody, is_write_visible
 from objstore.proxy.moves.records import MoveRecords
 from objstore.proxy.moves.write import Rerouted, SpanningWrite
 from objstore.proxy.object_policy import names_policy
@@ -142,8 +142,18 @@ WriteComparison = ConditionalWrite | SpanningWrite
 class ObjectChanges:
     """Executes object changes. There is one instance per worker."""
 
-    def __init__(self, services: Services, records: MoveRecords | None = None, infos: InfoCache | None = None) -> None:
-        """Without `records`, the changes ignore moves between policies."""
+    def __init__(
+        self,
+        services: Services,
+        records: MoveRecords | None = None,
+        infos: InfoCache | None = None,
+        release: ReleaseBody | None = None,
+    ) -> None:
+        """Without `records`, the changes ignore moves between policies.
+
+        release: Gets the stubs that a write has replaced in the other policy of a move, whose servers do not see it.
+        """
+        self._release = release
         self._services = services
         self._records = records if services.settings.is_strong else None
         self._rule = WriteRule(infos or InfoCache(services))
@@ -361,7 +371,8 @@ class ObjectChanges:
         request, move = change.request, change.container.move
         if self._records is None or names_policy(request.environ):
             return True
-        return is_write_visible(self._services, self._records, request, change.names, change.policy_index, move, stamp)
+        names, index = change.names, change.policy_index
+        return is_write_visible(self._services, self._records, request, names, index, move, stamp, self._release)
 
     def is_listed(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite, etag: str = "") -> bool:
         """Returns whether every later listing includes this write (proxy/consistency/row_quorum.py).

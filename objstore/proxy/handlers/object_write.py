@@ -75,10 +75,11 @@ class ObjectWrites:
         self._services = services
         self._infos = infos
         self._deletions = deletions
-        self._changes = ObjectChanges(services, MoveRecords(infos, ContainerWrites(services, infos)), infos)
+        records = MoveRecords(infos, ContainerWrites(services, infos))
+        self._changes = ObjectChanges(services, records, infos, lambda *body: self._bodies.release(*body))
         self._snapshots = snapshots
         self._puts = ObjectPuts(services, deletions, self._changes, self._last_check)
-        self._bodies = ClassBodies(infos, self._changes, self._puts)
+        self._bodies: ClassBodies = ClassBodies(infos, self._changes, self._puts)
         self._with_class = ClassUploads(services, self._changes, self._puts, self._bodies)
 
     def put(self, request: Request, path: ClientPath) -> Response:

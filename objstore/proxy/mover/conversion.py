@@ -20,7 +20,7 @@ from objstore.consistency.object_forms import (
 )
 from objstore.consistency.write_quorum import is_done
 from objstore.core.object_row import ObjectRow
-from objstore.core.stubs import STUB
+from objstore.core.stubs import STUB, Stub
 from objstore.core.timestamp import Timestamp, decode
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
@@ -30,11 +30,12 @@ from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
 from objstore.proxy.consistency.removal_check import stored_request
 from objstore.proxy.handlers.object_change import NO_BODY, ObjectChanges
 from objstore.proxy.handlers.object_put import ObjectPuts
+from objstore.proxy.handlers.stub_bodies import ClassBodies
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.mover.stored_name import ConversionFailed as ConversionFailed
 from objstore.proxy.mover.stored_name import StoredName, stored_headers
 from objstore.proxy.moves.forms import Names, PolicyForm, SpanningReader
-from objstore.proxy.moves.outcome import retire
+from objstore.proxy.moves.outcome import is_replaced, retire
 from objstore.proxy.services import Services, uses_replication
 from objstore.runtime import green
 from objstore.storage.metadata_merge import MANIFEST
@@ -54,6 +55,7 @@ class ObjectConverter:
         self.infos = infos
         self.changes = ObjectChanges(services, infos=infos)
         self.puts = ObjectPuts(services, deletions, self.changes)
+        self.bodies = ClassBodies(infos, self.changes, self.puts)
 
     def convert(self, environ: Environ, names: Names, source: int, target: int, row: ObjectRow | None) -> ConvertedName:
         """Leaves the name's current state in `target`, and no object in `source`. Raises DomainError or PeerError.
@@ -101,6 +103,7 @@ class _NameConversion:
                 return ConvertedName(result, self._copied_bytes)
             if step is last:
                 green.sleep(random.uniform(0, _PAUSE_S))  # A client's promise has probably blocked the step.
+            self._release_replaced(source, target)
             self._take(step, source, target)
             has_changed, last = True, step
         raise ConversionFailed(self._problem)
@@ -123,6 +126,12 @@ class _NameConversion:
             return False
         newest = max(original_timestamp(form.times.data) for form in (source, target))
         return original_timestamp(decode(row.created_at)[0]) > newest
+
+    def _release_replaced(self, source: PolicyForm, target: PolicyForm) -> None:
+        """Deletes the body of a stub that a write to the other policy has replaced, before the stub itself is gone."""
+        for form, other in ((source, target), (target, source)):
+            if is_replaced(form, other.times.data) and (stub := Stub.of(form.headers)) is not None:
+                self._converter.bodies.release(self._environ, self._names, stub)
 
     def _take(self, step: ConversionStep, source: PolicyForm, target: PolicyForm) -> None:
         if step is ConversionStep.COPY_TOMBSTONE:

@@ -19,7 +19,6 @@ from objstore.http.wsgi.environ import CONDITION, Environ
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import IteratorInput
 from objstore.proxy.handlers.object_change import ObjectChange
-from objstore.proxy.handlers.stub_bodies import ClassBodies
 from objstore.proxy.mover.conversion import ObjectConverter
 from objstore.proxy.mover.stored_name import ConversionFailed, StoredName, pieces_of, stored_headers
 from objstore.proxy.moves.forms import PolicyForm, SpanningReader, current_form
@@ -36,7 +35,7 @@ class Transitions:
         self._services = converter.services
         self._infos = converter.infos
         self._puts = converter.puts
-        self._bodies = ClassBodies(converter.infos, converter.changes, converter.puts)
+        self._bodies = converter.bodies
 
     def transition(
         self, environ: Environ, names: Names, written: Timestamp | None, storage_class: str, index: int | None = None

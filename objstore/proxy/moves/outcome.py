@@ -7,9 +7,12 @@ container-mover's last scan has not begun, and will find the object. See doc/dec
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from objstore.consistency.object_forms import original_timestamp, retiring_timestamp
 from objstore.core.bucket_move import BucketMove, only_announces
 from objstore.core.http.headers import title
+from objstore.core.stubs import Stub
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
@@ -26,6 +29,9 @@ from objstore.wire.object_change import CLEANS_QUEUE
 from objstore.wire.object_lock import CHECKED
 from objstore.wire.request import RESERVED_TOO, of_policy
 
+ReleaseBody = Callable[[Environ, Names, Stub], object]
+"""Deletes the body of a stub (proxy/handlers/stub_bodies.py)."""
+
 
 def is_write_visible(
     services: Services,
@@ -35,10 +41,11 @@ def is_write_visible(
     policy_index: int,
     began: BucketMove | None,
     stamp: Timestamp,
+    release: ReleaseBody | None = None,
 ) -> bool:
     """Returns whether every later read considers a stored write. `began` is the record when the write was ordered."""
     environ = request.environ
-    others: list[PolicyForm] | None = environ.pop(OTHER_FORMS, None)
+    others: list[PolicyForm] | None = environ.pop(OTHER_FORMS, {}).get(names)
     info = records.leased(environ, *names[:2])
     move = info.move
     if not info.exists:
@@ -60,9 +67,16 @@ def is_write_visible(
             return False
         others = [form for form in forms if form.policy_index != policy_index]
     for form in () if request.method == "POST" else others:
-        if form.times.is_there and original_timestamp(form.times.data) < original_timestamp(stamp):
+        if is_replaced(form, stamp):
             retire(services, environ, form)  # If this fails, the container-mover's last scan repeats it.
+            if release is not None and (stub := Stub.of(form.headers)) is not None:
+                release(environ, names, stub)
     return True
+
+
+def is_replaced(form: PolicyForm, written: Timestamp) -> bool:
+    """Returns whether a form is an object that a PUT or DELETE with this timestamp has replaced. A copy does not."""
+    return form.times.is_there and original_timestamp(form.times.data) < original_timestamp(written)
 
 
 def retire(services: Services, environ: Environ, form: PolicyForm) -> None:

@@ -49,7 +49,8 @@ from objstore.wire.object_change import if_delete_at, is_replaced_since_read
 from objstore.wire.object_read import CHANGED, not_found_headers
 
 OTHER_FORMS = "objstore.other_forms"
-"""The environ key of the PolicyForms that the request's write has found in other policies than its own."""
+"""The environ key of the PolicyForms that a write has found in other policies than its own, by the write's names.
+Subrequests inherit it, and their writes must not retire these forms."""
 
 
 class Rerouted(Exception):
@@ -145,7 +146,8 @@ class SpanningWrite(PromisedWrite):
             self._forms = reader.forms(is_thorough=self._read_count > 2)
         except FormUnavailable:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-        request.environ[OTHER_FORMS] = [form for form in self._forms if form.policy_index != self._policy_index]
+        others = [form for form in self._forms if form.policy_index != self._policy_index]
+        request.environ[OTHER_FORMS] = {self._names: others}
         form = current_form(self._forms)
         holder = form.policy_index if form.times.is_there else self._move.policy
         if request.method != "PUT" and holder != self._policy_index:

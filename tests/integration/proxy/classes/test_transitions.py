@@ -185,7 +185,7 @@ def test_a_bucket_moves_with_its_stubs_and_transitions_wait_meanwhile(world):
     moves.advance(bucket)
     assert world.run(bucket, days=33)[FAILURES] == 1
     world.put(bucket, "replaced")
-    assert world.sweep(bucket) == {"bodies_released": 1}
+    assert world.sweep(bucket) == {}
     moves.finish(bucket)
     assert (moves.holders(bucket, "k"), world.sweep(bucket)) == (["silver"], {})
     world.run(bucket, days=34)
