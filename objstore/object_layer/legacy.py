@@ -40,12 +40,14 @@ from objstore.http.wsgi.response import TEXT, Response, page, plain, response_fo
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_layer.contents import DeleteMarker, ExactCopy
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
+from objstore.object_layer.order import AsNewVersion
 from objstore.object_layer.quota_usage import remaining_quota
 from objstore.object_layer.request import ObjectRequest
 from objstore.object_layer.store import (
     InDoubt,
     NameState,
     ObjectStore,
+    Overtaken,
     Refused,
     WriteResult,
     Written,
@@ -59,6 +61,8 @@ _BRIEF_BYTES = 65536
 """The proxy reads a body up to this size before it contacts the object servers, so none waits during the copy."""
 _LONG_COPY_BYTES = 1 << 30
 """Object servers wait for one minute at the end of a body. This much can be copied in that time, at 17 MiB/s."""
+_MARKER_ATTEMPTS = 10
+"""How many times a delete marker tries if other deletions have chosen the same ones."""
 _RESTORED = "x-object-sysmeta-objstore-restored"
 """Set on an object that a DELETE restored. The value is the timestamp in the name of the restored version."""
 
@@ -154,8 +158,7 @@ class _Archive:
 
     def delete_with_marker(self) -> SubResponse:
         """Archives the object and a delete marker, and then executes the DELETE (history mode)."""
-        marker = self._name(self._prefix + self._store.first_time_after(self.add_current()).normal)
-        _check(self._store.write(self._environ, marker, DeleteMarker()))
+        marker = self._add_marker(self.add_current())
         deleted = self._store.delete_as_client(self._environ, None)
         if keys.CONDITION in self._environ and not isinstance(deleted, InDoubt):
             if CHANGED not in deleted.response.headers:
@@ -185,6 +188,17 @@ class _Archive:
             return True
         self._remove(skipped)
         return False
+
+    def _add_marker(self, after: Timestamp) -> ClientPath:
+        """Stores a delete marker under a name that no other request shares, because this one may remove it again."""
+        for _ in range(_MARKER_ATTEMPTS):
+            after = self._store.first_time_after(after)
+            marker = self._name(self._prefix + after.normal)
+            result = self._store.write(self._environ, marker, DeleteMarker(), AsNewVersion(after))
+            if not isinstance(result, Overtaken):
+                _check(result)
+                return marker
+        raise StoreUnavailable("Other requests are deleting the object concurrently.")
 
     def _is_copied(self, current: NameState, version: ClientPath) -> bool:
         with suppress(StoreUnavailable):

@@ -9,6 +9,8 @@ order of the ids is therefore the order in which the versions became current.
     the outcome is unknown      The version stays, because the link may point to it.
     the link has changed since  If an unconditional PUT did that, this write counts as the earlier of the two, unless it
                                 has a condition. Otherwise the version gets a later id and the commit is repeated.
+
+An imported version is not removed again. Its id is its original time, so an equal request may have committed it.
 """
 
 from __future__ import annotations
@@ -31,12 +33,15 @@ _ATTEMPTS = 10
 """The maximum number of ids that one write tries while other requests change the object."""
 _MARGIN_S = 0.01
 """The margin in the lead of a new id, which doubles with each attempt."""
+_IMPORTED_ID = "objstore.imported_id"
+"""The environ key of the id that an imported version has brought with it."""
 
 
 def new_id(key: KeyVersions, current: CurrentObject, *, is_marker: bool = False) -> tuple[Timestamp, Timestamp]:
     """Returns the id for a new version, and the time of the link's change. They differ for an imported version."""
     original = imported_id(key, current.stamp if current.is_plain else None)
     note_unversioned_past(key, current)
+    key.environ[_IMPORTED_ID] = original
     return key.store.new_id(key.environ, current.stamp, original, is_marker=is_marker)
 
 
@@ -102,7 +107,9 @@ def _checked(key: KeyVersions, at: Timestamp, result: Applied | InDoubt) -> Appl
 
 
 def roll_back(key: KeyVersions, at: Timestamp) -> None:
-    """Removes a version that this request has stored. Raises OperationRefused with 503 if it may remain."""
+    """Removes a version that only this request has stored. Raises OperationRefused with 503 if it may remain."""
+    if at == key.environ.get(_IMPORTED_ID):
+        return
     if not is_gone(key.remove(at, rolls_back=True)):
         why = "The write was not completed, and its version could not be removed. Please try again."
         raise OperationRefused(plain(HTTPStatus.SERVICE_UNAVAILABLE, why))

@@ -6,6 +6,7 @@ import pytest
 
 from objstore.authz.original_time import ORIGINAL_TIME
 from objstore.core.policy import ErasureScheme
+from objstore.http.wsgi.environ import CONDITION
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import plain
 from objstore.object.handlers.put import PutHandler
@@ -138,6 +139,64 @@ def test_a_refused_write_does_not_remove_an_equal_version_of_another_request(sit
     assert s3("GET", bucket, query={"versions": ""}).texts("VersionId") == [*winners, old["x-amz-version-id"]]
     current = s3("GET", bucket, "key")
     assert current.body == ONE if body else current.code == "NoSuchKey"
+
+
+@pytest.mark.parametrize("method", ["PUT", "DELETE"])
+def test_a_refused_import_does_not_remove_the_version_that_an_equal_one_has_stored(site, method):
+    s3 = S3Site(site.proxy)
+    bucket = s3.bucket()
+    assert s3("PUT", bucket, query={"versioning": ""}, body=ENABLED).status == 200
+    old = s3("PUT", bucket, "key", headers={ORIGINAL_TIME: "1600000000.00000"}, body=OLD).headers
+    headers, winners = {ORIGINAL_TIME: "1700000000.00000", "if-match": old["etag"]}, []
+    body = ONE if method == "PUT" else b""
+
+    def import_before_the_version(environ):
+        if environ["REQUEST_METHOD"] == "PUT" and "\0key\0" in environ["PATH_INFO"]:
+            s3.swift.faults.clear()
+            winners.append(s3(method, bucket, "key", headers=headers, body=body))
+            environ.pop(CONDITION, None)  # This write has been admitted, and its promises have expired since.
+
+    s3.swift.faults.append(import_before_the_version)
+    assert s3(method, bucket, "key", headers=headers, body=body).status >= 400
+    assert [each.headers["x-amz-version-id"] for each in winners] == [headers[ORIGINAL_TIME]]
+    versions = s3("GET", bucket, query={"versions": ""}).texts("VersionId")
+    assert versions == [headers[ORIGINAL_TIME], old["x-amz-version-id"]]
+
+
+def test_two_imports_of_a_delete_marker_leave_one_marker(site):
+    s3, original = S3Site(site.proxy), {ORIGINAL_TIME: "1700000000.00000"}
+    bucket = s3.bucket()
+    assert s3("PUT", bucket, query={"versioning": ""}, body=ENABLED).status == 200
+    assert s3("PUT", bucket, "key", headers={ORIGINAL_TIME: "1600000000.00000"}, body=OLD).status == 200
+    responses = []
+
+    def import_before_the_marker(environ):
+        if environ["REQUEST_METHOD"] == "PUT" and "\0key\0" in environ["PATH_INFO"]:
+            s3.swift.faults.clear()
+            responses.append(s3("DELETE", bucket, "key", headers=original))
+
+    s3.swift.faults.append(import_before_the_marker)
+    responses.append(s3("DELETE", bucket, "key", headers=original))
+    assert [each.headers["x-amz-version-id"] for each in responses] == [original[ORIGINAL_TIME]] * 2
+    assert s3("GET", bucket, query={"versions": ""}).texts("VersionId") == [original[ORIGINAL_TIME], "1600000000.00000"]
+
+
+def test_a_refused_deletion_in_history_mode_does_not_remove_the_marker_of_another(site, monkeypatch):
+    stopped = SimClock(SystemClock().now().seconds)
+    monkeypatch.setattr("objstore.middleware.objects.versioning.filter.SystemClock", lambda: stopped)
+    s3 = S3Site(site.proxy)
+    bucket, archive = s3.bucket(), s3.bucket()
+    assert s3.swift.post(f"/v1/AUTH_a/{bucket}", {"x-history-location": archive}).status == 204
+    condition, statuses = {"if-match": s3("PUT", bucket, "key", body=OLD).headers["etag"]}, []
+
+    def delete_first(environ):
+        if (environ["REQUEST_METHOD"], environ["PATH_INFO"]) == ("DELETE", f"/v1/AUTH_a/{bucket}/key"):
+            s3.swift.faults.clear()
+            statuses.append(s3("DELETE", bucket, "key", headers=condition).status)
+
+    s3.swift.faults.append(delete_first)
+    statuses.append(s3("DELETE", bucket, "key", headers=condition).status)
+    assert (statuses, s3("GET", archive).texts("Size")) == ([204, 404], [str(len(OLD)), "0"])
 
 
 @pytest.mark.long  # The retry waits until the promises of the first attempt have expired.
