@@ -1,9 +1,10 @@
 """Transfer of a whole database to a peer that has none or is far behind.
 
 1. A snapshot is written as a *.tmp file in the database's directory. The replicator removes old ones that it finds.
-   The snapshot of a large file is named after the peer and locked, so that only one process sends it at a time.
+   It is named after the peer and a slot, and locked. A large file has one slot, so one process sends it at a time.
 2. rsync copies the snapshot to the peer's tmp/, if a module is configured. If there is none or rsync fails, the file is
    uploaded in pieces by REPLICATE, which only objstore's servers support (doc/decisions/0010).
+   Its name there has the slot too, so concurrent senders do not mix their files, and failed transfers do not pile up.
 3. complete_rsync or rsync_then_merge installs the file as the peer's database. Only the peer removes the file that it
    replaces.
 """
@@ -12,7 +13,6 @@ from __future__ import annotations
 
 import os
 import sqlite3
-import uuid
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
@@ -31,10 +31,12 @@ from objstore.runtime.disk.fs import Fs
 
 PIECE_BYTES = 4 * 1024 * 1024
 COPY_SUFFIX = ".tmp"
+_SLOTS = 8
+"""The most concurrent transfers of a small file to one peer."""
 
 
 class TransferInProgress(Exception):
-    """Another process or thread is sending the same file to the same peer."""
+    """Other processes or threads are sending the same file to the same peer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,9 +69,13 @@ class DatabaseFileSender:
         finish = self.peers.rsync_then_merge if is_merge else self.peers.complete_rsync
         held = ExitStack()
         try:
-            copy = threads.run(device, _snapshot_for, place.node.id, path, database.shared.fs, held)
-            response = self._transfer(database, copy, sender_id, place, is_far)
-            return finish(place, sender_id, os.path.basename(path)) if isinstance(response, CallSucceeded) else response
+            copy, slot = threads.run(device, _snapshot_for, place.node.id, path, database.shared.fs, held)
+            response = self._transfer(database, copy, sender_id + slot, place, is_far)
+            return (
+                finish(place, sender_id + slot, os.path.basename(path))
+                if isinstance(response, CallSucceeded)
+                else response
+            )
         except (OSError, sqlite3.Error, Busy) as error:
             return NodeFailure(f"cannot take a snapshot of {path}: {error}")
         finally:
@@ -124,19 +130,26 @@ class DatabaseFileSender:
         return CallSucceeded()
 
 
-def _snapshot_for(peer_id: int, path: str, fs: Fs, held: ExitStack) -> str:
-    """Returns the path of a new snapshot, which closing `held` removes. It runs in a native thread."""
-    name = f"for-{peer_id}" if is_large(path) else uuid.uuid4().hex
-    copy = f"{os.path.dirname(path)}/{name}{COPY_SUFFIX}"
-    fd = os.open(copy, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-    held.callback(os.close, fd)
-    if not fs.hold(fd) or not os.fstat(fd).st_nlink:
-        raise TransferInProgress
-    held.callback(_remove, copy)
-    if os.fstat(fd).st_size:
-        os.ftruncate(fd, 0)
-    snapshot(path, copy)
-    return copy
+def _snapshot_for(peer_id: int, path: str, fs: Fs, held: ExitStack) -> tuple[str, str]:
+    """Returns the path of a new snapshot, which closing `held` removes, and the suffix that names its slot.
+
+    It runs in a native thread. Raises TransferInProgress.
+    """
+    for number in range(1 if is_large(path) else _SLOTS):
+        slot = f"-{number}" if number else ""
+        copy = f"{os.path.dirname(path)}/for-{peer_id}{slot}{COPY_SUFFIX}"
+        with ExitStack() as opened:
+            fd = os.open(copy, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+            opened.callback(os.close, fd)
+            if not fs.hold(fd) or not os.fstat(fd).st_nlink:
+                continue
+            held.push(opened.pop_all())
+        held.callback(_remove, copy)
+        if os.fstat(fd).st_size:
+            os.ftruncate(fd, 0)
+        snapshot(path, copy)
+        return copy, slot
+    raise TransferInProgress
 
 
 def _piece(path: str, offset: int) -> bytes:
