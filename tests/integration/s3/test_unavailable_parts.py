@@ -15,8 +15,8 @@ def key(s3, bucket):
     return "k"
 
 
-@pytest.mark.parametrize(("failure", "status"), [(503, 503), (404, 409)])
-def test_only_a_missing_part_is_a_conflict(s3, site, bucket, key, failure, status):
+@pytest.mark.parametrize(("failure", "status"), [(503, 503), (404, 409), (500, 409)])
+def test_only_an_unavailable_part_is_worth_a_retry(s3, site, bucket, key, failure, status):
     site.faults.append(fails("GET", "\0part\0", failure))
     responses = [
         s3("GET", bucket, key),

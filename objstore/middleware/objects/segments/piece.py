@@ -10,6 +10,9 @@ from objstore.core.http.ranges import ByteSpan
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.subrequest import SubResponse
 
+_TEMPORARY = frozenset({HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT})
+"""The statuses of failed servers. A retry does not help after 500, as for a segment that cannot be decrypted."""
+
 
 @dataclass(frozen=True, slots=True)
 class SegmentPiece:
@@ -43,7 +46,7 @@ class SegmentFailed(DomainError):
         super().__init__(f"segment {path!r}: {why}")
         self.path = path
         self.why = why
-        self.is_temporary = status >= HTTPStatus.INTERNAL_SERVER_ERROR
+        self.is_temporary = status in _TEMPORARY
 
 
 Open = Callable[[SegmentPiece], SubResponse]

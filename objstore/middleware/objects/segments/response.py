@@ -118,7 +118,7 @@ def conflict(error: SegmentFailed) -> Response:
     _log.warning("cannot read a large object: %s", error)
     if error.is_temporary:
         return page(HTTPStatus.SERVICE_UNAVAILABLE, "A segment of this object is unavailable. Please try again.")
-    why = "A segment of this object is missing, has changed, or may not be read."
+    why = "A segment of this object is missing, has changed, cannot be decoded, or may not be read."
     response = page(HTTPStatus.CONFLICT, why)
     response.error = BadRequest(why)  # S3 clients get this text in place of the default for 409.
     return response

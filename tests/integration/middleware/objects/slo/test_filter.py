@@ -34,6 +34,15 @@ def put_manifest(site, path, entries, headers=()):
     return site.request("PUT", path, headers, body, query="multipart-manifest=put")
 
 
+@pytest.mark.parametrize("failing", ["inner", "0"])
+@pytest.mark.parametrize(("failure", "status"), [(404, 409), (500, 409), (503, 503)])
+def test_a_nested_manifest_gets_503_only_while_something_is_unavailable(site, container, failing, failure, status):
+    assert put_manifest(site, f"{container}/inner", put_segments(site, container, [b"abc"])).status == 201
+    assert put_manifest(site, f"{container}/m", [{"path": f"{container.partition('AUTH_a')[2]}/inner"}]).status == 201
+    site.faults.append(fails("GET", f"{container}/{failing}", failure))
+    assert [site.get(f"{container}/m", query=query).status for query in ("", "part-number=1")] == [status] * 2
+
+
 def test_a_segment_is_looked_at_once_however_often_it_is_named(site, container):
     (entry,) = put_segments(site, container, [b"abc"])
     site.seen.clear()
