@@ -15,6 +15,7 @@ from objstore.consistency.quorum import majority
 from objstore.core.errors import ClocksUnavailable
 from objstore.peers.node_client import NodeClient, Reply
 from objstore.ring.model import ReplicaLocation
+from objstore.runtime.concurrency.bounded_map import bounded_map
 
 ASKED_AT_MOST = 16
 TOLERANCE_S = 2.0
@@ -30,13 +31,14 @@ def seconds_ahead(client: NodeClient, nodes: Iterable[ReplicaLocation], now_s: C
     now_s: The local clock, in Unix seconds.
     """
     queried = list({node.replication_address: node for node in nodes}.values())[:ASKED_AT_MOST]
-    responses = client.request_all(queried, "OPTIONS", "/0")
-    now = now_s()
-    leads = [
-        now - remote_s
-        for response in responses
-        if isinstance(response, Reply) and (remote_s := _date_s(response.headers)) is not None
-    ]
+
+    def lead_over(node: ReplicaLocation) -> float | None:
+        """Compares the clocks as soon as this server has responded, so that the wait for others does not count."""
+        (response,) = client.request_all([node], "OPTIONS", "/0")
+        remote_s = _date_s(response.headers) if isinstance(response, Reply) else None
+        return None if remote_s is None else now_s() - remote_s
+
+    leads = [lead for lead in bounded_map(ASKED_AT_MOST, lead_over, queried) if lead is not None]
     lead = median(leads) if leads else 0.0
     return lead if lead > TOLERANCE_S else 0.0
 

@@ -8,6 +8,7 @@ from objstore.peers.clocks import seconds_ahead
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
 from objstore.ring.model import Device, ReplicaLocation
+from tests.support.clock import SimClock
 
 NOW = 1_800_000_000.0
 
@@ -24,8 +25,8 @@ class Nodes:
         self.asked = []
 
     def request_all(self, nodes, method, path):
-        self.asked = list(nodes)
-        return [self._answer(node) for node in self.asked]
+        self.asked += nodes
+        return [self._answer(node) for node in nodes]
 
     def _answer(self, node):
         date = self.dates[node.id]
@@ -58,10 +59,24 @@ def test_the_middle_of_those_that_answer_counts(dates, ahead):
     assert seconds_ahead(nodes, nodes.nodes, lambda: NOW) == ahead
 
 
+def test_the_wait_for_an_unresponsive_server_is_no_lead():
+    nodes, clock = Nodes(at(0), at(0), None), SimClock(NOW)
+    respond = nodes.request_all
+
+    def after_the_timeout(asked, method, path):
+        if nodes.nodes[2] in asked:
+            clock.advance(10)
+        return respond(asked, method, path)
+
+    nodes.request_all = after_the_timeout
+    assert seconds_ahead(nodes, nodes.nodes, lambda: clock.now().seconds) == 0
+
+
 def test_one_device_of_each_server_is_asked_and_not_of_endlessly_many():
     nodes = Nodes(*[at(0)] * 100)
     twice = [*nodes.nodes[:3], *nodes.nodes[:3]]
     seconds_ahead(nodes, twice, lambda: NOW)
     assert len(nodes.asked) == 3
+    nodes.asked.clear()
     seconds_ahead(nodes, nodes.nodes, lambda: NOW)
     assert len(nodes.asked) == 16

@@ -45,7 +45,7 @@ from objstore.object.passes.expire.plan import (
 from objstore.object.passes.expire.settings import DELAY_PREFIX, ObjectExpirerSettings, delays_of
 from objstore.object.passes.local_rings import ObjectRings
 from objstore.peers.batch_client import BatchClient
-from objstore.peers.clocks import TOLERANCE_S, seconds_ahead
+from objstore.peers.clocks import seconds_ahead
 from objstore.peers.queue_rows import QueueRows, Removal, direct_client
 from objstore.peers.recent_timeouts import RecentTimeouts
 from objstore.peers.record_deletes import RecordDeletes
@@ -120,7 +120,7 @@ class ObjectExpirer:
         self._rank = rank
         self._clock = clock
         self._measured_lead_s = lead_s
-        self._lead_s, self._is_ahead = 0.0, False
+        self._lead_s = 0.0
         self._delays, problems = delays_of(settings.extra)
         if problems:
             raise ValueError("; ".join(problems))
@@ -179,17 +179,14 @@ class ObjectExpirer:
             return self._containers
 
     def _compare_clocks(self) -> None:
-        started_s = self._clock.monotonic()
-        self._lead_s = self._measured_lead_s()
-        # The result includes the wait for the slowest server, which only delays expiry.
-        is_ahead = self._lead_s - (self._clock.monotonic() - started_s) > TOLERANCE_S
-        if is_ahead and not self._is_ahead:
+        lead_s = self._measured_lead_s()
+        if lead_s and not self._lead_s:
             _log.error(
                 "this node's clock is %.0f s ahead of the others, so expiry follows their clocks; synchronize it "
                 "with chrony or systemd-timesyncd",
-                self._lead_s,
+                lead_s,
             )
-        self._is_ahead = is_ahead
+        self._lead_s = lead_s
 
     def _now_s(self) -> float:
         """Returns the Unix time that decides what is due.

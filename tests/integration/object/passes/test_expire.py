@@ -503,17 +503,6 @@ def test_a_clock_that_is_ahead_of_the_others_deletes_nothing_early(expiry, count
     assert expiry.run(expiry.expirer(clock=hour_ahead)) == {"success": count}
 
 
-def test_the_wait_for_an_unresponsive_server_is_not_reported_as_a_wrong_clock(expiry, caplog):
-    clock = SimClock(expiry.at)
-
-    def after_a_timeout():
-        clock.advance(10)
-        return 10.5
-
-    expiry.run(expiry.expirer(clock=clock, lead_s=after_a_timeout))
-    assert clock.now().seconds > expiry.at and "ahead" not in caplog.text
-
-
 class TestContainerDeleter:
     """objstore-container-deleter, and what expirers make of what it queues."""
 
