@@ -1189,7 +1189,7 @@ NAMES: dict[str, dict[str, str]] = {
         "Source": "PieceSource",
     },
     "objstore.middleware.objects.segments.piece": {"Piece": "SegmentPiece", "opened": "try_open"},
-    "objstore.middleware.objects.segments.response": {"asked_spans": "requested_spans"},
+    "objstore.middleware.objects.segments.response": {"asked_spans": "requested_spans", "conflict": "failure_response"},
     "objstore.middleware.objects.slo.client_manifest": {"WantedSegment": "RequestedSegment"},
     "objstore.middleware.objects.slo.delete": {"Unreadable": "ManifestUnreadable"},
     "objstore.middleware.objects.slo.headers": {

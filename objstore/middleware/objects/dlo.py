@@ -46,7 +46,13 @@ from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
 from objstore.middleware.objects.segments.body import SegmentBody, SegmentRateLimiter
 from objstore.middleware.objects.segments.piece import Part, SegmentFailed, SegmentPiece
-from objstore.middleware.objects.segments.response import LargeObject, condition_failure, conflict, partial, whole
+from objstore.middleware.objects.segments.response import (
+    LargeObject,
+    condition_failure,
+    failure_response,
+    partial,
+    whole,
+)
 from objstore.middleware.objects.segments.source import SegmentSource, account_of, plain_get
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire.container_update import ROW_ETAG
@@ -206,7 +212,7 @@ class Dlo:
             refused = error.answer
             return Response(refused.status, refused.headers, refused.body)
         except SegmentFailed as error:
-            return conflict(error)
+            return failure_response(error)
         if has_more:
             return self._streamed(environ, result, segments.rest(first))
         large = self._large(environ, result, first)
@@ -235,7 +241,7 @@ class Dlo:
         try:
             body.begin()
         except SegmentFailed as error:
-            return conflict(error)
+            return failure_response(error)
         return Response(HTTPStatus.OK, headers, body)
 
     def _rate_limiter(self) -> SegmentRateLimiter:

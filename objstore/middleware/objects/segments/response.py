@@ -109,11 +109,11 @@ def _start(large: LargeObject, status: int, headers: dict[str, str], parts: Call
     try:
         body.begin()
     except SegmentFailed as error:
-        return conflict(error)
+        return failure_response(error)
     return Response(status, headers, body)
 
 
-def conflict(error: SegmentFailed) -> Response:
+def failure_response(error: SegmentFailed) -> Response:
     """Returns 409, or 503 if the servers of the segment have failed, because clients retry only that."""
     _log.warning("cannot read a large object: %s", error)
     if error.is_temporary:

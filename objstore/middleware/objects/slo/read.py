@@ -26,7 +26,7 @@ from objstore.middleware.objects.segments.piece import Part, SegmentFailed, Segm
 from objstore.middleware.objects.segments.response import (
     LargeObject,
     condition_failure,
-    conflict,
+    failure_response,
     partial,
     requested_spans,
     unsatisfiable,
@@ -94,14 +94,14 @@ class SloRead:
         try:
             manifest = SloManifest.load(result.read(STORED_BYTES_MAX), result.headers)
         except BrokenManifest as error:
-            return conflict(SegmentFailed(environ["PATH_INFO"], str(error)))
+            return failure_response(SegmentFailed(environ["PATH_INFO"], str(error)))
         large = self._large(environ, path, result, manifest)
         refused = None if etag and result.headers.get(SLO_ETAG) == etag else condition_failure(environ, large)
         if part is not None and refused is None:
             try:
                 return self._part(environ, path, result, large, manifest, part)
             except SegmentFailed as error:
-                refused = conflict(error)
+                refused = failure_response(error)
         response = refused or self._body(environ, large)
         return _without_body(response) if environ["REQUEST_METHOD"] == "HEAD" else response
 
@@ -246,7 +246,7 @@ class SloRead:
         try:
             body = SloManifest.load(result.read(STORED_BYTES_MAX)).dump_raw()
         except BrokenManifest as error:
-            return conflict(SegmentFailed(environ["PATH_INFO"], str(error)))(environ, start_response)
+            return failure_response(SegmentFailed(environ["PATH_INFO"], str(error)))(environ, start_response)
         headers["etag"] = hashlib.md5(body, usedforsecurity=False).hexdigest()
         headers["content-length"] = str(len(body))
         return Response(HTTPStatus.OK, headers, b"" if method == "HEAD" else body)(environ, start_response)
