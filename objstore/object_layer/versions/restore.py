@@ -19,9 +19,9 @@ from objstore.core.encryption import ENCRYPTION_KEY
 from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath
 from objstore.core.object_lock import LOCK_KEY, check_lockable
-from objstore.core.row_etag import joined, split
+from objstore.core.row_etag import joined
 from objstore.core.timestamp import Timestamp
-from objstore.core.undo import BODY_OF_PARAMETER, IF_LATEST, NO_VERSION, RESTORED_PARAMETER
+from objstore.core.undo import BODY_OF_PARAMETER, IF_LATEST, NO_VERSION
 from objstore.core.uploads import S3_ETAG, UPLOAD_ID, is_id
 from objstore.core.version_names import NULL, VERSION_ID, is_deleted
 from objstore.http.status import HTTPStatus
@@ -31,7 +31,6 @@ from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.query import parameter
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import BytesInput, SubResponse
-from objstore.object_layer.contents import ExactCopy, drop_origin
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.links import OVERRIDE_ETAG
 from objstore.object_layer.order import Committing
@@ -42,8 +41,8 @@ from objstore.object_layer.upload_copy import UploadCopy
 from objstore.object_layer.versions import sharing
 from objstore.object_layer.versions.commit import commit, new_id, roll_back
 from objstore.object_layer.versions.key import KeyVersions
-from objstore.object_layer.versions.listing import VERSION_PARAMETERS
 from objstore.object_layer.versions.restore_terms import check_quotas
+from objstore.object_layer.versions.restored_copy import RestoredCopy
 from objstore.wire.object_read import CHANGED
 
 _REFERENCES = ("x-static-large-object", "x-object-manifest")
@@ -169,23 +168,17 @@ class _Restored:
         return self.holder is not None
 
     def request(self, environ: Environ, name: ClientPath) -> Environ:
-        put = ExactCopy(self.found, expires=False).request(environ, name)
-        drop_origin(put)
-        put.pop(LOCK_KEY, None)
+        put = RestoredCopy(self.found, self.source).request(environ, name)
         for header in OBJECT_ACL_HEADERS if self.terms.is_private else ():
             put.pop(environ_key(header), None)
         if self.terms.encryption is not None:
             put[ENCRYPTION_KEY] = self.terms.encryption.dump()
         put |= {key: environ[key] for key in (LOCK_KEY, keys.BEFORE_COMMIT) if key in environ}
-        etag, parameters = split(put.get(_ROW_KEY, ""))
-        etag = etag or put["HTTP_ETAG"]
-        parameters = {name: value for name, value in parameters.items() if name not in VERSION_PARAMETERS}
-        parameters[RESTORED_PARAMETER] = self.source.normal
         if self.holder is not None:
             for key in ("HTTP_ETAG", *map(environ_key, OF_BODY)):
                 put.pop(key, None)
-            parameters[BODY_OF_PARAMETER] = put[environ_key(BODY_OF)] = self.holder.normal
+            put[environ_key(BODY_OF)] = self.holder.normal
+            put[_ROW_KEY] = joined(put[_ROW_KEY], {BODY_OF_PARAMETER: self.holder.normal})
             put[keys.CONTENT_TYPE_PARAMETERS] = f";swift_bytes={put['CONTENT_LENGTH']}"
             put |= {"CONTENT_LENGTH": "0", "wsgi.input": BytesInput()}
-        put[_ROW_KEY] = joined(etag, parameters)
         return put

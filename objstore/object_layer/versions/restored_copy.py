@@ -1,4 +1,4 @@
-"""The copy of a version that Swift's PUT with a version id has made current again (KeyVersions.keep_restored())."""
+"""The copy of a version that has become current again, for restore.py and for KeyVersions.keep_restored()."""
 
 from __future__ import annotations
 
@@ -6,20 +6,17 @@ from dataclasses import dataclass
 
 from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath
-from objstore.core.object_lock import LOCK
-from objstore.core.replicas import METADATA_CHANGED, REPLICA
+from objstore.core.object_lock import LOCK_KEY
 from objstore.core.row_etag import joined, split
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import RESTORED_PARAMETER
-from objstore.core.version_names import NULL_MARK, NULL_WRITTEN
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer.contents import ExactCopy
+from objstore.object_layer.contents import ExactCopy, drop_origin
 from objstore.object_layer.errors import StoreUnavailable
 from objstore.object_layer.links import OVERRIDE_ETAG
 from objstore.object_layer.versions.listing import VERSION_PARAMETERS
 
-_OF_THE_ORIGINAL = (LOCK, NULL_MARK, NULL_WRITTEN, REPLICA, METADATA_CHANGED)
 _ENCRYPTED = "x-object-sysmeta-crypto-body-meta"
 _ROW_KEY = environ_key(OVERRIDE_ETAG)
 
@@ -39,8 +36,8 @@ class RestoredCopy:
         if _ENCRYPTED in self.found.headers:
             raise StoreUnavailable("The restored version must be copied, and the pipeline cannot decrypt it.")
         put = ExactCopy(self.found, expires=False).request(environ, name)
-        for header in _OF_THE_ORIGINAL:
-            put.pop(environ_key(header), None)
+        drop_origin(put)
+        put.pop(LOCK_KEY, None)
         etag, parameters = split(put.get(_ROW_KEY, ""))
         kept = {name: value for name, value in parameters.items() if name not in VERSION_PARAMETERS}
         put[_ROW_KEY] = joined(etag or put["HTTP_ETAG"], kept | {RESTORED_PARAMETER: self.source.normal})
