@@ -131,6 +131,11 @@ def needs_customer_key(headers: Mapping[str, str]) -> bool:
     return headers.get(ENCRYPTION, "").startswith(SSE_C)
 
 
+def uses_kms(headers: Mapping[str, str]) -> bool:
+    """Returns whether a response, with lower-case header names, is for an SSE-KMS object."""
+    return headers.get(ENCRYPTION, "").startswith(SSE_KMS)
+
+
 @dataclass(frozen=True, slots=True)
 class BucketEncryption:
     """A bucket's encryption configuration.

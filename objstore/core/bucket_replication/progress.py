@@ -175,7 +175,8 @@ def selection_of(rule: ReplicationRule) -> str:
     """Returns a digest of what a rule selects from the stored versions."""
     since_s = 0.0 if rule.copies_existing else rule.since_s
     selection = rule.prefix or "", rule.tags, rule.priority, rule.form, rule.copies_markers, since_s
-    return hashlib.blake2b(ascii(selection).encode(), digest_size=6).hexdigest()
+    text = ascii(selection) + (" without KMS" if rule.skips_kms_objects else "")
+    return hashlib.blake2b(text.encode(), digest_size=6).hexdigest()
 
 
 def uncompared(flow: ReplicationFlow, rules: ReplicationRules, repair: RepairState | None) -> set[str]:

@@ -5,7 +5,8 @@ The rules are stored in the container's system metadata `objstore-replication`, 
     {"role": "", "rules": [{"id": "all", "target": "backup", "bucket": "photos", "prefix": "2030/"}]}
 
 A rule has the fields of ReplicationRule that differ from their defaults. A reader rejects a rule with a field that it
-does not know, because the field might narrow what leaves the bucket.
+does not know, because the field might narrow what leaves the bucket. The authors are stored beside the rules, as
+`"authors": {AUTHOR: [INDEX, …]}`, so that nodes of release 0.4 can still read the rules.
 """
 
 from __future__ import annotations
@@ -57,6 +58,7 @@ class BucketChange(NamedTuple):
     at_s: The time of the version or the marker, or that of the deletion. A resync passes infinity.
     tags: The tags of the version. Markers and deletions have none.
     is_replica: The version, the marker or the deletion came from another store.
+    uses_kms: The version is encrypted with SSE-KMS.
     """
 
     kind: ChangeKind
@@ -64,6 +66,7 @@ class BucketChange(NamedTuple):
     at_s: float
     tags: Mapping[str, str] = {}
     is_replica: bool = False
+    uses_kms: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,9 +78,11 @@ class ReplicationRule:
     form: The element in which the client wrote the conditions.
     copies_deletions: MinIO's DeleteReplication.
     copies_replica_changes: ReplicaModifications.
-    copies_kms_objects: SseKmsEncryptedObjects. It has no effect, because every object is copied.
+    copies_kms_objects: SseKmsEncryptedObjects. Unlike in Amazon S3, only False excludes such objects.
     since_s: Without copies_existing, the rule ignores versions before this time.
     is_site: The rule belongs to a pair of sites, and copies every change. The S3 API neither shows nor changes it.
+    author: The user whose rights limit what the rule copies (replication/buckets/authors.py). It is "" for a site, in
+        a cluster without authentication, and in a rule that release 0.4 has stored.
     """
 
     id: str
@@ -98,10 +103,20 @@ class ReplicationRule:
     storage_class: str | None = None
     since_s: float = 0.0
     is_site: bool = False
+    author: str = ""
 
     @property
     def destination(self) -> Destination:
         return Destination(self.target, self.bucket)
+
+    @property
+    def copies_delete_markers(self) -> bool:
+        """Whether the rule copies delete markers, which a rule without a Filter does by default."""
+        return self.form == "Prefix" if self.copies_markers is None else self.copies_markers
+
+    @property
+    def skips_kms_objects(self) -> bool:
+        return self.copies_kms_objects is False
 
     def matches(self, change: BucketChange) -> bool:
         """Returns whether a change passes the filter, and is recent enough."""
@@ -115,10 +130,12 @@ class ReplicationRule:
         """Returns whether the rule copies this kind of change. As in S3, replicas are not passed on."""
         if self.is_site:
             return True
+        if change.uses_kms and self.skips_kms_objects:
+            return False
         if change.is_replica:
             return change.kind is ChangeKind.METADATA and bool(self.copies_replica_changes)
         if change.kind is ChangeKind.MARKER:
-            return self.form == "Prefix" if self.copies_markers is None else self.copies_markers
+            return self.copies_delete_markers
         return change.kind is not ChangeKind.DELETION or bool(self.copies_deletions)
 
 
@@ -181,19 +198,27 @@ class ReplicationRules:
             {each.name: value for each in fields(rule) if (value := getattr(rule, each.name)) != each.default}
             for rule in self.rules
         ]
-        return json.dumps({"role": self.role, "rules": rules}, ensure_ascii=False, separators=(",", ":"))
+        authors: dict[str, list[int]] = {}
+        for index, rule in enumerate(rules):
+            if "author" in rule:
+                authors.setdefault(rule.pop("author"), []).append(index)
+        content = {"role": self.role, "rules": rules, **({"authors": authors} if authors else {})}
+        return json.dumps(content, ensure_ascii=False, separators=(",", ":"))
 
     @classmethod
     def load(cls, text: str) -> ReplicationRules:
         """Parses the result of dump(). Raises ValueError."""
         try:
             content = json.loads(text)
+            for author, indexes in content.get("authors", {}).items():
+                for index in indexes:
+                    content["rules"][index]["author"] = author
             rules = [
                 ReplicationRule(**{**each, "tags": tuple((key, value) for key, value in each.get("tags", ()))})
                 for each in content["rules"]
             ]
             return cls(rules, content["role"])
-        except (TypeError, KeyError, AttributeError) as error:
+        except (TypeError, LookupError, AttributeError) as error:
             raise ValueError(f"not a list of replication rules that this release knows: {error}") from None
 
 

@@ -36,6 +36,7 @@ from objstore.s3.operations.replication_status import statuses_of
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.replication_document import destination_in
 from objstore.s3.protocol.target import is_bucket_name
+from objstore.s3.replication_rights import ExportRights
 
 _BYTES_PER_S_MAX = 1 << 53
 
@@ -80,6 +81,11 @@ def _set(call: AdminCall) -> Response:
         elif not call.is_cluster_administrator:
             command = f"objstore replicate target add NAME {target.endpoint} --allow {call.caller.account}"
             raise denied(f"The cluster's operator has not approved this address. The command for that is: {command}")
+        if known is None or known.access_key != target.access_key:
+            # With other credentials, the name of the remote bucket can stand for another account's bucket.
+            using = [rule for rule in own_replication(info.sysmeta).rules if rule.target == target.name]
+            rights = ExportRights.of_request(call.app, call.environ, call.caller.account, bucket, info)
+            rights.require_all(using, "A change of the target's access key")
         target = recognized(target)
         check_destination(target, target.bucket, info)
         service.change(lambda stored: put_target(stored, target))

@@ -30,6 +30,7 @@ from objstore.s3.call import S3Call
 from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.replication_document import render_replication_rules, replication_rules_of
+from objstore.s3.replication_rights import ExportRights
 
 _DOCUMENT_BYTES_MAX = 2 << 20
 _DESTINATIONS_MAX = 28
@@ -46,10 +47,11 @@ def put(call: S3Call) -> Response:
         raise S3Error("InvalidBucketState", f"{why} Remove that header first.")
     if (count := len(rules.destinations)) > _DESTINATIONS_MAX:
         raise S3Error("InvalidRequest", f"A bucket can have at most {_DESTINATIONS_MAX} destinations, not {count}.")
-    known = own_replication(info.sysmeta).destinations
+    former = own_replication(info.sysmeta)
+    rules = ExportRights.of_call(call, info).with_authors(rules, former)
     for destination in rules.destinations:
         # A known destination is not checked again, so that its rules can be changed while it is down.
-        if destination not in known:
+        if destination not in former.destinations:
             _check(call, info, destination, targets)
     _store(call, info, rules)
     return Response(HTTPStatus.OK)

@@ -21,6 +21,7 @@ from typing import Any
 from objstore.authz.operation import Permission
 from objstore.core.bucket_replication.rules import BucketChange, ChangeKind, ReplicationRules, own_replication
 from objstore.core.bucket_replication.status import DestinationStatus
+from objstore.core.encryption import uses_kms
 from objstore.core.errors import NotFound
 from objstore.core.replicas import FROM_PAIR, REPLICA
 from objstore.http.status import HTTPStatus
@@ -34,6 +35,7 @@ from objstore.s3.operations.replication import all_targets, rules_of, unavailabl
 from objstore.s3.protocol import tags
 from objstore.s3.protocol.errors import S3Error, not_implemented
 from objstore.s3.protocol.times import modified
+from objstore.s3.replication_rights import ExportRights
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED
 
@@ -44,6 +46,7 @@ def status_header(call: S3Call, stored: Mapping[str, str]) -> dict[str, str]:
     if stored.get(REPLICA, FROM_PAIR) != FROM_PAIR or not rules.for_key(call.key):
         return {}
     change = BucketChange(ChangeKind.VERSION, call.key, modified(stored).seconds, tags.load(stored))
+    change = change._replace(uses_kms=uses_kms(stored))
     version = stored.get(VERSION_ID, "null"), timestamp_in(stored, CHANGED)
     status = replication_of(call.environ).version_status(call.account, call.bucket, rules, change, *version)
     return {} if status is None else {"x-amz-replication-status": status}
@@ -90,6 +93,9 @@ def start_comparison(call: S3Call) -> Response:
     if not rules.enabled:
         raise S3Error("InvalidRequest", "The rules for the destination are disabled. Enable one first.")
     start = replication.verify if "replication-verify" in call.query else replication.resync
+    if "replication-verify" not in call.query:
+        # A resync also sends the existing objects and the replicas that the rules leave out.
+        ExportRights.of_call(call, call.bucket_info).require_all(rules.enabled, "A resync")
     now, arns = _time(time.time()), {rule.destination: rule.arn or rule.destination.arn for rule in rules.enabled}
     try:
         with unavailable_as_503():

@@ -195,7 +195,7 @@ def test_mc_adds_a_target_only_at_an_approved_address_and_within_its_limit(site,
 def test_each_request_needs_its_permission(site, other, target):
     admin, bucket, remote = Admin(site), site.bucket(), remote_bucket(site)
     reader = admin.user(admin.policy(allow("s3:GetReplicationConfiguration")))
-    writer = admin.user(admin.policy(allow("s3:PutReplicationConfiguration")))
+    writer = admin.user(admin.policy(allow(["s3:PutReplicationConfiguration", "s3:GetObject"])))
     assert [put_rule(site, bucket, target, remote, who).status for who in (reader, writer)] == [403, 200]
     expected = {"GET ?replication-metrics": [200, 403], "GET ?replication-status": [403, 403]}
     expected |= {"PUT ?replication-reset": [403, 200], "PUT ?replication-verify": [403, 200]}

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from objstore.core.bucket_replication.progress import selection_of
 from objstore.core.bucket_replication.rules import (
     REPLICATION,
     BucketChange,
@@ -93,3 +94,19 @@ def test_a_target_serves_only_its_accounts_and_hides_its_address():
     )
     assert TARGET.without_address("inner.example:9000: refused at https://inner.example:9000/b") == "t: refused at t/b"
     assert "the-secret" not in repr(TARGET)
+
+
+@pytest.mark.parametrize(("setting", "is_copied"), [(None, True), (True, True), (False, False)])
+def test_only_an_explicit_disabled_excludes_kms_objects(setting, is_copied):
+    plain = ReplicationRule("r", "t", "b")
+    rules = ReplicationRules([ReplicationRule("r", "t", "b", copies_kms_objects=setting)])
+    assert rules.wanting(BucketChange(ChangeKind.VERSION, "k", 1))
+    assert bool(rules.wanting(BucketChange(ChangeKind.VERSION, "k", 1, uses_kms=True))) == is_copied
+    # Another selection starts a comparison, which copies what the earlier one has left out.
+    assert (selection_of(rules.rules[0]) == selection_of(plain)) == is_copied
+
+
+def test_authors_are_stored_where_release_0_4_ignores_them():
+    rules = ReplicationRules(ReplicationRule(name, "t", "b", author=name[1:]) for name in ("1ann", "2", "3ann"))
+    assert ReplicationRules.load(rules.dump()) == rules
+    assert {name for each in json.loads(rules.dump())["rules"] for name in each} == {"id", "target", "bucket"}
