@@ -7,6 +7,7 @@ from functools import partial
 from objstore.authz import swift_acl
 from objstore.authz.bucket_access import ACL, OLD_ACL
 from objstore.authz.check import denial, is_owner
+from objstore.authz.exports import ExportedRead, export_denial
 from objstore.authz.iam.principal import represented_user, user_in
 from objstore.core.constraints import check_metadata, check_name
 from objstore.core.errors import BadRequest
@@ -16,7 +17,7 @@ from objstore.core.policy import Policy
 from objstore.core.uploads import bucket_of
 from objstore.core.usage import CREATOR_SYSMETA
 from objstore.http.status import HTTPStatus, is_success
-from objstore.http.wsgi.environ import REMOTE_USER, RESELLER, Environ
+from objstore.http.wsgi.environ import AUTHORIZE_OVERRIDE, REMOTE_USER, RESELLER, Environ
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page, plain
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
@@ -94,7 +95,7 @@ class ContainerHandlers:
         account, container = _names(path)
         environ = request.environ
         limits = self._services.cluster.limits
-        refused = self._headers_refusal(request)
+        refused = self._headers_refusal(request) or _sync_refusal(request, account, container)
         if refused is not None:
             return refused
         self._replace_s3_acl(environ, account, container)
@@ -153,7 +154,7 @@ class ContainerHandlers:
 
     def post(self, request: Request, path: ClientPath) -> Response:
         account, container = _names(path)
-        refused = self._headers_refusal(request)
+        refused = self._headers_refusal(request) or _sync_refusal(request, account, container)
         if refused is not None:
             return refused
         self._replace_s3_acl(request.environ, account, container)
@@ -280,6 +281,16 @@ class ContainerHandlers:
             if not self._infos.container(environ, account, container).exists:
                 return plain(HTTPStatus.FORBIDDEN, f"Reached container limit of {most}")
         return None
+
+
+def _sync_refusal(request: Request, account: str, container: str) -> Response | None:
+    """Refuses a target of container sync unless the client may read every object, all of which the daemon sends."""
+    if not request.header("x-container-sync-to") or request.environ.get(AUTHORIZE_OVERRIDE):
+        return None
+    denied = export_denial(request.environ, ExportedRead.of_all(account, container, "", has_versions=False))
+    if denied is None or denied.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+        return denied
+    return page(HTTPStatus.FORBIDDEN, "X-Container-Sync-To needs permission to read every object and its tags.")
 
 
 def _names(path: ClientPath) -> tuple[str, str]:
