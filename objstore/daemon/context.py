@@ -25,7 +25,13 @@ S = TypeVar("S", bound=DaemonSettings)
 
 class PipelineOf(Protocol):
     def __call__(
-        self, path: str, filters: Sequence[str] = (), without: Sequence[str] = (), *, decrypts: bool = False
+        self,
+        path: str,
+        filters: Sequence[str] = (),
+        without: Sequence[str] = (),
+        *,
+        decrypts: bool = False,
+        knows_users: bool = False,
     ) -> WSGIApp: ...
 
 
@@ -45,7 +51,8 @@ class DaemonContext(Generic[S]):
     The argument `path` of pipeline() names an internal-client.conf. If it is "", the pipeline of the daemon's own file
     is used, or the bare proxy if that file has none. `filters` lists required filters, outermost first, which are added
     with their defaults unless the file names them. `without` lists filters that the pipeline must not have. With
-    `decrypts`, a daemon without a pipeline of its own gets the encryption filters of the node's proxy.
+    `decrypts`, a daemon without a pipeline of its own gets the encryption filters of the node's proxy. With
+    `knows_users`, the pipeline has that proxy's auth filters instead, and serves only to look up users.
     """
 
     name: str

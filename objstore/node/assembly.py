@@ -80,6 +80,7 @@ def internal_pipeline(
     without: Sequence[str] = (),
     *,
     decrypts: bool = False,
+    knows_users: bool = False,
 ) -> Any:
     """Builds the in-process proxy that a daemon uses.
 
@@ -91,11 +92,15 @@ def internal_pipeline(
     filters that follow it in this list and before encryption.
     without: Filters that are not allowed, because they would hide data that this daemon must see.
     decrypts: Without a configuration, use the keymaster and encryption filters of the proxy's file in `swift_dir`.
+    knows_users: Ignore the other arguments, and use the auth filters of that file that can look up a user by name.
     Raises ConfigError if the file cannot be used or names a filter that is not allowed in an internal pipeline.
     """
+    if knows_users:
+        with_users = _proxy_with_only(swift_dir, ("ldapauth", "tempauth"))
+        return internal_pipeline(IniFile(swift_dir, {}), swift_dir) if with_users is None else load_app(with_users)
     ini = read_ini(Path(path)) if path else daemon_ini
     if not path and not _has_proxy(ini):
-        encrypting = _encrypting_proxy(swift_dir) if decrypts else None
+        encrypting = _proxy_with_only(swift_dir, (*rules.KEYMASTERS, "encryption")) if decrypts else None
         if encrypting is not None:
             return load_app(_with_filters(encrypting, filters))
         app = app_factory({"swift_dir": str(swift_dir)})
@@ -118,14 +123,13 @@ def internal_pipeline(
     return load_app(_with_filters(ini, filters))
 
 
-def _encrypting_proxy(swift_dir: Path) -> IniFile | None:
-    """Returns the configuration of the node's proxy with only its encryption filters, or None if it has none."""
+def _proxy_with_only(swift_dir: Path, wanted: Sequence[str]) -> IniFile | None:
+    """Returns the configuration of the node's proxy with only these filters, or None if it has none of them."""
     paths = [path for name in ("proxy-server.conf.d", "proxy-server.conf") if (path := swift_dir / name).exists()]
     if not paths or not os.access(paths[0], os.R_OK):
         return None
     ini = read_ini(paths[0])
     names = pipeline(ini)
-    wanted = (*rules.KEYMASTERS, "encryption")
     kept = [name for name, entry_point in zip(names, _filters(ini), strict=False) if entry_point in wanted]
     return _with_pipeline(ini, [*kept, names[-1]]) if kept else None
 
