@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import cache
 
 from objstore.config.settings import reads
 from objstore.config.site import SiteFile
@@ -161,6 +162,8 @@ def factory(context: DaemonContext[ContainerCopierSettings]) -> ContainerCopier:
     def build() -> CopierNode:
         name = own_member(members_of(ring.current), local_addresses(ip), port) or f"{socket.gethostname()}:{port}"
         places = ReplicaPlaces(name, context.devices.root, lambda: ring.current, cluster.secrets)
-        return CopierNode(name, settings, client, connect_any, places)
+        node = CopierNode(name, settings, client, connect_any, places)
+        node.context.auth = cache(lambda: InternalClient(context.pipeline("", knows_users=True), name).services())
+        return node
 
     return ContainerCopier(settings, build, context.clock)

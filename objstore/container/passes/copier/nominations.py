@@ -11,6 +11,7 @@ from objstore.consistency.object_forms import original_timestamp
 from objstore.copying.version import ObjectVersion, VersionKind
 from objstore.core.bucket_replication.progress import Nomination
 from objstore.core.bucket_replication.rules import BucketChange, ChangeKind, ReplicationRules
+from objstore.core.encryption import SSE_KMS
 from objstore.core.replicas import NULL_DELETION, deletion_time, is_expiry, is_own_deletion, is_rollback
 from objstore.core.timestamp import Timestamp, decode
 from objstore.core.version_names import EXPIRED_PARAMETER, NULL, parse_version_name
@@ -73,7 +74,8 @@ def wanted_form(
     at_s = math.inf if nomination.is_new else version.time.seconds
     is_resync = nomination.is_new and not nomination.changed
     is_replica = version.is_replica and not (version.is_from_pair or is_resync or is_for_site(rules))
-    for rule in rules.wanting(BucketChange(kind, version.key, at_s, tags, is_replica)).values():
+    uses_kms = version.encryption is not None and version.encryption.mode == SSE_KMS
+    for rule in rules.wanting(BucketChange(kind, version.key, at_s, tags, is_replica, uses_kms)).values():
         storage_class = rule.storage_class or (version.storage_class if keeps_class else "")
         # A standby sends replicas back only if a comparison has found them missing (site.py).
         version = replace(version, is_replica=False) if is_resync and rule.is_site else version

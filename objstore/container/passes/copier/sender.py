@@ -11,6 +11,7 @@ from typing import Protocol
 
 from objstore.client.errors import ClientError
 from objstore.container.passes.copier.expirations import RemoteExpiration, expirations_at
+from objstore.container.passes.copier.exports import ExportCheck
 from objstore.container.passes.copier.nominations import deletion_of, is_behind_row, wanted_form
 from objstore.container.passes.copier.settings import ContainerCopierSettings
 from objstore.copying.ledger import StoredLedger
@@ -67,6 +68,7 @@ class CopierContext:
     meter: Is called with a target and a number of bytes, and waits for the target's bandwidth limit.
     counts: The counters since the daemon last collected them.
     expirations: Reads the lifecycle rules of a target's bucket. It raises ClientError.
+    auth: Returns the services of a pipeline with this node's auth filters. It raises ConfigError.
     """
 
     settings: ContainerCopierSettings
@@ -76,6 +78,7 @@ class CopierContext:
     meter: Callable[[ReplicationTarget, int], None]
     counts: Counter[str] = field(default_factory=Counter)
     expirations: Callable[[ReplicationTarget, str], Sequence[RemoteExpiration]] = expirations_at
+    auth: Callable[[], Environ] | None = None
 
 
 class FlowSender:
@@ -178,7 +181,12 @@ class FlowSender:
             _log.exception("bucket=%r key=%r: unexpected error in reading", flow.bucket, nomination.key)
             return _UNEXPECTED
         keeps_class = self._opened is not None and self._opened[0].kind == OBJSTORE
-        return (version and wanted_form(version, nomination, rules, keeps_class=keeps_class)) or PRESENT
+        if version is None:
+            return PRESENT
+        wanted_by = partial(wanted_form, version, nomination, keeps_class=keeps_class)
+        return (
+            ExportCheck(flow, self._context.environ, self._context.auth).exported(version, rules, wanted_by) or PRESENT
+        )
 
     def _last_change(self, nomination: Nomination) -> Timestamp:
         """Returns the timestamp of the last write or deletion under the row's name, or ZERO."""
