@@ -30,6 +30,7 @@ from objstore.container.passes.lifecycle.bucket import BucketReader, LifecycleBu
 from objstore.container.passes.lifecycle.listing import linked_version, listed_versions
 from objstore.core.bucket_replication.rules import BucketChange, ChangeKind, ReplicationRules
 from objstore.core.bucket_replication.status import FAILED, PENDING
+from objstore.core.encryption import uses_kms
 from objstore.core.lifecycle.plan import DueRemoval, LifecycleAction, ListedCurrent, ListedVersion
 from objstore.core.lifecycle.rules import LifecycleRule
 from objstore.core.names import RESERVED
@@ -240,7 +241,8 @@ class CandidateCheck:
         kind = ChangeKind.MARKER if due.version is not None and due.version.is_marker else ChangeKind.VERSION
         at_s, tags = timestamp_in(stored, WRITTEN).seconds, dict(stored_tags(stored.get))
         is_replica = stored.get(REPLICA, FROM_PAIR) != FROM_PAIR
-        change, changed = BucketChange(kind, due.key, at_s, tags, is_replica), timestamp_in(stored, CHANGED)
+        change = BucketChange(kind, due.key, at_s, tags, is_replica, uses_kms(stored))
+        changed = timestamp_in(stored, CHANGED)
         status = replication_of(self.environ).version_status(
             bucket.account, bucket.name, rules, change, version_id, changed
         )
