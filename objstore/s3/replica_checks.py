@@ -7,6 +7,7 @@ from dataclasses import replace
 from urllib.parse import unquote
 
 from objstore.authz.s3_acl import stored_grants
+from objstore.copying.portable_acl import portable_acl
 from objstore.copying.version import CONTENT_HEADERS, ObjectVersion
 from objstore.core.info import ContainerInfo
 from objstore.core.names import RESERVED
@@ -53,6 +54,7 @@ def admitted(
             native["delete-at"] = str(int(max(time.time(), version.last_change.seconds)) + _EXPIRY_MARGIN_S)
     storage_class = "" if version.storage_class == storage_classes.STANDARD else version.storage_class
     if sender is not None:
+        version = replace(version, acl=portable_acl(version.acl))  # A sender of release 0.4 names its own users.
         version = sender.terms(version.key).without_refused_acl(version)
     return replace(version, native=native, storage_class=storage_class, is_from_pair=is_site and not version.is_replica)
 
