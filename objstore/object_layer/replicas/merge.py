@@ -35,7 +35,7 @@ from objstore.core.errors import BadRequest
 from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath, wsgi_of
 from objstore.core.object_lock import BUCKET_LOCK, LOCK_KEY, ON, DefaultRetention, LockRefused, VersionLock, lock_of
-from objstore.core.replicas import NULL_DELETION, REPLICA, SENDER, deletion_time, is_follow_up
+from objstore.core.replicas import NULL_DELETION, REPLICA, SENDER, SITE_PEER, deletion_time, is_follow_up
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL, NULL_MARK, NULL_WRITTEN
 from objstore.http.status import HTTPStatus
@@ -351,6 +351,8 @@ class ReplicaMerge:
         """Returns the version's lock. The bucket's default retention applies if the source has never set one."""
         version, retention = self._version, self._version.retention.value
         default = DefaultRetention.load(self._request.info.sysmeta.get(BUCKET_LOCK, ""))
+        if self._environ.get(SITE_PEER):
+            default = None  # Both sites have the same default, so a version without a retention is older than it.
         if (
             default is not None
             and retention is None
