@@ -158,7 +158,7 @@ def serve(
         records = NodeRecords.beside(server.swift_dir, cluster.recording, str(_recon_cache(server)))
         activity = None if feed is None else ProxyActivity(feed, records, app)
         if server.role == "proxy-server" and directory is not None:
-            app = SiteGuard(with_limits(app, directory), directory).__call__
+            app = SiteGuard(with_limits(app, directory), directory, server.ini).__call__
         if lease is not None and server.role in CLIENT_FACING_ROLES:
             app = lease.guarding(app, server.role, stop)
         tls = tls_context(server)

@@ -1,6 +1,6 @@
 """Connects a node with its cluster's second site: the guard in front of the proxy, and the follower's loop.
 
-The code in admin/site/ is imported only when the cluster has a pairing.
+The code in admin/site/ and site_refusals.py is imported only when the cluster has a pairing.
 """
 
 from __future__ import annotations
@@ -11,11 +11,11 @@ import time
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
-from xml.sax.saxutils import escape
 
 from objstore.cluster.directory import ClusterDirectory
+from objstore.config.inifile import IniFile
 from objstore.config.site import ACTIVE, LEAVING, SITE_PATH, STANDBY, SiteFile, SitePairing
 from objstore.core.errors import ClientDisconnected, DomainError
 from objstore.core.http.headers import environ_key
@@ -30,6 +30,7 @@ from objstore.runtime.process.worker import Program, Worker
 
 if TYPE_CHECKING:
     from objstore.admin.site.store import SiteStore
+    from objstore.node.site_refusals import SiteRefusal, SiteRefusals
 
 _READS = frozenset({"GET", "HEAD", "OPTIONS"})
 _FIRST_CHECK_S, _IDLE_S = 2.0, 1.0
@@ -42,8 +43,9 @@ _log = logging.getLogger("objstore.site")
 class SiteGuard:
     """Refuses clients' changes unless this site is active, and serves the other site."""
 
-    def __init__(self, app: WSGIApp, directory: ClusterDirectory) -> None:
-        self._app, self._directory = app, directory
+    def __init__(self, app: WSGIApp, directory: ClusterDirectory, ini: IniFile | None = None) -> None:
+        """ini: The proxy's configuration."""
+        self._app, self._directory, self._ini = app, directory, ini
         self._file = SiteFile(directory.etc)
         self._threads = green.ThreadPool(_THREADS)
         self._store: SiteStore | None = None
@@ -63,18 +65,26 @@ class SiteGuard:
             return self._answer(environ, pairing)(environ, start_response)
         if not (pairing.is_paired or pairing.refuses_writes) or _is_for_iam(environ):
             return self._app(environ, start_response)
+        if environ["PATH_INFO"].startswith("/minio/") and self._refusals.changes_only_identities(environ):
+            return self._app(environ, start_response)
         if pairing.role == ACTIVE:
             self._first_check = self._first_check or green.spawn(self._threads.run, self._check_other, pairing)
             self._first_check.join()
         if pairing.role != ACTIVE or pairing.epoch == self._superseded_epoch:
-            return _refusal(environ, pairing)(environ, start_response)
+            return self._refusals.refuse(environ, start_response, _refusal(pairing))
         response = call(self._app, environ)
         # A planned switch waits only for the writes that were acknowledged before the pause.
         if response.is_success and (pairing := self._file.current()).refuses_writes:
             response.close()
-            return _refusal(environ, replace(pairing, role=ACTIVE))(environ, start_response)
+            return self._refusals.response(environ, _refusal(replace(pairing, role=ACTIVE)))(environ, start_response)
         start_response(response.status_line, response.header_list)
         return response.body if "content-length" in response.headers else _ReportBody(response, self._file)
+
+    @cached_property
+    def _refusals(self) -> SiteRefusals:
+        from objstore.node.site_refusals import SiteRefusals
+
+        return SiteRefusals(self._app, self._ini)
 
     def _check_other(self, pairing: SitePairing) -> None:
         """Asks the other site before the first write, because it may have taken over while this one was down."""
@@ -129,17 +139,14 @@ def _is_for_iam(environ: Environ) -> bool:
     return environ["REQUEST_METHOD"] == "POST" and is_form and (has_token or (path == "/" and not query))
 
 
-def _refusal(environ: Environ, pairing: SitePairing) -> Response:
+def _refusal(pairing: SitePairing) -> SiteRefusal:
+    from objstore.node.site_refusals import SiteRefusal
+
     if pairing.role == STANDBY:
-        status, code, headers = HTTPStatus.FORBIDDEN, "StandbySite", {}
         text = f"This site is a standby, and accepts no changes. Send them to {pairing.other_url}."
-    else:
-        status, code, headers = HTTPStatus.SERVICE_UNAVAILABLE, "ServiceUnavailable", {"retry-after": "1"}
-        text = f"This site is handing over to {pairing.other_url}. Try again."
-    if environ["PATH_INFO"].startswith("/v1/"):
-        return Response(status, {"content-type": "text/plain; charset=UTF-8", **headers}, text.encode())
-    body = f"<Error><Code>{code}</Code><Message>{escape(text)}</Message></Error>"
-    return Response(status, {"content-type": _XML, **headers}, body.encode())
+        return SiteRefusal(HTTPStatus.FORBIDDEN, "StandbySite", text, "this site is a standby")
+    text = f"This site is handing over to {pairing.other_url}. Try again."
+    return SiteRefusal(HTTPStatus.SERVICE_UNAVAILABLE, "ServiceUnavailable", text, "this site is handing over")
 
 
 class _ReportBody:

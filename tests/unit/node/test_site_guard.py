@@ -10,6 +10,7 @@ from objstore.cluster.configuration.document import ClusterConfig
 from objstore.cluster.configuration.record import ConfigRecord, write_record
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config import site as site_config
+from objstore.config.inifile import read_ini
 from objstore.config.site import ACTIVE, PAUSED, SITE_ENTRY, STANDBY, SiteFile, SitePairing
 from objstore.container.passes.copier.site import SiteTarget
 from objstore.copying.peer import PeerTarget
@@ -25,6 +26,13 @@ from objstore.http.wsgi.subrequest import call, child_environ
 from objstore.node.site import SiteGuard
 
 FORM = {"content-type": "application/x-www-form-urlencoded"}
+PROXY_CONF = """
+[pipeline:main]
+pipeline = s3api proxy-server
+[filter:s3api]
+use = egg:objstore#s3api
+storage_domain = s3.test
+"""
 
 
 @pytest.fixture
@@ -43,11 +51,13 @@ def set_role(directory, role):
 def status_of(directory, method, target, headers=None, meanwhile=lambda: None):
     def app(environ, start_response):
         meanwhile()
+        environ[INFO] = SimpleNamespace(container=lambda *_, **__: ContainerInfo(404))
         return Response(202 if SITE_PEER in environ else 200)(environ, start_response)
 
     path, _, query = target.partition("?")
     environ = child_environ({}, method, path, source="test", query=query, headers=headers, body=b"")
-    return call(SiteGuard(app, directory), environ).status
+    (directory.etc / "proxy.conf").write_text(PROXY_CONF)
+    return call(SiteGuard(app, directory, read_ini(directory.etc / "proxy.conf")), environ).status
 
 
 @pytest.mark.parametrize(
@@ -63,6 +73,11 @@ def status_of(directory, method, target, headers=None, meanwhile=lambda: None):
         (STANDBY, "POST", "/?delete", FORM, 403),
         (STANDBY, "POST", "/v1/a/b?iam", FORM, 403),
         (STANDBY, "POST", "/v1/a/b?objstore-replicas", {}, 403),
+        (STANDBY, "PUT", "/minio/admin/v3/add-user", {}, 200),
+        (PAUSED, "POST", "/minio/admin/v3/idp/builtin/policy/attach", {}, 200),
+        (STANDBY, "PUT", "/minio/admin/v3/add-user", {"host": "minio2.s3.test"}, 403),
+        (STANDBY, "PUT", "/minio/admin/v3/set-bucket-quota", {}, 403),
+        (STANDBY, "PUT", "/minio/object", {}, 403),
         ("", "POST", "/.objstore-site", {}, 403),
     ],
 )
