@@ -32,6 +32,7 @@ class SitePairing:
     until_s: The end of an invitation, or of a standby's request that the active site pause.
     diverged_s: If set, either site may have objects from this time on that the other has never had.
     keys: By cluster ID, the keys from which other clusters derive access keys. They outlast the pairing.
+    hurry_until_s: The end of a standby's request that both sites run their rounds without rest, before a switch.
     """
 
     role: str = ""
@@ -49,6 +50,7 @@ class SitePairing:
     until_s: float = 0.0
     diverged_s: float | None = None
     keys: Mapping[str, Mapping[str, str]] = field(default_factory=dict, repr=False)
+    hurry_until_s: float = 0.0
 
     @property
     def is_paired(self) -> bool:

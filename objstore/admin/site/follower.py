@@ -17,6 +17,7 @@ from objstore.admin.site import channel
 from objstore.admin.site.objects import SiteObjects
 from objstore.admin.site.roles import SiteRole, role_changes
 from objstore.admin.site.rounds import FAILURES, LeaseLost, SiteRounds
+from objstore.admin.site.safeguards import ENCRYPTS_ALL, cluster_safeguards, take_over_encryption
 from objstore.admin.site.status import describe
 from objstore.admin.site.store import REPORT, SiteError, SiteReport, SiteStore, change_pairing, read_pairing
 from objstore.cluster.agent.client import connect, is_multi_node
@@ -97,6 +98,7 @@ class SiteFollower:
         self._keep_lease()
         rounds = self._rounds = self._rounds or SiteRounds(self._store, self._keep_lease)
         theirs, problems, known = None, [], rounds.their_digests.copy()
+        hurries = time.time() < pairing.hurry_until_s
         try:
             reply = channel.call(pairing, {"do": "hello"}, 5.0)
             other, report = SiteRole(*reply["role"]), SiteReport.parse(reply["report"], pairing.id)
@@ -104,9 +106,11 @@ class SiteFollower:
             rounds.fetch(pairing, report.shards)
             theirs = report
             self._note_contact(other, report)
+            hurries |= reply.get("hurries", False)
         except SiteError as error:
             problems = [str(error)]
-        if pairing.role == PAUSED or SiteRole.of(pairing, time.time()).wants_pause or known != rounds.their_digests:
+        hurries |= pairing.role == PAUSED or SiteRole.of(pairing, time.time()).wants_pause
+        if hurries or known != rounds.their_digests:
             self._due_s, self._hurry_until_s = 0.0, time.monotonic() + _TICK_S
         if time.monotonic() >= self._due_s:
             self._run_round(rounds, pairing, theirs, problems)
@@ -142,12 +146,19 @@ class SiteFollower:
     def _run_round(
         self, rounds: SiteRounds, pairing: SitePairing, theirs: SiteReport | None, problems: list[str]
     ) -> None:
-        last = self._report
+        if pairing.role == STANDBY and theirs is not None and ENCRYPTS_ALL in theirs.safeguards:
+            # This precedes the round that creates the buckets, so no object arrives unencrypted.
+            problems = [*problems, *self._encrypt_all()]
+        last, began_s = self._report, time.time()
         refills = theirs is not None and theirs.restored_s != last.refilled_s
         result = rounds.run(pairing, is_first=not last.shards, refills=refills)
         for note in result.notes:
             _log.warning("%r", note)
         is_received = theirs is not None and theirs.refilled_s == last.restored_s and result.has_applied
+        safeguards = [*cluster_safeguards(self._directory), *result.safeguards]
+        offered, own = last.lacking if theirs is None else theirs.safeguards, set(safeguards)
+        if ENCRYPTS_ALL in own and theirs is not None and ENCRYPTS_ALL not in offered and pairing.role != STANDBY:
+            result.behind.insert(0, "the standby does not encrypt all objects yet")
         self._save(
             shards=rounds.digests.copy(),
             point_s=None if refills else result.point_s or last.point_s,
@@ -156,9 +167,22 @@ class SiteFollower:
             behind=_first(result.behind),
             problems=_first([*problems, *result.problems]),
             notes=[*last.notes, *result.notes][-_LISTED_MAX:],
+            safeguards=safeguards,
+            lacking=[each for each in offered if each not in own][:_LISTED_MAX],
+            backlog_s=result.backlog_s,
+            measured_s=began_s,
         )
         rest_s = _REST_S + _REST_PER_ITEM_S * rounds.item_count
         self._due_s = time.monotonic() + (0.0 if result.has_changed else rest_s)
+
+    def _encrypt_all(self) -> list[str]:
+        """Returns the problems."""
+        try:
+            if take_over_encryption(self._directory, _AUTHOR):
+                _log.warning("this site now encrypts all new objects, because the active site does")
+        except FAILURES as error:
+            return [f"this site stores unencrypted copies: {error}"]
+        return []
 
     def _leave(self, pairing: SitePairing) -> SitePairing:
         SiteObjects(self._store).withdraw(self._keep_lease)

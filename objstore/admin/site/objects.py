@@ -39,6 +39,7 @@ class BucketProgress(NamedTuple):
     point_s: float | None = None
     backlog: str = ""
     problem: str = ""
+    pending_bytes: int = 0
 
 
 class SiteObjects:
@@ -108,7 +109,9 @@ class SiteObjects:
                 failures = (
                     f"{status.failed_count} failed, such as {each.key}: {each.reason}" for each in status.failures
                 )
-                return BucketProgress(status.recovery_point_s, backlog, next(failures, status.error))
+                return BucketProgress(
+                    status.recovery_point_s, backlog, next(failures, status.error), status.pending_bytes
+                )
         return BucketProgress()
 
     def withdraw(self, keep_lease: Callable[[], None]) -> None:

@@ -6,20 +6,20 @@ Functions block, and raise DomainError, ConfigError or OSError. Their results ar
 from __future__ import annotations
 
 import time
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import asdict
 from typing import Any
 
-from objstore.admin.site import channel
-from objstore.admin.site.channel import Message, SiteUnreachable
+from objstore.admin.site.channel import Message
+from objstore.admin.site.handover import CATCH_UP_S, Handover
 from objstore.admin.site.objects import SiteObjects
 from objstore.admin.site.pairing import answer_invited, invite, join, leave, unpair
 from objstore.admin.site.roles import SiteRole
-from objstore.admin.site.status import describe, moment
+from objstore.admin.site.status import describe, lacking_text, moment
 from objstore.admin.site.store import SiteError, SiteReport, SiteStore, change_pairing, read_pairing
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.strict_json import BadFields, Fields
-from objstore.config.site import ACTIVE, CHECK_INTERVAL_S, INVITING, PAUSED, STANDBY, SitePairing
+from objstore.config.site import ACTIVE, CHECK_INTERVAL_S, INVITING, SitePairing
 from objstore.core.rate_limits import RateLimit
 
 ACTIONS = {
@@ -32,8 +32,6 @@ ACTIONS = {
 }
 """The fields that each action takes. ca_file has the content of the file."""
 SWITCH_S, _SWITCH_S_MAX = 120, 3600
-_POLL_S, _SPARE_S = 0.2, 30.0
-"""The request for a pause outlasts the command's own deadline, so the other site does not resume during the switch."""
 
 
 def site_status(directory: ClusterDirectory) -> dict[str, Any]:
@@ -51,7 +49,7 @@ def act(directory: ClusterDirectory, request: Fields, author: str) -> dict[str, 
         raise BadFields(f"expected one of the actions {', '.join(ACTIONS)}, with only its own fields")
     result: dict[str, Any] = {"warnings": []}
     if action in ("failover", "failback"):
-        timeout_s = request.number("timeout", 1, _SWITCH_S_MAX) if "timeout" in request else SWITCH_S
+        timeout_s = request.number("timeout", 1, _SWITCH_S_MAX) if "timeout" in request else None
         is_forced = "force" in request and request.truth("force")
         result["warnings"] = _switch(directory, author, timeout_s, is_back=action == "failback", is_forced=is_forced)
     elif action == "limit":
@@ -78,7 +76,9 @@ def _paired(directory: ClusterDirectory) -> SitePairing:
     return pairing
 
 
-def _switch(directory: ClusterDirectory, author: str, timeout_s: float, *, is_back: bool, is_forced: bool) -> list[str]:
+def _switch(
+    directory: ClusterDirectory, author: str, timeout_s: float | None, *, is_back: bool, is_forced: bool
+) -> list[str]:
     """Makes this site the active one, and returns warnings.
 
     is_back: This must be the primary site.
@@ -91,7 +91,8 @@ def _switch(directory: ClusterDirectory, author: str, timeout_s: float, *, is_ba
         raise SiteError(f"a failback returns to the primary site; run it at {pairing.other_url}")
     with closing(SiteStore(directory)) as store:
         try:
-            epoch, diverged_s, warnings = _drained_epoch(store, pairing, author, timeout_s), None, []
+            epoch = Handover(store, pairing, author).drained_epoch(timeout_s or CATCH_UP_S, timeout_s or SWITCH_S)
+            diverged_s, warnings = None, []
         except SiteError as error:
             received_s = store.report(pairing).received_s
             loss = "objects and settings" if received_s is None else f"changes after {moment(received_s)}"
@@ -100,40 +101,15 @@ def _switch(directory: ClusterDirectory, author: str, timeout_s: float, *, is_ba
                 raise SiteError(f"{error}; nothing was switched. With failover --force, {loss}") from None
             epoch, diverged_s = pairing.epoch, min(received_s or 0.0, time.time())
             warnings = [f"{error}, so {loss}", "it becomes the standby when it reaches this site; keep clients off it"]
+        warnings += map(lacking_text, store.report(pairing).lacking)
         pairing = read_pairing(directory)
         epoch = max(epoch, pairing.epoch) + 1
         if pairing.diverged_s is not None:
             diverged_s = pairing.diverged_s if diverged_s is None else min(diverged_s, pairing.diverged_s)
         active = {"role": ACTIVE, "epoch": epoch, "active_epoch": epoch, "until_s": 0.0, "diverged_s": diverged_s}
-        pairing, unreached = change_pairing(directory, pairing, author, **active)
+        pairing, unreached = change_pairing(directory, pairing, author, hurry_until_s=0.0, **active)
         time.sleep(2 * CHECK_INTERVAL_S)
         return warnings + [f"{node['name']}: {node['text']}" for node in unreached]
-
-
-def _drained_epoch(store: SiteStore, pairing: SitePairing, author: str, timeout_s: float) -> int:
-    """Makes the other site pause, and returns its epoch when all that it has acknowledged is here. Raises SiteError."""
-    channel.call(pairing, {"do": "hello"})
-    directory, give_up_s, problem = store.directory, time.monotonic() + timeout_s, "it has not paused"
-    change_pairing(directory, read_pairing(directory), author, until_s=time.time() + timeout_s + _SPARE_S)
-    try:
-        while time.monotonic() < give_up_s:
-            try:
-                reply = channel.call(pairing, {"do": "hello"})
-            except SiteUnreachable as error:
-                problem = str(error)
-            else:
-                other, theirs = SiteRole(*reply["role"]), SiteReport.parse(reply["report"], pairing.id)
-                if other.role in (PAUSED, STANDBY) and theirs.quiet_s is not None:
-                    ours = store.report(pairing)
-                    if (ours.received_s or 0.0) > theirs.quiet_s:
-                        return other.epoch
-                    problem = "; ".join([*ours.problems, *theirs.problems, *theirs.behind][:3]) or "it is still sending"
-            time.sleep(_POLL_S)
-        raise SiteError(f"the other site has not handed over within {timeout_s:g} s ({problem})")
-    except BaseException:
-        with suppress(SiteError):
-            change_pairing(directory, read_pairing(directory), author, until_s=0.0)
-        raise
 
 
 def answer(store: SiteStore, pairing: SitePairing, request: Message) -> Message:
@@ -143,8 +119,10 @@ def answer(store: SiteStore, pairing: SitePairing, request: Message) -> Message:
         return answer_invited(store, pairing, request)
     if action in ("role", "hello"):
         # The role is read first, because an older report could confirm an earlier pause.
-        role = SiteRole.of(read_pairing(store.directory), time.time())
-        return {"role": role, "report": asdict(store.report(pairing)) if action == "hello" else None}
+        current, now_s = read_pairing(store.directory), time.time()
+        report = asdict(store.report(pairing)) if action == "hello" else None
+        hurries = now_s < current.hurry_until_s
+        return {"role": SiteRole.of(current, now_s), "report": report, "now_s": now_s, "hurries": hurries}
     if action == "shard":
         return {"shard": store.read(int(request["index"]))[0]}
     if action == "unpair":

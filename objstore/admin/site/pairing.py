@@ -16,6 +16,7 @@ from objstore.admin.site.buckets import ID_FIELD, NAME_FIELD, AccountItems, Buck
 from objstore.admin.site.channel import Message, SiteToken
 from objstore.admin.site.identities import ConfigurationItem, IamItems
 from objstore.admin.site.ledger import SHARD_COUNT
+from objstore.admin.site.safeguards import ENCRYPTS_ALL, cluster_safeguards, take_over_encryption
 from objstore.admin.site.store import SiteError, SiteStore, change_pairing, read_pairing
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.self_signed import SelfSignedFiles
@@ -59,6 +60,8 @@ def join(directory: ClusterDirectory, text: str, url: str, authorities: str, aut
     invited = replace(invited, authorities=theirs["authorities"])
     with closing(SiteStore(directory)) as store:
         _refuse_conflicts(_inventory(store), theirs["inventory"])
+        if ENCRYPTS_ALL in theirs.get("safeguards", ()):
+            take_over_encryption(directory, author)
         # The stamps of an earlier pairing would outrank those of the active site.
         for index in range(SHARD_COUNT):
             if etag := store.read(index)[1]:
@@ -87,7 +90,8 @@ def answer_invited(store: SiteStore, pairing: SitePairing, request: Message) -> 
     if time.time() > pairing.until_s:
         raise SiteError("the token has expired; print another with: objstore site token")
     if request["do"] == "inventory":
-        return {"inventory": _inventory(store), "authorities": pairing.own_authorities, "epoch": pairing.epoch}
+        facts = {"authorities": pairing.own_authorities, "epoch": pairing.epoch}
+        return {"inventory": _inventory(store), "safeguards": cluster_safeguards(store.directory), **facts}
     theirs, keys = request["own"], _keys(store, pairing)
     changes = {name: request["shared"][name] for name in ("id", "secret", "epoch")}
     changes |= {

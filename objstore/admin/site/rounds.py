@@ -24,6 +24,7 @@ from objstore.admin.site.ledger import (
     values_of,
 )
 from objstore.admin.site.objects import BucketProgress, SiteObjects
+from objstore.admin.site.safeguards import bucket_safeguards
 from objstore.admin.site.store import SiteConflict, SiteStore
 from objstore.config.errors import ConfigError
 from objstore.config.site import STANDBY, SitePairing
@@ -51,6 +52,8 @@ class RoundResult:
     """point_s: As in SiteReport.
     has_applied: This site has everything in the other's ledger.
     has_reached_all: The replication of every bucket has responded.
+    backlog_s: As in SiteReport.
+    safeguards: Those of the buckets.
     """
 
     point_s: float | None
@@ -60,6 +63,8 @@ class RoundResult:
     behind: list[str] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    backlog_s: float = 0.0
+    safeguards: list[str] = field(default_factory=list)
 
 
 class SiteRounds:
@@ -112,6 +117,7 @@ class SiteRounds:
             self._apply({name: current[name] for name in current if not name.startswith("bucket/")}, result)
         self._save(result)
         self._release(pairing, result, refills)
+        result.safeguards = list(bucket_safeguards(self._buckets.infos))
         return result
 
     def _observe(self, pairing: SitePairing, result: RoundResult, is_first: bool) -> dict[str, FieldValues]:
@@ -196,6 +202,7 @@ class SiteRounds:
     def _release(self, pairing: SitePairing, result: RoundResult, refills: bool) -> None:
         """Lets the objects of each bucket follow whose settings the other site has, and finds their recovery point."""
         self._objects.register(pairing)
+        bytes_per_s = self._objects.bandwidth(pairing)
         for name, ours in sorted(item for shard in self._ours for item in shard.items()):
             is_there = self._items(name)[1] == ours
             if not is_there:
@@ -210,7 +217,8 @@ class SiteRounds:
                         self._objects.mark_unshared(pairing, path, info)
                     progress = self._objects.follow(pairing, path, info, may_send=is_there, refills=refills)
             result.has_reached_all &= progress is not None
-            point_s, backlog, problem = progress or BucketProgress()
+            point_s, backlog, problem, pending_bytes = progress or BucketProgress()
+            result.backlog_s += pending_bytes / bytes_per_s if bytes_per_s else 0.0
             result.behind += [f"{_label(name)}: {backlog}"] if backlog else []
             result.problems += [f"{_label(name)}: {problem}"] if problem else []
             result.point_s = min(result.point_s or 0.0, max(point_s or 0.0, self._absent_s.get(name, 0.0))) or None

@@ -50,8 +50,12 @@ def describe(pairing: SitePairing, report: SiteReport) -> dict[str, Any]:
         ),
         "behind": behind,
         "problems": problems,
-        "notes": report.notes,
+        "notes": [*map(lacking_text, report.lacking), *report.notes],
     }
+
+
+def lacking_text(safeguard: str) -> str:
+    return f"only the other site has {safeguard}"
 
 
 def moment(seconds: float) -> str:

@@ -59,6 +59,9 @@ class SiteReport:
     contact_s, other_role: The time of the other site's last response, and its role then.
     behind, problems: The first of the items that the other site lacks, and of the errors.
     notes: The latest items that were applied with a difference.
+    safeguards, lacking: What protects data here (safeguards.py), and the first of those that only the other site has.
+    backlog_s, measured_s: The time that the waiting objects need at the bandwidth limit, and the start of the round
+        that has counted them.
     """
 
     pairing: str = ""
@@ -76,6 +79,10 @@ class SiteReport:
     behind: list[str] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    safeguards: list[str] = field(default_factory=list)
+    lacking: list[str] = field(default_factory=list)
+    backlog_s: float = 0.0
+    measured_s: float = 0.0
 
     @classmethod
     def parse(cls, content: dict[str, Any], pairing: str) -> SiteReport:

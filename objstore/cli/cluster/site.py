@@ -30,7 +30,8 @@ example:
   objstore site failover ~/second
   objstore site failback ~/first
 
-Run failover and failback at the site that is to become active. Status exits with 3 if there is a problem.
+Run failover and failback at the site that is to become active. Status exits with 3 if there is a problem, or
+if the first copy is not complete.
 """
 
 
@@ -42,7 +43,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--ca-file", metavar="FILE", type=Path, help="the authority of that endpoint's certificate")
     parser.add_argument("--allow-http", action="store_true", help="accept a --url without TLS")
     parser.add_argument("--force", action="store_true", help="fail over even if changes may be missing")
-    parser.add_argument("--timeout", metavar="SECONDS", type=int, help="the longest pause of writes (default: 120)")
+    parser.add_argument(
+        "--timeout",
+        metavar="SECONDS",
+        type=int,
+        help="the longest wait to catch up, and the longest pause of writes (default: 10, 120)",
+    )
     parser.add_argument("--bandwidth", metavar="SIZE", type=parse_size, help="limit: bytes sent per second, or 0")
     parser.add_argument("--json", action="store_true", help="print one JSON object")
 
@@ -56,7 +62,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         terminal.say(line)
     for warning in result.get("warnings", ()):
         terminal.report_problem(printable(f"warning: {warning}"))
-    return DEGRADED if arguments.action == "status" and result["problems"] else OK
+    is_copying = "recovery_point_s" in result and result["recovery_point_s"] is None
+    return DEGRADED if arguments.action == "status" and (result["problems"] or is_copying) else OK
 
 
 def _request(arguments: argparse.Namespace, terminal: Terminal) -> dict[str, Any]:
