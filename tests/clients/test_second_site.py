@@ -26,6 +26,7 @@ from tests.support.sites import (
     site_status,
     small_cluster,
     succeeds,
+    switch,
     token_of,
 )
 
@@ -244,7 +245,7 @@ def test_failover_and_failback_under_load_lose_no_acknowledged_write_setting_or_
         eventually(lambda: site_status(first)["role"] == "standby", "the first site has stepped down", *sites)
         wait_for_writes()
         before = steps()
-        succeeds("site", "failback", first)
+        switch("failback", first)
         assert there.put("/plain/split", b"brain").status in (403, 503)
         assert_has_versions(here, before)
         wait_for_writes()
@@ -324,7 +325,7 @@ def test_a_rule_copies_what_clients_have_written_to_the_other_site_during_a_fail
         assert code == 0, error
         pair(first, second)
         caught_up(second, first)
-        succeeds("site", "failover", second)
+        switch("failover", second)
         eventually(lambda: s3(second, key).put("/kept/o", b"new").status == 200, "the site is active", second)
         eventually(lambda: s3(backup, backup_key).get("/kept/o").body == b"new", "the backup has it", first, second)
 
@@ -376,6 +377,6 @@ def test_an_empty_replacement_with_two_nodes_is_refilled_over_tls_and_takes_over
         assert site_status(nodes[0])["other_url"].startswith("https://")
         assert [s3(node, each).get("/plain/o").body for node in nodes for each in keys] == [b"kept"] * 4
         assert [s3(node, key).put("/plain/new").status for node in nodes] == [403, 403]
-        succeeds("site", "failover", nodes[0])
+        switch("failover", nodes[0])
         assert [s3(node, key).put("/plain/new").status for node in nodes] == [200, 200]
         caught_up(second, nodes[0])

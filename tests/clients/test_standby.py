@@ -21,6 +21,7 @@ from tests.support.sites import (
     site_status,
     small_cluster,
     succeeds,
+    switch,
 )
 
 pytestmark = pytest.mark.long
@@ -101,7 +102,7 @@ def test_a_standby_encrypts_all_objects_if_the_active_site_does_and_names_what_e
     caught_up(second, first)
     ok(here.put("/bucket/copied", b"a secret of the first site"))
     caught_up(second, first)
-    warnings = succeeds("site", "failover", second)
+    warnings = switch("failover", second)
     assert "has an audit log" in warnings and "schedule of snapshots for AUTH_admin/bucket" in warnings
     assert "encrypt" not in warnings
     ok(there.put("/bucket/written", b"a secret of the second site"))

@@ -28,6 +28,11 @@ def refused(action, cluster, *words):
     return error
 
 
+def switch(action, cluster):
+    """Runs a planned failover or failback, with more time to catch up than the default leaves a busy machine."""
+    return succeeds("site", action, cluster, "--timeout", PATIENCE_S)
+
+
 def token_of(cluster, *words):
     return json.loads(succeeds("site", "token", cluster, "--json", *words))["token"]
 
