@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
+from objstore.authz.check import is_system_request
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
 from objstore.config.settings import Settings, reads
@@ -103,6 +104,8 @@ class AccountQuotas:
     def _quota_refusal(self, environ: Environ, path: ClientPath) -> Response | None:
         if environ.get(RESELLER) or environ.get(SITE_PEER):
             return None
+        if path.obj is None and environ["REQUEST_METHOD"] == "POST" and is_system_request(environ):
+            return None  # A bucket's S3 settings, such as its lifecycle rules or its public access block.
         infos = environ[INFO]
         account: AccountInfo = infos.account(environ, path.account)
         if not account.exists or not _has_quota(account):

@@ -6,7 +6,7 @@ from objstore.core.errors import BodyTooLarge
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.core.policy import Policies, Policy
 from objstore.core.quota import QuotaAllowance, QuotaUsage
-from objstore.http.wsgi.environ import ACL, AUTHORIZE, INFO, RESELLER
+from objstore.http.wsgi.environ import ACL, AUTHORIZE, AUTHORIZE_OVERRIDE, INFO, RESELLER, SOURCE
 from objstore.http.wsgi.response import Response
 from objstore.middleware.limits.account_quotas import AccountQuotas
 from objstore.middleware.limits.container_quotas import ContainerQuotas
@@ -165,6 +165,12 @@ def test_quotas_are_shown_under_the_names_by_which_they_are_set():
     reply = send(app, "HEAD", ACCOUNT, **{INFO: account()})
     assert reply.headers["x-account-quota-bytes"] == "1"
     assert reply.headers["x-account-quota-count-policy-silver"] == "2"
+
+
+def test_a_full_account_can_still_store_the_s3_settings_of_a_bucket():
+    infos, bucket = account({"quota-bytes": "0"}), OBJECT.rpartition("/")[0]
+    assert to_account(infos, "POST", bucket).status == 413
+    assert to_account(infos, "POST", bucket, **{SOURCE: "S3", AUTHORIZE_OVERRIDE: True}).status == 200
 
 
 def test_nothing_is_asked_for_a_read():
