@@ -253,7 +253,7 @@ def _as_client(access: VersionAccess, action: str, *, needs_grant: bool = False)
 
 def _grants_more(access: VersionAccess, wanted: VersionState, stored: VersionState) -> bool:
     private = Grants.private(access.bucket.owner)
-    old, new = stored.grants or private, wanted.grants or private
+    old, new = ((each.grants or private).in_bucket_of(private.owner) for each in (stored, wanted))
     return new.owner not in (old.owner, private.owner) or not set(new.grants) <= {*old.grants, *private.grants}
 
 

@@ -117,6 +117,10 @@ class Grants:
         """Returns the first grant that gives the permission to a caller with these names."""
         return next((each for each in self.grants if each.covers(names, permission)), None)
 
+    def in_bucket_of(self, bucket_owner: str) -> Grants:
+        """Completes the ACL of a replica, which names no owner (copying/portable_acl.py)."""
+        return self if self.owner else Grants(bucket_owner, (Grant(FULL_CONTROL, bucket_owner), *self.grants))
+
     def without_public(self) -> Grants:
         return Grants(self.owner, tuple(each for each in self.grants if each.grantee not in _PUBLIC))
 
@@ -191,6 +195,7 @@ def grants_only_bucket_owner(headers: Mapping[str, str], account: str) -> bool:
 
 def acl_headers(grants: Grants, bucket_owner: str) -> dict[str, str]:
     """Returns the headers with which an upload would request an object's ACL. A canned ACL is preferred."""
+    grants = grants.in_bucket_of(bucket_owner)
     for name in (PRIVATE, *sorted(CANNED_OF_OBJECTS)):
         if grants.is_like(Grants.canned(name, grants.owner, bucket_owner)):
             return {"x-amz-acl": name}

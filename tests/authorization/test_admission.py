@@ -65,7 +65,7 @@ TABLE = {
     "swift_restore": (Y, Y, MOVES_LINK, Y, Y, Y, Y, Y),
     "replica": (Y, Y, Y, Y, Y, Y, Y, Y),
     "replica_of_parts": _UPLOAD,
-    "replica_from_site": (ACCEPTED, ACCEPTED, ACCEPTED, Y, Y, ACCEPTED, AT_ACTIVE_SITE, AT_ACTIVE_SITE),
+    "replica_from_site": (ACCEPTED, ACCEPTED, ACCEPTED, Y, ACCEPTED, ACCEPTED, AT_ACTIVE_SITE, AT_ACTIVE_SITE),
     "s3_acl": (Y, Y, NO_SPACE, KEEPS_ENCRYPTION, NOT_LOCKED, NO_REFERENCE, Y, Y),
     "s3_tags": _READ,
     "swift_post": _REMOVAL,

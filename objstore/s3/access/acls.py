@@ -73,10 +73,7 @@ def bucket_grants(call: S3Call, info: ContainerInfo) -> Grants:
 def _object_grants(call: S3Call, headers: dict[str, str]) -> Grants:
     if access_of(call, call.bucket_info).ownership == ENFORCED:
         return Grants.private(call.owner)
-    grants, private = object_grants(headers), Grants.private(call.owner)
-    if grants is not None and not grants.owner:  # The ACL of a replica names no owner (copying/portable_acl.py).
-        return Grants(call.owner, private.grants + grants.grants)
-    return grants or private
+    return (object_grants(headers) or Grants.private(call.owner)).in_bucket_of(call.owner)
 
 
 def _requested_grants(call: S3Call, current: Grants, access: BucketAccess, canned: frozenset[str]) -> Grants:

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 import pytest
 
 from objstore.copying.peer_messages import SUBRESOURCE, ReplicaEntry, encode_entry, list_digest
+from objstore.copying.portable_acl import portable_acl
 from objstore.copying.version import ObjectVersion, Stamped, VersionKind
 from objstore.core.replicas import SITE_PEER
 from objstore.core.timestamp import Timestamp
@@ -63,7 +64,9 @@ def exchange(a, b):
 
 
 def attributes(bucket):
-    return [replace(each, is_replica=False, whole=None) for each in bucket.source.versions("k")]
+    return [
+        replace(each, is_replica=False, whole=None, acl=portable_acl(each.acl)) for each in bucket.source.versions("k")
+    ]
 
 
 # Attributes
