@@ -592,6 +592,7 @@ class Engine(Protocol):
         The work is durable when the iterator ends, and a later call continues after an interruption. Raises
         DeviceUnavailable, PowerMismatch, LockTimeout or OSError.
         """
+        return iter(())
 
     def link_ahead(self, address: ObjectAddress, next_power: int) -> None:
         """Durably links an object's files into the partition of the next power, as Swift's servers need it."""
@@ -606,3 +607,8 @@ class Engine(Protocol):
 
 Engines = Mapping[int, Engine]
 """The engine of each policy, by the policy's index."""
+
+
+def placement_of(engine: Engine, device: str, policy_index: int) -> DrivePower | None:
+    """Works like Engine.placement(). An engine that was written for release 0.3 lacks it, and goes by addresses."""
+    return engine.placement(device, policy_index) if hasattr(engine, "placement") else None

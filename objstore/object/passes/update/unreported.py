@@ -19,7 +19,7 @@ from itertools import islice
 from objstore.core.hashing import HashSecrets
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.drive import DriveDirectories
-from objstore.storage.engine import CONTENT_TYPE, Engines, StoredPartition
+from objstore.storage.engine import CONTENT_TYPE, Engines, StoredPartition, placement_of
 from objstore.storage.outbox import intent_markers, pending
 from objstore.storage.outbox.pending import DeferredUpdate
 from objstore.storage.replicas import DamagedObject, OpenReplica
@@ -71,7 +71,7 @@ class UnreportedRows:
         return [row for each in partition.changed_since(since_ns) for row in self._read(policy_index, partition, each)]
 
     def _powers(self) -> list[int | None]:
-        placements = (engine.placement(self.device, policy_index) for policy_index, engine in self.engines.items())
+        placements = (placement_of(engine, self.device, policy_index) for policy_index, engine in self.engines.items())
         return [None if found is None else found.power for found in placements]
 
     def _since(self, since_ns: int) -> Iterator[tuple[int, StoredPartition, str]]:
