@@ -16,12 +16,13 @@ from importlib.util import find_spec
 from types import CodeType, ModuleType
 from typing import Any
 
+from objstore.compatibility.changed_calls import CALLS, ChangedCall
 from objstore.compatibility.moved_names import ARGUMENTS, ATTRIBUTES, COMMANDS, FIELDS, MODULES, NAMES, NEXT_PART_POWER
 
 _NOW_PACKAGES = frozenset(MODULES) & {new.rpartition(".")[0] for new in MODULES.values()}
 """The old module paths that are packages now, such as objstore.cli.doctor.command. They offer the names of the old
 module."""
-_AMENDED = _NOW_PACKAGES | set(NAMES) | set(ATTRIBUTES) | set(ARGUMENTS) | set(FIELDS) | set(NEXT_PART_POWER)
+_AMENDED = _NOW_PACKAGES.union(NAMES, ATTRIBUTES, ARGUMENTS, CALLS, FIELDS, NEXT_PART_POWER)
 _COMMAND_SOURCE = """\
 import sys
 from {module} import {function} as main
@@ -92,6 +93,11 @@ class _AmendingLoader(SourceFileLoader):
         for qualified, new in ATTRIBUTES.get(self.name, {}).items():
             owner, _, old = qualified.partition(".")
             setattr(getattr(module, owner), old, _OldAttribute(f"{self.name}.{qualified}", new))
+        for qualified, row in CALLS.get(self.name, {}).items():
+            owner, _, method = qualified.partition(".")
+            found = getattr(module, owner)
+            holder, key = (found, method or "__init__") if isinstance(found, type) else (module, owner)
+            setattr(holder, key, _with_adapter(getattr(holder, key), f"{self.name}.{qualified}", row))
         for qualified, new in FIELDS.get(self.name, {}).items():
             owner, _, old = qualified.partition(".")
             found = getattr(module, owner)
@@ -108,6 +114,38 @@ class _AmendingLoader(SourceFileLoader):
             owner, _, method = qualified.partition(".")
             found = getattr(module, owner)
             setattr(found, method, _with_next_part_power(getattr(found, method), f"{self.name}.{qualified}", position))
+
+
+def _with_adapter(function: Callable[..., Any], name: str, row: ChangedCall) -> Callable[..., Any]:
+    """Returns a function that passes released calls to the adapter of a row of CALLS."""
+    is_released = row.is_released
+
+    @wraps(function)
+    def call(*args: Any, **kwargs: Any) -> Any:
+        try:
+            if is_released is None or not is_released(*args, **kwargs):
+                return function(*args, **kwargs)
+        except TypeError as error:
+            # Refused arguments leave no frame of the callee in the traceback.
+            if (error.__traceback__ and error.__traceback__.tb_next) or not _takes(adapter(row), args, kwargs):
+                raise
+        _warn(f"this form of a call to {name}", "its current parameters")
+        return adapter(row)(function, *args, **kwargs)
+
+    return call
+
+
+def adapter(row: ChangedCall) -> Any:
+    """Returns the adapter of a row of CALLS."""
+    return _resolve(f"objstore.compatibility.{row.adapter}")
+
+
+def _takes(function: Callable[..., Any], args: Sequence[Any], kwargs: dict[str, Any]) -> bool:
+    try:
+        import_module("inspect").signature(function).bind(None, *args, **kwargs)
+    except TypeError:
+        return False
+    return True
 
 
 def _with_old_keyword(function: Callable[..., Any], name: str, old: str, new: str) -> Callable[..., Any]:
@@ -157,6 +195,12 @@ def _with_next_part_power(method: Callable[..., Any], name: str, position: int |
             _resolve("objstore.compatibility.retired_arguments:link_ahead")(self, args, kwargs, power)
         return result
 
+    if position is None:
+        # create_autospec() and other programs that check a call against the signature must see the parameter.
+        inspect = import_module("inspect")
+        released = inspect.Parameter("next_part_power", inspect.Parameter.KEYWORD_ONLY, default=None)
+        signature = inspect.signature(method)
+        vars(call)["__signature__"] = signature.replace(parameters=[*signature.parameters.values(), released])
     return call
 
 
@@ -178,7 +222,7 @@ def _old_name(module: str, name: str) -> Any:
 class _OldAttribute:
     """A descriptor that forwards the old name of a method or attribute to the new one.
 
-    new: The attribute's new name, or "module:function" for a function that takes the instance.
+    new: The attribute's new name, or "module:name" for a property or a function that takes the instance.
     """
 
     def __init__(self, old: str, new: str) -> None:
@@ -189,8 +233,13 @@ class _OldAttribute:
         if instance is not None:
             _warn(self._old, self._new)
         if ":" in self._new:
-            return self if instance is None else partial(_resolve(self._new), instance)
+            return self if instance is None else _resolve(self._new).__get__(instance, owner)
         return getattr(owner, self._new, self) if instance is None else getattr(instance, self._new)
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        """Serves a call through the class, as in Class.old(instance)."""
+        _warn(self._old, self._new)
+        return _resolve(self._new)(*args, **kwargs)
 
 
 def _resolve(target: str) -> Any:

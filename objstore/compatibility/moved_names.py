@@ -218,6 +218,7 @@ MODULES: dict[str, str] = {
     "objstore.db.audit": "objstore.db.maintenance.audit",
     "objstore.db.check": "objstore.db.maintenance.check",
     "objstore.db.container": "objstore.db.container.broker",
+    "objstore.db.container.lifecycle_query": "objstore.container.passes.lifecycle.discovery",
     "objstore.db.marked_deleted": "objstore.db.account.reaper_queries",
     "objstore.db.misplaced": "objstore.db.container.misplaced",
     "objstore.db.outbound": "objstore.db.replication.outbound",
@@ -649,6 +650,12 @@ NAMES: dict[str, dict[str, str]] = {
         "words_of": "command_words",
     },
     "objstore.admin.fan_out": {"Answers": "NodeResponses", "ask_others": "query_other_nodes"},
+    "objstore.admin.importing.model": {
+        "MARKER": "objstore.copying.version:MARKER",
+        "NotImportable": "objstore.copying.errors:NotCopyable",
+        "is_transient": "objstore.copying.errors:is_transient",
+        "listed_ticks": "objstore.copying.version:listed_ticks",
+    },
     "objstore.admin.journal": {"who_runs_this": "current_author"},
     "objstore.admin.nodes": {"Nodes": "LocalNodes", "OneMachine": "SingleHostCluster"},
     "objstore.admin.planned": {"Planned": "PlannedChange"},
@@ -668,6 +675,8 @@ NAMES: dict[str, dict[str, str]] = {
     "objstore.admin.users.operations": {"Users": "LocalUsers", "access_key_facts": "access_key_to_json"},
     "objstore.admin.users.propagation": {
         "change_here": "apply_user_change",
+        "propagate_access_keys": "objstore.compatibility.retired_users:tell_keys",
+        "propagate_user": "objstore.compatibility.retired_users:tell_other_nodes",
         "put_keys_here": "apply_access_keys",
         "tell_keys": "objstore.compatibility.retired_users:tell_keys",
         "tell_other_nodes": "objstore.compatibility.retired_users:tell_other_nodes",
@@ -967,6 +976,9 @@ NAMES: dict[str, dict[str, str]] = {
         "make_access_key": "create_access_key",
     },
     "objstore.console.callers": {"Caller": "ConsoleUser", "Callers": "ConsoleAuthenticator"},
+    "objstore.container.passes.notify.senders.interface": {
+        "authorities_file": "objstore.runtime.net.client_tls:authorities_file"
+    },
     "objstore.container.passes.reconcile.daemon": {"ENTRIES_AT_MOST": "ENTRIES_MAX", "QueueRemover": "MisplacedQueue"},
     "objstore.container.passes.reconcile.plan": {
         "Copy": "PolicyCopy",
@@ -1008,6 +1020,7 @@ NAMES: dict[str, dict[str, str]] = {
     "objstore.container.reporter": {"Reports": "CountReporter"},
     "objstore.core.change_tokens": {"STAMP_BYTES": "TOKEN_BYTES", "UNSETTLED": "UNSTABLE"},
     "objstore.core.errors": {"WrongBody": "EtagMismatch"},
+    "objstore.core.events.rules": {"matching_rule": "objstore.compatibility.retired_calls:matching_rule"},
     "objstore.core.http.conditional": {"OF_WRITES": "WRITE_CONDITIONS", "Verdict": "PreconditionResult"},
     "objstore.core.http.headers": {"OF_AN_ANSWER": "RESPONSE_HEADERS"},
     "objstore.core.http.ranges": {"Span": "ByteSpan"},
@@ -1051,6 +1064,7 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "objstore.db.container.broker": {"ContainerInfo": "ContainerStat", "PolicyUsage": "ContainerPolicyUsage"},
     "objstore.db.container.misplaced": {"AT_ONCE": "BATCH_ROWS", "Found": "MisplacedRows"},
+    "objstore.db.container.moved": {"read_move": "objstore.compatibility.retired_calls:read_move"},
     "objstore.db.container.shards": {"filled": "with_gap_filled"},
     "objstore.db.container.sync_links": {"settle": "update_link"},
     "objstore.db.container.sync_rows": {"SyncState": "ContainerSyncState"},
@@ -1160,6 +1174,7 @@ NAMES: dict[str, dict[str, str]] = {
     "objstore.middleware.encryption.ttlv": {"Item": "TtlvItem", "NotTtlv": "InvalidTtlv", "whole_size": "item_size"},
     "objstore.middleware.limits.backend_ratelimit": {"Clocks": "DriveRateLimiter"},
     "objstore.middleware.limits.quota_body": {"hold_to_quota": "limit_body_to_quota"},
+    "objstore.object.passes.drive_jobs": {"is_growing": "objstore.compatibility.retired_calls:is_growing"},
     "objstore.object_layer.quota_usage": {"room_in": "remaining_quota"},
     "objstore.object_layer.listing_rows": {"rewritten": "rewrite_listing", "taken": "pop_parameters"},
     "objstore.middleware.monitoring.access_line": {"Disclosure": "RedactionPolicy", "Exchange": "LoggedRequest"},
@@ -1407,7 +1422,11 @@ NAMES: dict[str, dict[str, str]] = {
         "PATIENCE_S": "PROMISE_TIMEOUT_S",
         "Promises": "PromiseRound",
     },
-    "objstore.proxy.consistency.row_quorum": {"is_brought": "resend_row", "takers": "targets_with_row"},
+    "objstore.proxy.consistency.row_quorum": {
+        "is_brought": "resend_row",
+        "is_on_majority": "objstore.compatibility.retired_calls:is_on_majority",
+        "takers": "targets_with_row",
+    },
     "objstore.proxy.consistency.write_abort": {"is_withdrawn": "abort_write", "reach": "possible_replicas"},
     "objstore.proxy.filter_services.deferred_deletions": {"Deletions": "DeferredDeletions"},
     "objstore.proxy.filter_services.small_objects": {"reads_plainly": "can_bypass_filters"},
@@ -1429,6 +1448,7 @@ NAMES: dict[str, dict[str, str]] = {
         "Unserved": "MissingFilters",
     },
     "objstore.proxy.nodes.order": {"Counting": "NodeCount", "Reading": "ReadCandidates", "Writing": "WriteCandidates"},
+    "objstore.proxy.read.archive_sources": {"LocalSource": "OpenedArchive", "RemoteSource": "RemoteArchive"},
     "objstore.proxy.read.database_quorum": {"LevelRead": "DatabaseQuorumRead"},
     "objstore.proxy.read.first_response": {"Read": "FirstResponseRead", "ReadTimes": "ReadTimeouts"},
     "objstore.proxy.read.object_quorum": {
@@ -1441,6 +1461,16 @@ NAMES: dict[str, dict[str, str]] = {
     "objstore.proxy.responses": {"headless": "without_error_body", "write_answer": "write_response"},
     "objstore.proxy.routing": {"Refusal": "RoutingFailure"},
     "objstore.proxy.services": {"Place": "RingLocation", "Rings": "ProxyRings"},
+    "objstore.proxy.shards.listing": {"with_sharded_rows": "objstore.compatibility.retired_shards:with_sharded_rows"},
+    "objstore.proxy.shards.page": {
+        "Item": "objstore.compatibility.retired_shards:Item",
+        "NameSpan": "objstore.compatibility.retired_shards:NameSpan",
+    },
+    "objstore.proxy.shards.reads": {"ShardItems": "objstore.compatibility.retired_shards:ShardItems"},
+    "objstore.proxy.shards.routing": {
+        "ShardRouter": "objstore.proxy.shards.swift_routing:ShardRouter",
+        "shard_of": "objstore.compatibility.retired_shards:shard_of",
+    },
     "objstore.proxy.write.replicated_write": {
         "FINAL_PATIENCE_S": "FINAL_TIMEOUT_S",
         "Write": "ReplicatedWrite",
@@ -1617,6 +1647,11 @@ NAMES: dict[str, dict[str, str]] = {
         "stated": "header_checksum",
     },
     "objstore.s3.protocol.control_characters": {"meant": "restore", "stand_in": "substitute"},
+    "objstore.s3.protocol.documents": {
+        "DEPTH_MAX": "objstore.http.s3_documents:DEPTH_MAX",
+        "NODES_MAX": "objstore.http.s3_documents:NODES_MAX",
+        "TEXT_CHARACTERS_MAX": "objstore.http.s3_documents:TEXT_CHARACTERS_MAX",
+    },
     "objstore.s3.protocol.errors": {"unserved": "not_implemented"},
     "objstore.s3.protocol.etags": {"etag_of_row": "objstore.core.row_etag:etag_of_row"},
     "objstore.s3.protocol.metadata": {"shown_headers": "s3_response_headers"},
@@ -1758,6 +1793,9 @@ NAMES: dict[str, dict[str, str]] = {
 
 ATTRIBUTES: dict[str, dict[str, str]] = {
     "objstore.account.passes.replicate": {"AccountReplicationHooks.settle": "after_exchange"},
+    "objstore.admin.importing.s3.bucket": {
+        "S3BucketFacts.exists": "objstore.compatibility.retired_imports:bucket_exists"
+    },
     "objstore.admin.remote.client": {"ConsoleClient.ask": "request"},
     "objstore.admin.remote.users": {"RemoteUsers.tells_keys": "can_reveal_keys"},
     "objstore.admin.rings": {"RingAdmin.look": "inspect_drives"},
@@ -1767,6 +1805,7 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     },
     "objstore.cli.terminal": {"Terminal.can_ask": "is_interactive", "Terminal.complain": "report_problem"},
     "objstore.cli.tools.replica_probe": {"ReplicaProbe.ask": "request_all"},
+    "objstore.client.exchange": {"StreamingResponse.__new__": "objstore.compatibility.retired_calls:new_response"},
     "objstore.client.session": {"Session.get_beside": "get_from_root"},
     "objstore.client.transfer.download_range": {"DownloadRange.take_up": "resume_from"},
     "objstore.cluster.agent.client": {
@@ -1861,6 +1900,15 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "Services.upload": "objstore.compatibility.retired_services:upload",
         "Services.write_object": "objstore.compatibility.retired_services:write_object",
     },
+    "objstore.proxy.shards.page": {
+        "ShardedPage.add_items": "objstore.compatibility.retired_shards:add_items",
+        "ShardedPage.items": "objstore.compatibility.retired_shards:page_items",
+        "ShardedPage.may_include": "objstore.compatibility.retired_shards:may_include",
+        "ShardedPage.missing_count": "objstore.compatibility.retired_shards:missing_count",
+        "ShardedPage.next_span": "objstore.compatibility.retired_shards:next_span",
+    },
+    "objstore.proxy.shards.reads": {"ShardReads.items": "objstore.compatibility.retired_shards:read_items"},
+    "objstore.proxy.write.batched_write": {"BatchablePlan.rows": "objstore.compatibility.retired_calls:plan_rows"},
     "objstore.proxy.write.replicated_write": {"ReplicatedWrite.votes": "counted_replies"},
     "objstore.proxy.write.slots": {
         "WriteSlots.ask_further": "send_to_handoffs",
@@ -1893,6 +1941,7 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     "objstore.storage.files.engine": {
         "DiskEngine.check_room": "check_free_space",
         "DiskEngine.defer": "objstore.compatibility.retired:defer",
+        "DiskEngine.fragments": "_fragments",
         "DiskEngine.mark": "objstore.compatibility.retired:mark",
         "DiskEngine.unkept": "unresolved_promises",
     },
@@ -1900,8 +1949,10 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     "objstore.storage.files.writer": {"DiskWriter.go_past_cache": "enable_direct_io"},
     "objstore.storage.memory.engine": {
         "MemoryEngine.check_room": "check_free_space",
+        "MemoryEngine.clock": "_clock",
         "MemoryEngine.defer": "objstore.compatibility.retired:defer",
         "MemoryEngine.mark": "objstore.compatibility.retired:mark",
+        "MemoryEngine.reclaim_age_s": "_reclaim_age_s",
         "MemoryEngine.unkept": "unresolved_promises",
     },
     "objstore.storage.packed.inspection": {"PackedInspector.count": "objstore.compatibility.retired:inspector_count"},
@@ -1909,13 +1960,19 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
 }
 """For each current module, the old names of methods and attributes ("Class.old") and their replacements."""
 
+_WRITES = ("store", "post", "delete", "commit_version")
 NEXT_PART_POWER: dict[str, dict[str, int | None]] = {
     "objstore.object.upload": {"UploadReceiver.commit": 2},
-    "objstore.storage.files.engine": dict.fromkeys(("DiskEngine.store", "DiskEngine.post", "DiskEngine.delete")),
+    "objstore.storage.engine": {**{f"Engine.{name}": None for name in _WRITES}, "Writer.commit": None},
+    "objstore.storage.files.engine": {f"DiskEngine.{name}": None for name in _WRITES},
     "objstore.storage.files.writer": {"AnonymousFile.publish": 2, "DiskWriter.commit": None},
-    "objstore.storage.memory.engine": dict.fromkeys(
-        ("MemoryEngine.store", "MemoryEngine.post", "MemoryEngine.delete", "_MemoryWriter.commit")
-    ),
+    "objstore.storage.memory.engine": {
+        **{f"MemoryEngine.{name}": None for name in _WRITES},
+        "_MemoryWriter.commit": None,
+    },
+    "objstore.storage.packed.drive": {"PolicyDrive.commit_files": 3},
+    "objstore.storage.packed.engine": {f"PackedEngine.{name}": None for name in _WRITES},
+    "objstore.storage.packed.writer": {"PackedWriter.commit": None},
 }
 """The methods that had the parameter `next_part_power`, with its position unless it was a keyword only."""
 
@@ -1966,6 +2023,7 @@ FIELDS: dict[str, dict[str, str]] = {
         "ObservedNode.voteless": "stale_partitions",
     },
     "objstore.s3.operations.deletions": {"remove.doomed": "target"},
+    "objstore.s3.protocol.times": {"document_time.text": "listed"},
 }
 """For each current module, the old names of parameters ("Class.old" or "function.old") and their replacements. An
 attribute of the same name is renamed with the parameter of its constructor."""

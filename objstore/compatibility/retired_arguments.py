@@ -20,6 +20,7 @@ from objstore.storage.engine import Engines
 from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.files.relinking import link
 from objstore.storage.files.writer import AnonymousFile
+from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.reclaim import RECLAIM_AGE_S, CleaningRules
 
 _Given = Mapping[str, Any]
@@ -36,6 +37,8 @@ def current_arguments(given: _Given, parameters: Collection[str]) -> dict[str, A
 
 def link_ahead(writer: Any, args: Sequence[Any], kwargs: _Given, next_part_power: int) -> None:
     """Makes the second link that a write with the released parameter `next_part_power` made."""
+    if isinstance(writer, PolicyDrive):
+        writer = writer.files
     if hasattr(writer, "link_ahead"):
         writer.link_ahead(args[0] if args else kwargs["address"], next_part_power)
     elif isinstance(file := getattr(writer, "_file", writer), AnonymousFile):
