@@ -14,13 +14,17 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any
 from urllib.parse import quote
+from xml.etree import ElementTree
 
+from tests.s3.client import Client
+from tests.s3.signing import Signer
 from tests.support.cluster import PATIENCE_S, Cluster, until
 
 _LEFT_OUT = frozenset(
     {"connection", "content-length", "date", "x-objstore-consistency", "x-openstack-request-id", "x-trans-id"}
+    | {"x-amz-id-2", "x-amz-replication-status", "x-amz-request-id"}
 )
-"""What is about a request or the proxy that answers it, not about what is stored."""
+"""What is about a request or the proxy that answers it, or about a daemon's progress, and not about what is stored."""
 _BODY_MAX = 4096
 """Of a longer one the MD5 is kept."""
 _QUIET_S = 10.0
@@ -29,13 +33,17 @@ _QUIET_S = 10.0
 
 @dataclass(frozen=True)
 class Question:
-    """A request. user: "" for an anonymous client. port: That of a storage server, or 0 for the proxy."""
+    """A request. user: "" for an anonymous client. port: That of a storage server, or 0 for the proxy.
+
+    secret: The secret key that makes it a signed request of the S3 API. `user` is then the access key.
+    """
 
     target: str
     method: str = "GET"
     user: str = "admin:admin"
     headers: Mapping[str, str] = field(default_factory=dict)
     port: int = 0
+    secret: str = ""
 
 
 @dataclass(frozen=True)
@@ -69,15 +77,23 @@ def _differences(place: str, found: Any, recorded: Any) -> Iterator[str]:
 
 def ask(cluster: Cluster, question: Question) -> Reply:
     headers = dict(question.headers)
+    if question.secret:
+        client = Client(cluster.address, Signer(question.user, question.secret))
+        signed = client.ask(question.method, question.target, headers=headers)
+        return _reply(signed.status, signed.headers.items(), signed.body)
     if question.user:
         headers["X-Auth-Token"] = cluster.token(question.user)
     address = ("127.0.0.1", question.port) if question.port else None
     answer = cluster.ask(question.method, question.target, headers, address=address)
     assert answer.status is not None and not answer.is_truncated, (question, answer)
-    if answer.status >= 300:
-        return Reply(answer.status, {}, None)
-    told = {name.lower(): value for name, value in answer.headers if name.lower() not in _LEFT_OUT}
-    return Reply(answer.status, told, _shown(answer.body, told.get("content-type", "")))
+    return _reply(answer.status, answer.headers, answer.body)
+
+
+def _reply(status: int, headers: Iterable[tuple[str, str]], body: bytes) -> Reply:
+    if status >= 300:
+        return Reply(status, {}, None)
+    told = {name.lower(): value for name, value in headers if name.lower() not in _LEFT_OUT}
+    return Reply(status, told, _shown(body, told.get("content-type", "")))
 
 
 def settled(cluster: Cluster, wanted: Callable[[Cluster], Iterable[Question]]) -> list[tuple[Question, Reply]]:
@@ -114,7 +130,17 @@ def described(found: Iterable[tuple[Question, Reply, Reply]]) -> str:
 def _shown(body: bytes, content_type: str) -> Any:
     if content_type.startswith("application/json"):
         return json.loads(body)
+    if content_type.startswith("application/xml"):
+        return _fields(ElementTree.fromstring(body))
     return body.decode("latin-1") if len(body) <= _BODY_MAX else hashlib.md5(body).hexdigest()
+
+
+def _fields(element: ElementTree.Element) -> Any:
+    """Returns an element's text, or its children by name, so that a later release may add elements."""
+    children: dict[str, list[Any]] = {}
+    for child in element:
+        children.setdefault(child.tag.rpartition("}")[2], []).append(_fields(child))
+    return children or element.text or ""
 
 
 def written(answers: Iterable[tuple[Question, Reply]]) -> str:

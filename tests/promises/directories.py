@@ -2,6 +2,7 @@
 
     python -m tests.promises.directories COMMIT       writes COMMIT.tar.xz and COMMIT.jsonl
     python -m tests.promises.directories COMMIT --erasure-coded       the same for a small cluster with the scheme 2+2
+    python -m tests.promises.directories COMMIT --features            the same with the features of S3 (features.py)
 
 That release creates and fills a cluster (everything.py), all its processes are killed, and the directory is packed. The
 release then reopens the directory. Its responses after the daemons have converged are the reference for later releases.
@@ -19,7 +20,7 @@ from urllib.parse import unquote
 
 from objstore.cluster.local.servers import read_servers
 from objstore.config.cluster import load_cluster
-from tests.promises import answers, everything, releases
+from tests.promises import answers, everything, features, releases
 from tests.promises.answers import Question, Reply
 from tests.support import encryption
 from tests.support.cluster import PATIENCE_S, Cluster, until
@@ -137,6 +138,43 @@ def make_erasure_coded(program: Path, name: str, work: Path) -> None:
         (KEPT / f"{name}.jsonl").write_text(answers.written(answers.settled(cluster, questions)))
 
 
+def make_features(program: Path, name: str, work: Path) -> None:
+    """Works like make(), for a cluster with the defaults of a new one, a policy with 2+2, and the features of S3."""
+    cluster = Cluster(work / "cluster", program=(program,))
+    is_0_3 = name.startswith(releases.COMMITS["0.3"])
+
+    def objstore(command: str, *words: object) -> None:
+        code, _, error = cluster.objstore(*command.split(), cluster.directory.root, *words)
+        assert code == 0, error
+
+    size = ("--nodes", 4, "--part-power", 2, "--proxy-workers", 1, "--policy", "standard:3", "--policy", "cold:2+2")
+    objstore("init", "--port", _PORT, "--node-port", _NODE_PORT, *size)
+    objstore("user add", features.USER, "--key", features.KEY)
+    for setting in (*everything.SETTINGS, *features.SETTINGS[: 1 if is_0_3 else None]):
+        cluster.configure(*setting[1:], kind=setting[0])
+    if not is_0_3:
+        cluster.configure_cluster("storage-policy:1", "storage_classes", "COLD")
+    with cluster:
+        account = features.Features(cluster)
+        everything.fill(cluster)
+        account.fill_0_3()
+        account.fill_erasure_coded("cold")
+        if not is_0_3:
+            account.fill_0_4()
+            account.fill_storage_class("COLD")
+            features.eventually(lambda: features.is_sharded(cluster), "the bucket is sharded")
+        cluster.stop()
+        cluster.start("--no-daemons")
+        cluster.kill_node("n4")
+        for bucket in ("versions", "coded", "encrypted"):
+            account.send("PUT", f"/{bucket}/written-while-a-node-was-down", b"one replica is missing")
+        cluster.crash()
+        _pack(work, KEPT / f"{name}.tar.xz")
+        cluster.start()
+        settled = answers.settled(cluster, lambda cluster: [*answers.questions(cluster), *account.questions()])
+        (KEPT / f"{name}.jsonl").write_text(answers.written(settled))
+
+
 def _rebuild_indexes(cluster: Cluster) -> None:
     """Makes the indexes of a stopped cluster cover all records so far. Later records are then only in the logs."""
     logs = list(cluster.directory.nodes.glob("*/*/objects*/packed"))
@@ -185,6 +223,7 @@ def _questions(cluster: Cluster) -> list[Question]:
 
 if __name__ == "__main__":
     commit, *options = sys.argv[1:]
-    maker, ending = {(): (make, ""), ("--erasure-coded",): (make_erasure_coded, "-erasure-coded")}[tuple(options)]
+    maker = {(): make, ("--erasure-coded",): make_erasure_coded, ("--features",): make_features}[tuple(options)]
+    ending = "".join(option[1:] for option in options)
     with tempfile.TemporaryDirectory() as work:
         maker(releases.installed(commit, Path(work, "checkout")), commit + ending, Path(work))

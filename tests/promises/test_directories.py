@@ -6,7 +6,7 @@ import time
 import pytest
 
 from objstore.cluster.recovery.sealed_copy import read_copy
-from tests.promises import answers, directories
+from tests.promises import answers, directories, everything, features
 from tests.support.cluster import PATIENCE_S, Cluster, until
 
 pytestmark = pytest.mark.cluster
@@ -16,7 +16,7 @@ assert NAMES, "no directories found: the test would check nothing"
 CENTURY_S = 100 * 365 * 86_400
 
 
-@pytest.mark.long_except(*(name for name in NAMES if not name.endswith("-erasure-coded")))
+@pytest.mark.long_except(*(name for name in NAMES if not name.endswith(("-erasure-coded", "-features"))))
 @pytest.mark.parametrize("name", NAMES)
 def test_a_directory_of_an_earlier_release_opens_whole(name, tmp_path):
     recorded = directories.recorded(name)
@@ -27,6 +27,13 @@ def test_a_directory_of_an_earlier_release_opens_whole(name, tmp_path):
     # replicators would drop them, and the deleted objects would reappear.
     for kind in ("account", "container", "object"):
         cluster.configure("DEFAULT", "reclaim_age", CENTURY_S, kind=kind)
+    # The same goes for an upload that is still open.
+    cluster.configure("account-upload-reaper", "abandoned_after_days", 0, kind="account")
+    if name.endswith("-features"):
+        # One process runs the daemons of four nodes. With a pass every second, they delay each other's requests.
+        for kind, section, key, _ in (*everything.SETTINGS, *features.SETTINGS):
+            if key.endswith("interval"):
+                cluster.configure(section, key, 10, kind=kind)
     with cluster:
         deadline = time.monotonic() + PATIENCE_S
         # Daemons first have to finish what the earlier release had left undone.
@@ -34,6 +41,8 @@ def test_a_directory_of_an_earlier_release_opens_whole(name, tmp_path):
             time.sleep(0.5)
         assert not unlike, answers.described(unlike)
         assert not re.findall(r"rows_reclaimed=[1-9]\d*", cluster.logs())
+        if name.endswith("-features"):
+            features.Features(cluster).continue_work()
         assert cluster.request("PUT", "/new")[0] == 201
         assert cluster.request("PUT", "/new/object", b"today")[0] == 201
         assert cluster.request("GET", "/new")[2] == b"object\n"

@@ -1,6 +1,7 @@
-"""Three machines go from the oldest release to today's and back, one at a time, while clients use the others.
+"""Three machines go from an earlier release to today's and back, one at a time, while clients use the others.
 
-doc/operations/upgrade.md says the steps.
+doc/operations/upgrade.md says the steps. The oldest release stores everything through the Swift API, and release 0.4
+uses the features of S3.
 """
 
 import json
@@ -13,7 +14,8 @@ from contextlib import contextmanager
 
 import pytest
 
-from tests.promises import answers, everything, releases
+from objstore import __version__
+from tests.promises import answers, everything, features, releases
 from tests.support.cluster import PATIENCE_S, TODAY, until
 from tests.support.machines import Machines
 
@@ -129,7 +131,7 @@ def all_agree(machine, recorded):
     deadline = time.monotonic() + PATIENCE_S
     while (unlike := answers.unlike(machine, recorded)) and time.monotonic() < deadline:
         time.sleep(0.5)
-    assert not unlike, "\n".join(f"{asked}\n  now {today}\n  was {before}" for asked, today, before in unlike[:3])
+    assert not unlike, answers.described(unlike)
 
 
 def filled(machine, user):
@@ -160,45 +162,72 @@ def is_counted(machine, user):
     )
 
 
-def prepared(machine):
-    for kind, section, key, value in everything.SETTINGS:
-        machine.configure(section, key, value, kind=kind)
+def filled_with_features(machine):
+    """Works like filled() for the features of release 0.4 that three drives allow."""
+    account = features.Features(machine)
+    account.fill_0_3()
+    account.fill_0_4()
+    features.eventually(lambda: features.is_sharded(machine), "the bucket is sharded")
+    return answers.settled(machine, lambda _: account.questions())
+
+
+def shows_releases(machine, *versions):
+    output = machine.objstore("status", machine.directory.root, "--all")[1]
+    return any(line.startswith("Release:") and all(it in line for it in versions) for line in output.splitlines())
+
+
+def prepared(machine, has_features):
+    for kind, section, key, value in (*everything.SETTINGS, *(features.SETTINGS if has_features else ())):
+        # The features create many more databases, and a pass every second would leave no time for the requests.
+        machine.configure(section, key, 10 if has_features and key.endswith("interval") else value, kind=kind)
     # Of a minute: so long proxies leave a node alone that has refused them, and the page has the next one wait.
     machine.configure("app:proxy-server", "error_suppression_interval", 1)
     # Every expirer does all there is. Else they share it, and the oldest release takes nodes that have one port on
     # several addresses of this machine for one node: none may feel responsible for minutes.
     machine.configure("object-expirer", "processes", 1, kind="object")
     # Replicators of accounts may put an older count of a container back, which lasts until it is reported again.
-    machine.configure("container-updater", "tell_again_after", 5, kind="container")
+    if not has_features:
+        machine.configure("container-updater", "tell_again_after", 5, kind="container")
     return machine
 
 
-def test_machines_are_upgraded_and_rolled_back_one_at_a_time(tmp_path):
-    if not releases.is_in_history(releases.OLDEST):
-        pytest.skip(f"{releases.OLDEST} is not in this clone's history (git fetch --unshallow)")
-    oldest = (releases.installed(releases.OLDEST, tmp_path / "oldest"),)
+@pytest.mark.parametrize("release", ["0.1", "0.4"])
+def test_machines_are_upgraded_and_rolled_back_one_at_a_time(release, tmp_path):
+    commit, has_features = releases.COMMITS[release], release == "0.4"
+    if not releases.is_in_history(commit):
+        pytest.skip(f"{commit} is not in this clone's history (git fetch --unshallow)")
+    earlier = (releases.installed(commit, tmp_path / "earlier"),)
     with Machines(tmp_path) as machines:
-        first = prepared(machines.add(program=oldest, is_started=False))
-        for user in ("later", "load"):
-            first.add_user(f"{user}:{user}", user, ".admin")
+        first = prepared(machines.add(program=earlier, is_started=False), has_features)
+        for user, key in (("later:later", "later"), (Load.USER, "load"), (features.USER, features.KEY)):
+            first.add_user(user, key, ".admin")
         first.start()
         for _ in range(2):
-            prepared(machines.add(program=oldest, is_started=False)).start()
+            prepared(machines.add(program=earlier, is_started=False), has_features).start()
         machines.wait_for_rings()
         for machine in machines.all:
             machine.reload()  # Else servers look for new rings every 15 s.
         assert first.request("PUT", "/load", user=Load.USER)[0] == 201
-        recorded = filled(first, "admin:admin")
+        recorded = filled_with_features(first) if has_features else filled(first, "admin:admin")
         with Load(machines.all).running() as load:
             for machine in machines.all:
                 replace_release(machine, TODAY, load)
                 wait_until_whole(machines.all)
                 all_agree(machine, recorded)
-            recorded += filled(first, "later:later")
+                if has_features and machine is first:
+                    for each in machines.all:
+                        until(lambda it=each: shows_releases(it, "0.4.0", __version__), "status names both", poll_s=1)
+            if has_features:
+                features.Features(first).continue_work()
+                recorded = [each for each in recorded if not each[0].target.startswith(features.CONTINUED)]
+            else:
+                recorded += filled(first, "later:later")
             for machine in machines.all:
-                replace_release(machine, oldest, load)
+                replace_release(machine, earlier, load)
                 wait_until_whole(machines.all)
                 all_agree(machine, recorded)
+        if has_features:
+            features.Features(first).check_continued_work()
         assert not load.errors, load.errors[:10]
         assert len(load.written) > 100
         for name, body in load.written.items():
