@@ -43,6 +43,10 @@ def test_a_directory_of_an_earlier_release_opens_whole(name, tmp_path):
         assert not re.findall(r"rows_reclaimed=[1-9]\d*", cluster.logs())
         if name.endswith("-features"):
             features.Features(cluster).continue_work()
+            unchanged = [
+                each for each in recorded if each[0].secret and not each[0].target.startswith(features.CONTINUED)
+            ]
+            assert not answers.described(answers.unlike(cluster, unchanged))
         assert cluster.request("PUT", "/new")[0] == 201
         assert cluster.request("PUT", "/new/object", b"today")[0] == 201
         assert cluster.request("GET", "/new")[2] == b"object\n"

@@ -116,6 +116,7 @@ def wait_until_whole(machines):
         lambda: all(last_replication(machine) > since for machine in machines),
         "every replicator has had a pass",
         patience_s=5 * PATIENCE_S,
+        poll_s=1,
     )
 
 
@@ -209,6 +210,10 @@ def test_machines_are_upgraded_and_rolled_back_one_at_a_time(release, tmp_path):
             machine.reload()  # Else servers look for new rings every 15 s.
         assert first.request("PUT", "/load", user=Load.USER)[0] == 201
         recorded = filled_with_features(first) if has_features else filled(first, "admin:admin")
+        for machine in machines.all if has_features else ():
+            # The bucket of the load would otherwise be split into hundreds of shards.
+            machine.configure("container-sharder", "shard_size", 0, kind="container")
+            machine.reload()
         with Load(machines.all).running() as load:
             for machine in machines.all:
                 replace_release(machine, TODAY, load)
