@@ -23,9 +23,15 @@ def _is_partition(drive: object, address: object, *_: object, **__: object) -> b
     return isinstance(address, str)
 
 
+def is_released_pair(pair: Any) -> bool:
+    """Returns whether an implementation of BucketPair was written for release 0.3."""
+    code = getattr(pair.prepare, "__code__", None)
+    return code is not None and "is_dry" in code.co_varnames[: code.co_argcount + code.co_kwonlyargcount]
+
+
 def _has_released_pair(one_pass: Any, pairs: Any, *_: object, **__: object) -> bool:
     """In release 0.3, the pass told its pairs that the run is dry. Now their constructors do."""
-    return any(not hasattr(it, "has_object") or (one_pass.is_dry and not getattr(it, "_is_dry", True)) for it in pairs)
+    return any(is_released_pair(it) or (one_pass.is_dry and not getattr(it, "_is_dry", True)) for it in pairs)
 
 
 def _has_released_batches(*args: Any, together: Any = None, **_: object) -> bool:

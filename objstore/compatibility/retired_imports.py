@@ -20,6 +20,7 @@ from objstore.admin.importing.s3.pair import S3BucketPair
 from objstore.admin.importing.s3.rehearsal import RehearsedS3
 from objstore.admin.importing.swift import SwiftContainerPair
 from objstore.client.exchange import StreamingResponse
+from objstore.compatibility.changed_calls import is_released_pair
 from objstore.copying.bodies import RelayedBody
 from objstore.copying.version import ListedObject
 
@@ -117,7 +118,7 @@ def _copy_of(journal: ImportJournal) -> Iterator[ImportJournal]:
 
 def _in_mode(pair: Any, journal: ImportJournal, *, is_dry: bool) -> Any:
     """Returns a pair for today's pass. The given pair is not changed."""
-    if not hasattr(pair, "has_object"):
+    if is_released_pair(pair):
         return _ReleasedPair(pair, is_dry)
     if not is_dry or getattr(pair, "_is_dry", True):
         return pair
