@@ -163,6 +163,8 @@ def make_features(program: Path, name: str, work: Path) -> None:
             account.fill_0_4()
             account.fill_storage_class("COLD")
             features.eventually(lambda: features.is_sharded(cluster), "the bucket is sharded")
+        # An expired object stays in the listing until the expirer comes, and a later release would lack it.
+        features.eventually(lambda: b"expired" not in cluster.request("GET", "/plain")[2].split(), "it has expired")
         cluster.stop()
         cluster.start("--no-daemons")
         cluster.kill_node("n4")
@@ -172,7 +174,9 @@ def make_features(program: Path, name: str, work: Path) -> None:
         _pack(work, KEPT / f"{name}.tar.xz")
         cluster.start()
         settled = answers.settled(cluster, lambda cluster: [*answers.questions(cluster), *account.questions()])
-        (KEPT / f"{name}.jsonl").write_text(answers.written(settled))
+        # An account's replicator can put an older count back, and the report that corrects it may take minutes.
+        kept = [each for each in settled if each[0].target.partition("?")[0] != "/v1/AUTH_admin"]
+        (KEPT / f"{name}.jsonl").write_text(answers.written(kept))
 
 
 def _rebuild_indexes(cluster: Cluster) -> None:
