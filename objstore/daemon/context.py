@@ -25,13 +25,7 @@ S = TypeVar("S", bound=DaemonSettings)
 
 class PipelineOf(Protocol):
     def __call__(
-        self,
-        path: str,
-        filters: Sequence[str] = (),
-        without: Sequence[str] = (),
-        *,
-        decrypts: bool = False,
-        knows_users: bool = False,
+        self, path: str, filters: Sequence[str] = (), without: Sequence[str] = (), *, decrypts: bool = False
     ) -> WSGIApp: ...
 
 
@@ -47,12 +41,12 @@ class DaemonContext(Generic[S]):
     section: Returns the keys of another section of that file, or {} if there is no such section.
     pipeline: Builds an in-process proxy for daemons that act as clients (http/wsgi/internal_client.py), or raises
     ConfigError.
+    user_pipeline: Builds an in-process proxy with the node's auth filters, which serves only to look up users.
 
     The argument `path` of pipeline() names an internal-client.conf. If it is "", the pipeline of the daemon's own file
     is used, or the bare proxy if that file has none. `filters` lists required filters, outermost first, which are added
     with their defaults unless the file names them. `without` lists filters that the pipeline must not have. With
-    `decrypts`, a daemon without a pipeline of its own gets the encryption filters of the node's proxy. With
-    `knows_users`, the pipeline has that proxy's auth filters instead, and serves only to look up users.
+    `decrypts`, a daemon without a pipeline of its own gets the encryption filters of the node's proxy.
     """
 
     name: str
@@ -63,3 +57,4 @@ class DaemonContext(Generic[S]):
     clock: Clock
     section: Callable[[str], Mapping[str, str]]
     pipeline: PipelineOf
+    user_pipeline: Callable[[], WSGIApp] | None = None

@@ -80,7 +80,6 @@ def internal_pipeline(
     without: Sequence[str] = (),
     *,
     decrypts: bool = False,
-    knows_users: bool = False,
 ) -> Any:
     """Builds the in-process proxy that a daemon uses.
 
@@ -92,12 +91,8 @@ def internal_pipeline(
     filters that follow it in this list and before encryption.
     without: Filters that are not allowed, because they would hide data that this daemon must see.
     decrypts: Without a configuration, use the keymaster and encryption filters of the proxy's file in `swift_dir`.
-    knows_users: Ignore the other arguments, and use the auth filters of that file that can look up a user by name.
     Raises ConfigError if the file cannot be used or names a filter that is not allowed in an internal pipeline.
     """
-    if knows_users:
-        with_users = _proxy_with_only(swift_dir, ("ldapauth", "tempauth"))
-        return internal_pipeline(IniFile(swift_dir, {}), swift_dir) if with_users is None else load_app(with_users)
     ini = read_ini(Path(path)) if path else daemon_ini
     if not path and not _has_proxy(ini):
         encrypting = _proxy_with_only(swift_dir, (*rules.KEYMASTERS, "encryption")) if decrypts else None
@@ -121,6 +116,12 @@ def internal_pipeline(
     if problems:
         raise ConfigError(problems)
     return load_app(_with_filters(ini, filters))
+
+
+def user_pipeline(swift_dir: Path) -> Any:
+    """Builds an in-process proxy with those auth filters of the node's proxy that can look up a user by name."""
+    with_users = _proxy_with_only(swift_dir, ("ldapauth", "tempauth"))
+    return internal_pipeline(IniFile(swift_dir, {}), swift_dir) if with_users is None else load_app(with_users)
 
 
 def _proxy_with_only(swift_dir: Path, wanted: Sequence[str]) -> IniFile | None:

@@ -27,7 +27,7 @@ from objstore.daemon.runner import Runner, Schedule
 from objstore.daemon.settings import DaemonSettings, kind_of
 from objstore.daemon.worker_share import WorkerShare, devices_of
 from objstore.middleware.monitoring.statsd import sender_of
-from objstore.node.assembly import internal_pipeline
+from objstore.node.assembly import internal_pipeline, user_pipeline
 from objstore.node.serve import open_log, priority_of
 from objstore.node.watchdog import spawn_watchdog
 from objstore.ring.formats.ring_file import RingFileError
@@ -196,6 +196,7 @@ def runner(plan: DaemonPlan, share: WorkerShare | None = None) -> Runner[Any]:
                     clock,
                     plan.server.ini.own_pairs_only,
                     partial(internal_pipeline, plan.server.ini, Path(section.swift_dir)),
+                    partial(user_pipeline, Path(section.swift_dir)),
                 )
             )
     except ConfigError as error:

@@ -163,7 +163,8 @@ def factory(context: DaemonContext[ContainerCopierSettings]) -> ContainerCopier:
         name = own_member(members_of(ring.current), local_addresses(ip), port) or f"{socket.gethostname()}:{port}"
         places = ReplicaPlaces(name, context.devices.root, lambda: ring.current, cluster.secrets)
         node = CopierNode(name, settings, client, connect_any, places)
-        node.context.auth = cache(lambda: InternalClient(context.pipeline("", knows_users=True), name).services())
+        if (with_users := context.user_pipeline) is not None:
+            node.context.auth = cache(lambda: InternalClient(with_users(), name).services())
         return node
 
     return ContainerCopier(settings, build, context.clock)
