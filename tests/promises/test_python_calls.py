@@ -144,9 +144,10 @@ def test_the_replicator_works_with_an_engine_that_was_written_for_release_0_3(no
     assert proxy.put(f"/v1/{ROOT}").status == 201
     ring = proxy.app.infos.services.object_place(0, *ROOT.split("/"), "o")
     first, second = (each.id for each in ring.primaries[:2])
-    nodes.stop(second)
+    nodes.refuses = lambda kind, node, environ: (kind, node) == ("object", second)
     assert proxy.put(f"/v1/{ROOT}/o").status == 201
-    nodes.start(second)
+    nodes.refuses = lambda kind, node, environ: False
+    assert make_replicator(nodes, second).engines[0].partitions(ring.primaries[1].name, 0) == []
     replicator = make_replicator(nodes, first)
     replicator.engines.update({index: ReleasedEngine(engine) for index, engine in replicator.engines.items()})
     assert not run_pass(replicator).get("failure")
