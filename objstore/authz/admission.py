@@ -148,7 +148,7 @@ def admit(access: VersionAccess) -> Admission:
     if route is AccessRoute.HISTORY and access.is_listing:
         return Admission(permissions=(_undenied("s3:ListBucket"),))
     if route is AccessRoute.HISTORY:
-        # Whoever may not list versions must not reach one that was deleted or replaced, whatever its own ACL says.
+        # A caller who may not list versions must not reach a deleted or replaced one, even if its own ACL is public.
         is_current = access.stored is not None and access.stored.is_current
         on_bucket = () if is_current else (Permission("s3:ListBucketVersions"),)
         return Admission(permissions=(_undenied("s3:GetObject"),), on_bucket=on_bucket)

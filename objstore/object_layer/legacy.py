@@ -62,7 +62,7 @@ _BRIEF_BYTES = 65536
 _LONG_COPY_BYTES = 1 << 30
 """Object servers wait for one minute at the end of a body. This much can be copied in that time, at 17 MiB/s."""
 _MARKER_ATTEMPTS = 10
-"""How many times a delete marker tries if other deletions have chosen the same ones."""
+"""The most timestamps that a delete marker tries while other deletions choose the same ones."""
 _RESTORED = "x-object-sysmeta-objstore-restored"
 """Set on an object that a DELETE restored. The value is the timestamp in the name of the restored version."""
 
