@@ -94,11 +94,21 @@ class _Purge:
 
     def __init__(self, call: S3Call) -> None:
         self._call = call
-        self._count = 0
+        self._count = self._deleted_count = 0
         self._deadline_s = time.monotonic() + DURATION_S_MAX
 
     def run(self, prefix: str, *, is_exact: bool = False, spared: str = "") -> None:
         """Deletes the versions of all keys with a prefix except `spared`, or only those of the key that equals it."""
+        try:
+            self._run(prefix, is_exact, spared)
+        except S3Error as error:
+            # Keys are deleted concurrently, so some that follow a refused one may be gone.
+            if "Key" not in error.fields:
+                raise
+            why = f"The forced deletion has stopped after deleting {self._deleted_count} version(s). {error.message}"
+            raise S3Error(error.code, why, error.fields) from None
+
+    def _run(self, prefix: str, is_exact: bool, spared: str) -> None:
         listing = step(self._call, "GET", None, {"versions": "", "prefix": prefix})
         held: list[Row] = []
         for page in versions.version_pages(listing, prefix):
@@ -136,5 +146,7 @@ class _Purge:
             with recorded(self._call, "DeleteObject", key, HTTPStatus.NO_CONTENT, query.get("versionId", "")):
                 deletions.delete(deletion)
         except S3Error as error:
-            why = f"The forced deletion stopped at {key!r}: {error.message}"
-            raise S3Error(error.code, why, error.fields | {"Key": key}) from None
+            raise S3Error(
+                error.code, f"{key!r} was not deleted: {error.message}", error.fields | {"Key": key}
+            ) from None
+        self._deleted_count += 1

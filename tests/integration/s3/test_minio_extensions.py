@@ -158,6 +158,15 @@ def test_purge_obeys_a_deny(bucket, action, of_bucket):
     assert (bucket("DELETE", "/a", who=user(bucket, allow("s3:*")), **FORCE).status, stored(bucket)) == (204, [])
 
 
+def test_a_refused_purge_reports_what_it_has_deleted(bucket):
+    for name in "abcdef":
+        bucket.put(f"x/{name}", b"1")
+    who = user(bucket, allow("s3:*"), deny("s3:DeleteObjectVersion", arn(bucket, "x/c")))
+    message = bucket("DELETE", "/x", who=who, **FORCE).text("Message")
+    assert 1 <= len(stored(bucket)) <= 4
+    assert f"after deleting {6 - len(stored(bucket))} version(s). 'x/c' was not deleted" in message
+
+
 def test_purge_needs_the_permission_for_versions_only_in_a_bucket_with_versions(bucket, plain):
     who = user(bucket, allow(["s3:DeleteObject", "s3:ListBucketVersions"]))
     for each, status, left in ((bucket, 403, ["a"]), (plain, 204, [])):
