@@ -105,10 +105,14 @@ def _delete_swift_version(key: KeyVersions, request: ObjectRequest) -> SubRespon
 
 def _delete_name(key: KeyVersions, request: ObjectRequest) -> SubResponse:
     """Deletes the object under the name itself: an unversioned object, or the link to the current version."""
-    if (current := key.current()).restored.is_set():
+    environ, current = {**key.environ, "QUERY_STRING": without_id(key.environ)}, key.current()
+    if current.version is not None and key.is_replicated():
+        request.authorize()  # The removal of a link is not replicated, but a delete marker is.
+        return _hide(KeyVersions(key.store, environ, key.path), request, is_null=False)[1].response
+    if current.restored.is_set():
         request.authorize()
         key.keep_restored(current)
-    return key.store.forward({**key.environ, "QUERY_STRING": without_id(key.environ)})
+    return key.store.forward(environ)
 
 
 def _delete_s3_version(key: KeyVersions, request: ObjectRequest) -> SubResponse:

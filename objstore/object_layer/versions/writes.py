@@ -59,6 +59,8 @@ from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_change import READ_AT
 from objstore.wire.object_read import CHANGED, WRITTEN
 
+_NOT_REPLICABLE = "The bucket is replicated, so a restore must add a version. Enable versioning first."
+
 
 def put(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     key = KeyVersions(store, request.environ, request.path)
@@ -115,14 +117,17 @@ def _restore(key: KeyVersions, request: ObjectRequest) -> SubResponse:
     """Makes an existing version current."""
     environ, at = request.environ, parse_id(request.version_id)
     if at is None:
-        raise BadRequest("The null version cannot be restored, because it is either current or does not exist.")
+        raise BadRequest("A restore cannot name the version null. Use the id that the Swift API lists for it.")
     if environ.get("CONTENT_LENGTH", "0") not in ("", "0") or environ["wsgi.input"].read(1):
         raise OperationRefused(bad_request("PUT version-id requests require a zero byte body"))
     request.authorize()
     # Every reader of the object will see the version's content, so the client must be allowed to read it.
     _check_side_effect({**at_version(environ, key.path, at), "REQUEST_METHOD": "GET"}, request.info.read_acl)
     # A link that is moved does not travel, so a replicated bucket gets a new version.
-    if request.adds_again or (REPLICATION in request.info.sysmeta and is_enabled(request.info)):
+    is_replicated = REPLICATION in request.info.sysmeta
+    if is_replicated and not is_enabled(request.info):
+        raise OperationRefused(page(HTTPStatus.CONFLICT, _NOT_REPLICABLE))
+    if request.adds_again or is_replicated:
         return add_again(key, request, at)
     version = key.stored(at)
     if version is None or version.is_marker:

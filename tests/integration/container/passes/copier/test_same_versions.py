@@ -335,3 +335,24 @@ def test_a_null_version_is_removed_where_it_was_tagged_and_replaced(pair, is_tag
     pair.expire(noncurrent(1))
     pair.world.copy()
     assert pair.there.s3("GET", "versionId=null").status == 404 and pair.there.content() == b"newer"
+
+
+@pytest.mark.parametrize("status, query", [("Suspended", ""), ("Enabled", "version-id=null")])
+def test_swifts_deletion_of_only_the_link_hides_the_object_at_both_sites(pair, status, query):
+    pair.enable_versioning()
+    pair.replicate()
+    pair.put(b"good")
+    pair.world.set_versioning(pair.world.name, status)
+    pair.there.set_versioning(status)
+    assert pair.world.s3.swift.request("DELETE", pair.path, query=query).status == 204
+    assert (pair.settled(), pair.there.content()) == ([None, b"good"], None)
+
+
+def test_a_restore_that_could_not_be_replicated_is_refused(pair):
+    pair.enable_versioning()
+    pair.replicate()
+    pair.put(b"good"), pair.put(b"bad")
+    pair.world.set_versioning(pair.world.name, "Suspended")
+    good = pair.world.versions(pair.world.name)[-1]
+    assert pair.world.s3.swift.put(pair.path, query=f"version-id={good}").status == 409
+    assert pair.settled() == [b"bad", b"good"]
