@@ -96,7 +96,7 @@ def _switch(
         except SiteError as error:
             received_s = store.report(pairing).received_s
             loss = "objects and settings" if received_s is None else f"changes after {moment(received_s)}"
-            loss = f"its {loss} may be missing here until it returns"
+            loss = f"the other site's {loss} may be missing here until it returns"
             if not is_forced:
                 raise SiteError(f"{error}; nothing was switched. With failover --force, {loss}") from None
             epoch, diverged_s = pairing.epoch, min(received_s or 0.0, time.time())

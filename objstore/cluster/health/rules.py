@@ -394,7 +394,7 @@ def _process_problems(processes: Iterable[ProcessSnapshot]) -> Iterator[HealthPr
             down = [state for state in each if state != "ready"]
             is_starting = set(down) == {"starting"}
             # The nodes of a directory share one daemon process, which is replaced when any of them stops or starts.
-            if down and not (is_starting and role == "daemons"):
+            if down and not (is_starting and role in ("daemons", "steps")):
                 part = "" if len(down) == len(each) else f" in {len(down)} of {len(each)} processes"
                 how = "starting" if is_starting else "not ready"
                 yield _degraded("process", node, f"{role}{_at(node)} is {how}{part}; see its log in DIR/log")
