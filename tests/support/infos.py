@@ -14,6 +14,9 @@ class FixedInfos:
         self.objects: dict[tuple[str, str, str], ObjectInfo] = objects or {}
         self.asked: list[str] = []
 
+    def storage_classes(self):
+        return {}
+
     def account(self, environ, account, *, fresh=False):
         self.asked.append(account)
         return self.accounts.get(account, AccountInfo(404))
