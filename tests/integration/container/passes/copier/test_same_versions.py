@@ -284,7 +284,7 @@ def test_the_deletion_of_a_link_removes_no_null_version(pair):
     pair.put(b"first")
     assert pair.world.s3.swift.delete(pair.path, query="version-id=null").status == 204
     pair.put(b"second")
-    assert pair.settled() == [b"second", b"first", b"plain"]
+    assert pair.settled() == [b"second", None, b"first", b"plain"]
 
 
 @pytest.mark.parametrize("is_tagged", [False, True])
