@@ -100,7 +100,7 @@ class Client:
         sent = dict(headers or {})
         if "Host" not in sent:
             sent = self.sent_headers(method, body) | sent
-        return answer_of(exchange(self.address, self.outgoing(method, target, body, sent)))
+        return answer_of(exchange(self.address, self.outgoing(method, target, body, sent), timeout_s=60))
 
     @staticmethod
     def outgoing(method: str, target: str, body: bytes, headers: Mapping[str, str]) -> Outgoing:
