@@ -7,7 +7,7 @@ import sys
 import pytest
 from hypothesis import HealthCheck, settings
 
-from tests.support import idle_clock, small_shards, tiers
+from tests.support import idle_clock, records, small_shards, tiers
 from tests.support.packages import programs
 
 idle_clock.install()
@@ -52,6 +52,7 @@ def pytest_addoption(parser, pluginmanager):
     )
     parser.addoption("--erasure", default="", metavar="K+M", help="make that cluster's policies erasure-coded")
     parser.addoption("--one-in", type=int, default=1, metavar="N", help="run one of N parts (tests/support/tiers.py)")
+    pluginmanager.register(records)
     pluginmanager.register(small_shards)
 
 
