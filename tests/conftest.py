@@ -17,8 +17,8 @@ from objstore.runtime import green  # noqa: E402
 # With the default of 700 allocations between collections, the garbage collector takes a tenth of the CPU time.
 gc.set_threshold(50_000)
 
-# Hypothesis changes its defaults when the variable CI is set. This profile overrides each of them, so that a commit
-# has the same examples everywhere (the seed is in pytest_configure). On a busy machine any example can be slow.
+# Hypothesis changes its defaults when the variable CI is set. This profile overrides each of them, so that every
+# run has the same examples (the seed is in pytest_configure). On a busy machine any example can be slow.
 settings.register_profile(
     "objstore",
     derandomize=False,
@@ -51,7 +51,6 @@ def pytest_addoption(parser, pluginmanager):
         help="the storage engine of the cluster that tests/functional or tests/s3 starts (memory: only the former)",
     )
     parser.addoption("--erasure", default="", metavar="K+M", help="make that cluster's policies erasure-coded")
-    parser.addoption("--one-in", type=int, default=1, metavar="N", help="run one of N parts (tests/support/tiers.py)")
     pluginmanager.register(records)
     pluginmanager.register(small_shards)
 
@@ -59,24 +58,18 @@ def pytest_addoption(parser, pluginmanager):
 def pytest_configure(config):
     config.addinivalue_line("markers", "drive_threads: the module's disk calls never run in the hub (inline_drives.py)")
     if config.option.hypothesis_seed is None:
-        config.option.hypothesis_seed = str(tiers.turn())
+        config.option.hypothesis_seed = os.environ.get("OBJSTORE_TEST_TURN") or "0"
     # Old releases of Hypothesis lack this module.
     if tiers.is_default(config) and (providers := sys.modules.get("hypothesis.internal.conjecture.providers")):
         # Hypothesis parses every imported module for constants to try as inputs, which takes seconds in each process.
         providers.is_local_module_file = lambda path: False
 
 
-@pytest.hookimpl(wrapper=True)
+@pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config, items):
-    """Marks cases before -m selects tests, and takes a part of them afterwards.
-
-    A single case that is named on the command line keeps its own markers.
-    """
+    """Marks cases before -m selects tests. A single case that is named on the command line keeps its own markers."""
     if not any("[" in argument for argument in config.args):
         tiers.mark_long_cases(items)
-    yield
-    if (count := config.getoption("--one-in")) > 1:
-        tiers.keep_part(config, items, count)
 
 
 def pytest_collection_finish():

@@ -7,13 +7,16 @@ from __future__ import annotations
 
 import fcntl
 import os
+import re
 import shutil
 import subprocess
 import sys
+import tomllib
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
+from tests.support import records
 from tests.support.packages import ToolsMissing, apt_install, programs, run
 
 __all__ = [
@@ -58,6 +61,9 @@ def python_with(client: str) -> Path:
         pip = [sys.executable, "-m", "pip", "--python", str(folder / "bin" / "python"), "--disable-pip-version-check"]
         run([*pip, "install", "--quiet", "--no-compile", "-r", str(requirements)])
 
+    for wanted in tomllib.loads((HERE.parents[1] / "pyproject.toml").read_text())["dependency-groups"][client]:
+        pin = re.search(rf"^{wanted.partition('>')[0]}==\S+", requirements.read_text(), re.MULTILINE)
+        records.note("program", pin[0].replace("==", " "))
     return installed(client, requirements.read_bytes(), pip_install) / "bin" / "python"
 
 
@@ -76,6 +82,7 @@ def javascript_sdk() -> tuple[Path, Path]:
         options = ["--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier"]
         run([str(found["npm"]), "ci", "--prefix", str(folder), *options])
 
+    records.note("program", "the AWS SDK for JavaScript")
     return found["node"], installed("javascript", lock.read_bytes(), npm_install) / "node_modules"
 
 
@@ -99,6 +106,7 @@ def from_conda_forge(program: str, package: str) -> Path:
     def conda_install(folder: Path) -> None:
         run([micromamba, "create", "-y", "-q", "-p", str(folder), "--override-channels", "-c", "conda-forge", package])
 
+    records.note("program", package.replace("=", " "))
     return installed(program, package.encode(), conda_install) / "bin" / program
 
 
@@ -118,6 +126,7 @@ def from_maven(name: str) -> tuple[Path, str]:
         copy = shutil.copy(pom, folder)
         run([str(found["mvn"]), "-B", "-q", "--strict-checksums", "-f", str(copy), *options, _MAVEN_CLASSPATH])
 
+    records.note("program", name)
     return found["java"], (installed(name, pom.read_bytes(), maven_install) / "classpath.txt").read_text()
 
 

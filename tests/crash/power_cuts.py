@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from objstore.runtime.disk.fs import Fs
+from tests.support import records
 from tests.support.durability import Shadow
 from tests.support.recording_fs import PowerCut, RecordingFs
 
@@ -113,6 +114,7 @@ def every_power_cut(operation: Operation, folder: Path) -> Iterator[Found]:
             shadow.all_synced(str(place))
             is_done = _run(operation, place, CrashingFs(shadow, after))
             for number, state in enumerate(_states(shadow, place)):
+                records.count("crash states")
                 yield Found(after, operation.look(state), is_done)
                 shutil.rmtree(state)
                 assert number < STATES_AT_MOST + 2

@@ -9,7 +9,18 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
-_MADE_HERE = (".git", ".venv", ".*_cache", ".tox", ".hypothesis", "__pycache__", "*.egg-info", "build", "dist")
+_MADE_HERE = (
+    ".git",
+    ".venv",
+    ".*_cache",
+    ".tox",
+    ".hypothesis",
+    ".test-results",
+    "__pycache__",
+    "*.egg-info",
+    "build",
+    "dist",
+)
 """What a fresh clone does not have."""
 
 

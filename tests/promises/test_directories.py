@@ -7,6 +7,7 @@ import pytest
 
 from objstore.cluster.recovery.sealed_copy import read_copy
 from tests.promises import answers, directories, everything, features
+from tests.support import records
 from tests.support.cluster import PATIENCE_S, Cluster, until
 
 pytestmark = pytest.mark.cluster
@@ -19,6 +20,7 @@ CENTURY_S = 100 * 365 * 86_400
 @pytest.mark.long_except(*(name for name in NAMES if not name.endswith(("-erasure-coded", "-features"))))
 @pytest.mark.parametrize("name", NAMES)
 def test_a_directory_of_an_earlier_release_opens_whole(name, tmp_path):
+    records.note("upgrade", f"the directory `{name}`")
     recorded = directories.recorded(name)
     cluster = Cluster(directories.unpack(name, tmp_path))
     # An outdated container replica can be the last to report to the account. Only a repeated report corrects that.

@@ -16,6 +16,7 @@ import pytest
 
 from objstore import __version__
 from tests.promises import answers, everything, features, releases
+from tests.support import records
 from tests.support.cluster import PATIENCE_S, TODAY, until
 from tests.support.machines import Machines
 
@@ -197,6 +198,7 @@ def test_machines_are_upgraded_and_rolled_back_one_at_a_time(release, tmp_path):
     commit, has_features = releases.COMMITS[release], release == "0.4"
     if not releases.is_in_history(commit):
         pytest.skip(f"{commit} is not in this clone's history (git fetch --unshallow)")
+    records.note("upgrade", f"three machines from {release} and back, under load")
     earlier = (releases.installed(commit, tmp_path / "earlier"),)
     with Machines(tmp_path) as machines:
         first = prepared(machines.add(program=earlier, is_started=False), has_features)

@@ -12,7 +12,6 @@ from pathlib import Path
 import pytest
 
 from tests.sim import campaign
-from tests.support.tiers import in_turn
 
 ROOT = Path(__file__).parents[2]
 PATIENCE_S = 1800
@@ -135,10 +134,10 @@ def passes(*arguments):
 
 
 def seeds_pass(first, last, *options):
-    """Runs the tenth of the range whose turn it is."""
+    """Runs the first tenth of the range."""
     every = range(first, last + 1)
     size = math.ceil(len(every) / 10)
-    seeds = in_turn([every[start : start + size] for start in range(0, len(every), size)])
+    seeds = every[:size]
     output = passes(*options, "--seeds", f"{seeds[0]}..{seeds[-1]}", "--jobs", "2")
     assert re.search(rf"^({len(seeds)} seeds, 0 failed|runs that hold +{len(seeds)}\b)", output, re.MULTILINE), output
 

@@ -4,6 +4,7 @@ missing."""
 from __future__ import annotations
 
 import fcntl
+import functools
 import os
 import shutil
 import subprocess
@@ -11,6 +12,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import pytest
+
+from tests.support import records
 
 INSTALL_S = 600.0
 
@@ -31,7 +34,18 @@ def programs(packages: Mapping[str, str]) -> dict[str, Path]:
     found = {name: shutil.which(name, path=path) for name in packages}
     if absent := [name for name, where in found.items() if where is None]:
         raise ToolsMissing(f"{', '.join(absent)}: apt-get said it installed them, but they are not in PATH")
+    for name, package in packages.items():
+        records.note("program", f"{name} {_debian_version(package)}".strip())
     return {name: Path(where) for name, where in found.items() if where is not None}
+
+
+@functools.cache
+def _debian_version(package: str) -> str:
+    """Returns the upstream version of an installed Debian package, or ""."""
+    if shutil.which("dpkg-query") is None:
+        return ""
+    command = ["dpkg-query", "--show", "--showformat=${source:Upstream-Version}", package]
+    return subprocess.run(command, capture_output=True, text=True).stdout
 
 
 def apt_install(names: Sequence[str]) -> None:

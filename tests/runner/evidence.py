@@ -1,0 +1,119 @@
+"""Writes doc/evidence.md from the records of the test runs: python -m tests.runner.evidence [--since COMMIT]
+
+Only results of the checkout's commit count, or those since COMMIT. Results with uncommitted changes never count.
+"""
+
+import argparse
+import sys
+from collections import Counter, defaultdict
+
+from objstore import __version__
+from tests.runner import parts, results
+from tests.support import prose
+
+PAGE = parts.ROOT / "doc" / "evidence.md"
+COUNTS = ("seeds", "mutations", "crash states")
+_NOTES = {
+    "program": ("Programs of other projects", "The tests used these clients, peers and tools:"),
+    "suite": ("Test suites of other projects", "These suites ran:"),
+    "upgrade": ("Upgrades", "These upgrades passed:"),
+}
+
+
+def page(default, complete):
+    """Returns the text of the page. default, complete: The PartRecord of each part of these two runs."""
+    tests = {}
+    for record in (*default, *complete):
+        variant = record.part.name if record.part.name in parts.VARIANTS else ""
+        tests |= {(variant or name.split("/")[1], name): test for name, test in record.latest().items()}
+    passed = [test for test in tests.values() if test["outcome"] == "passed"]
+    sections = [
+        f"# Evidence for release {__version__.rpartition('.')[0]}",
+        "`python -m tests.runner.evidence` generates this page from the records of the test runs. "
+        "[Testing](testing.md) describes the suites.",
+        *_runs({"./bin/runtests": default, "./bin/runtests --all": complete}),
+        *_suites(tests),
+    ]
+    for kind, (title, opening) in _NOTES.items():
+        texts = sorted({text for test in passed for text in test.get("notes", {}).get(kind, ())}, key=str.lower)
+        sections += [f"## {title}", f"{opening} {', '.join(texts)}." if texts else "None ran."]
+    sections += ["## What did not run or pass", _gaps(default, complete, tests)]
+    return prose.wrapped("\n\n".join(sections) + "\n")
+
+
+def _runs(runs):
+    rows = []
+    for command, records in runs.items():
+        by_commit = defaultdict(list)
+        for record in records:
+            if record.has_passed:
+                by_commit[record.attempts[-1].commit].append(record.attempts[-1])
+        for commit, attempts in sorted(by_commit.items(), key=lambda pair: pair[1][0].date):
+            pythons = ", ".join(sorted({each.python for each in attempts}))
+            share = f"{len(attempts)} of {len(records)}"
+            rows.append((f"`{command}`", commit[:8], max(each.date for each in attempts), pythons, share))
+        if not by_commit:
+            rows.append((f"`{command}`", "", "", "", f"0 of {len(records)}"))
+    return "## Runs", _table(("run", "commit", "date", "Python", "parts that passed"), rows)
+
+
+def _suites(tests):
+    totals = defaultdict(Counter)
+    for (suite, _), test in sorted(tests.items()):
+        for row in (totals[suite], totals["all"]):
+            row["CPU seconds"] += test["cpu_s"]
+            if test["outcome"] == "passed":
+                row.update({"passed": 1, "of them long": int(test["long"]), **test.get("counts", {})})
+    totals["all"] = totals.pop("all", Counter())
+    columns = ("passed", "of them long", *COUNTS, "CPU seconds")
+    rows = [(suite, *(f"{row[each]:,.0f}" if row[each] else "" for each in columns)) for suite, row in totals.items()]
+    return "## Tests", _table(("suite", *columns), rows)
+
+
+def _gaps(default, complete, tests):
+    lines = []
+    for run, records in (("default", default), ("complete", complete)):
+        states = defaultdict(list)
+        for record in records:
+            if not record.attempts:
+                states["did not start"].append(record.part.name)
+            elif not record.has_passed:
+                states["failed" if record.attempts[-1].exit_code else "did not finish"].append(record.part.name)
+        for state, names in states.items():
+            lines.append(f"These parts of the {run} run {state}: {', '.join(f'`{name}`' for name in names)}.")
+    failed = sorted({name for (_, name), test in tests.items() if test["outcome"] == "failed"})
+    lines += [f"{_code(name)} failed." for name in failed]
+    unstable = sorted({name for record in (*default, *complete) for name in record.unstable()})
+    lines += [f"{_code(name)} failed, and then passed on the same commit." for name in unstable]
+    reasons = Counter(test["reason"] for test in tests.values() if test["outcome"] == "skipped")
+    for reason, number in sorted(reasons.items()):
+        lines.append(f"{number} {'test was' if number == 1 else 'tests were'} skipped: {_code(reason)}")
+    return "\n".join(f"- {line}" for line in lines) or "Everything ran and passed."
+
+
+def _code(text):
+    """Returns one line of at most 100 characters that Markdown shows as it is."""
+    return "`{}`".format(" ".join(text.replace("`", "'").split())[:100])
+
+
+def _table(head, rows):
+    lines = [f"| {' | '.join(row)} |" for row in (head, *rows)]
+    return "\n".join([lines[0], "|---" * len(head) + "|", *lines[1:]])
+
+
+def main(words):
+    parser = argparse.ArgumentParser(prog="python -m tests.runner.evidence", description=__doc__.partition(":")[0])
+    parser.add_argument("--since", metavar="COMMIT", default="HEAD", help="also count the results since this commit")
+    try:
+        commits = results.commits_since(parser.parse_args(words).since)
+    except ValueError as error:
+        parser.error(str(error))
+    default = [results.PartRecord(results.DEFAULT, part, commits) for part in parts.default_parts()]
+    complete = [results.PartRecord(results.COMPLETE, part, commits) for part in parts.all_parts()]
+    if not any(record.attempts for record in (*default, *complete)):
+        parser.error("no test has run on this commit; run ./bin/runtests --all, or name an earlier commit with --since")
+    PAGE.write_text(page(default, complete))
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:])
