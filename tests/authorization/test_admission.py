@@ -262,11 +262,13 @@ def test_the_rule_applies_to_the_route(world, name, column):
     assert RULES[column](world, ROUTES[name])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name, column", cells(ACCEPTED))
 def test_the_standby_accepts_what_the_active_site_has_accepted(world, name, column):
     assert not RULES[column](world, ROUTES[name])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("api", ["s3", "swift"])
 @pytest.mark.parametrize(
     "method, headers", [("GET", {}), ("HEAD", {}), ("GET", {"range": "bytes=2-3"})], ids=["GET", "HEAD", "range"]

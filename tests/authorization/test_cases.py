@@ -106,6 +106,7 @@ def test_a_parameter_that_only_contains_version_id_names_no_version(world):
     assert world.swift("GET", "k", "x=version-id=").status == 403
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("source", ["{}/secret", "/{}/secret", "{}/%73ecret", "%2F{}%2Fsecret"])
 @pytest.mark.parametrize("written", ["{}/secret*", "/{}/secret*"])
 def test_a_copy_source_has_one_spelling(world, source, written):
@@ -178,6 +179,7 @@ def read_as(world, caller):
     return world.site.s3(user, "GET", f"/{world.bucket}/k?prefix=a").status
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("key", "values"), VALUES.items(), ids=VALUES)
 def test_a_condition_key_has_the_value_of_a_direct_call_to_aws(world, key, values):
     world.store("k")
@@ -241,6 +243,7 @@ def test_the_settings_of_a_new_bucket_need_their_own_permissions(world, action, 
     assert site.s3(creator, "PUT", f"{name}er", x_amz_acl="private").status == 200
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "header",
     [

@@ -35,6 +35,7 @@ def run(site, scratch, operation, seeds):
     return decisions
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("operation", OPERATIONS, ids=lambda each: each.__name__)
 @pytest.mark.parametrize("seeds", [range(8), pytest.param(range(8, 40), marks=pytest.mark.long)], ids=str)
 def test_effects_agree_with_the_reference(site, scratch, operation, seeds):

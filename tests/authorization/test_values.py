@@ -32,6 +32,7 @@ def begin(world, key="k", **headers):
     return query
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("key", "header"),
     [
@@ -105,6 +106,7 @@ def test_the_ownership_in_the_body_counts_and_not_a_header(world):
 # Multipart uploads
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", ["bucket", "identity", "boundary", "session"])
 def test_every_kind_of_policy_sees_the_values_of_an_upload_in_its_later_requests(world, site, kind):
     owner, limit = iam.Iam(site), iam.allow("s3:PutObject", Condition=INFREQUENT)
@@ -156,6 +158,7 @@ def test_a_deny_keeps_an_uploader_from_aborting(world):
 # Conditional writes
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("has_versions", [False, True])
 def test_a_policy_that_demands_if_none_match_lets_nothing_overwrite_an_object(site, scratch, has_versions):
     world = World(site, scratch, has_versions=has_versions)

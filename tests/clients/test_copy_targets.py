@@ -161,6 +161,7 @@ def test_only_our_own_versions_are_removed(copy):
     assert (copy.ids(), copy.current(), copy.ledger) == ([theirs], b"same", {})
 
 
+@pytest.mark.sampled
 @s3_stores
 @pytest.mark.parametrize("lost", ["loses_request", "loses_response"])
 def test_a_lost_message_causes_neither_a_duplicate_nor_a_gap(copy, lost):

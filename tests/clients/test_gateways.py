@@ -147,6 +147,7 @@ def test_boto3_works_through_the_recipe(cluster, gateway):
     Command(python_with("s3"), environ).output([str(script), gateway.url, f"boto3-{gateway.name}"])
 
 
+@pytest.mark.sampled
 def test_a_policy_sees_the_clients_address_and_scheme(cluster, gateway, direct):
     bucket = f"policy-{gateway.name}"
     common = {"Principal": "*", "Action": "s3:GetObject", "Resource": f"arn:aws:s3:::{bucket}/*"}
@@ -206,6 +207,7 @@ def test_urls_follow_the_scheme_whether_or_not_the_gateway_is_trusted(cluster, g
         assert redirect.getheader("Location") == f"{account}/site/"
 
 
+@pytest.mark.sampled
 def test_the_most_metadata_passes_in_both_directions(cluster, gateway):
     token = {"X-Auth-Token": cluster.token()}
     metadata = {f"X-Object-Meta-{number:02}": "v" * 43 for number in range(90)}

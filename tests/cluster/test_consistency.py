@@ -33,6 +33,7 @@ def test_answers_that_promise_nothing_say_so(cluster, container, said):
     assert SAID not in cluster.request("GET", f"/{container}")[1]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("options", [(), ("--all",)])
 def test_status_says_what_is_promised(cluster, options):
     said = cluster.objstore("status", cluster.directory.root, *options)[1]

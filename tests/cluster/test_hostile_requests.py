@@ -131,6 +131,7 @@ LONG_TAGS = {"x-amz-tagging": "&".join(f"{letter * 128}={'a' * 256}" for letter 
 LONG_REFERER = {"Referer": "\xe9" * 4000}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("method", "operator", "key", "value", "headers"),
     [

@@ -20,6 +20,7 @@ def cluster(tmp_path_factory, request):
         yield cluster
 
 
+@pytest.mark.sampled
 def test_small_objects_are_read_while_no_object_server_answers(cluster):
     login = cluster.login()
 

@@ -126,6 +126,7 @@ def state_of(folder):
     return {path: path.lstat().st_ctime_ns for path in folder.rglob("*")}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("drives", ["ab", "dc", "dbca"])
 def test_enough_drives_give_every_object_and_are_not_written(original, tmp_path, drives):
     before = state_of(original)

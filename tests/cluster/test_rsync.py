@@ -92,6 +92,7 @@ def test_a_push_brings_bodies_metadata_and_side_files(cluster, tmp_path):
         assert found.data_timestamp == Timestamp.from_seconds(1_700_000_000.0)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "kind, path",
     [

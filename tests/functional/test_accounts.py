@@ -10,6 +10,7 @@ from tests.support.cluster import until
 pytestmark = pytest.mark.cluster
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "header",
     [

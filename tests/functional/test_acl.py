@@ -54,6 +54,7 @@ def named(swift, acl):
     )
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("acl", "user", "reads", "lists"), READERS)
 def test_who_reads(swift, owner, book, acl, user, reads, lists):
     assert owner.post(book, headers={"X-Container-Read": named(swift, acl), "X-Container-Write": ""}).status == 204
@@ -65,6 +66,7 @@ def test_who_reads(swift, owner, book, acl, user, reads, lists):
     assert asks.post(book, headers={"X-Container-Read": ".r:*"}).status in (401, 403)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("acl", "host", "status"),
     [
@@ -86,6 +88,7 @@ def test_pages_that_refer(swift, owner, book, acl, host, status):
     assert swift.anonymous.get(book, "o", headers={"Referer": host}).status == status
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("acl", "user", "may"),
     [

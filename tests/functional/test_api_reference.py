@@ -168,6 +168,7 @@ def asked(world, method, what):
     return owner.request(method, path.get(what, f"{container}/{what}")), 204 if is_empty else 200
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("method", "what"), SHOWN, ids=lambda value: value)
 def test_what_the_reference_names_for_each_operation(world, method, what):
     answer, status = asked(world, method, what)

@@ -49,6 +49,7 @@ KINDS = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", ["plain", "history", "stack"], indirect=True)
 def test_of_a_link_they_are_about_the_link(owner, container):
     etag = link(owner, container)
@@ -57,6 +58,7 @@ def test_of_a_link_they_are_about_the_link(owner, container):
     assert owner.get(container, "target").body == b"target"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("store", KINDS.values(), ids=KINDS)
 def test_conditions_name_what_a_reader_sees(owner, container, store):
     etag = store(owner, container)
@@ -83,6 +85,7 @@ def test_who_may_not_write_learns_nothing_by_them(owner, swift, container, store
             assert swift.member.request(method, container, "o", headers=headers).status == 403, (method, headers)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("store", [KINDS["object"], KINDS["large object"], link], ids=[*KINDS, "link"])
 def test_who_may_write_and_not_read_has_them_judged(owner, swift, kind, container, store):
     owner.post(container, headers={"X-Container-Write": swift.member.name})
@@ -103,6 +106,7 @@ def test_a_refused_write_leaves_no_version(owner):
     assert len(owner.listing(container, "&versions")) == 1
 
 
+@pytest.mark.sampled
 def test_one_of_many_wins(owner, container):
     owner.put(container, "o", body=b"0")
 

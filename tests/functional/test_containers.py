@@ -48,6 +48,7 @@ def test_a_container_that_is_not_empty_stays(owner, container):
     assert owner.get(container, "o").status == 200
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "name", [".", "..", " ", "☃ 雪", "a\nb", "q?q#f", "100%", "%2F", "a&b=c", "<script>", "\U0001f600", "-", "a:b;c,d"]
 )
@@ -67,6 +68,7 @@ def test_names_that_are_none(owner, path, status):
     assert owner.put(path).status == status
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("character", ["x", "é", "雪"])
 def test_the_longest_name_counts_characters_or_bytes_and_says_so(owner, swift, character):
     most = swift.info["swift"]["max_container_name_length"]
@@ -93,6 +95,7 @@ def test_metadata_is_merged_and_removed(owner, container):
     assert shown() == {"c": "ünï"}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("header", "value"),
     [

@@ -24,6 +24,7 @@ def copied(user, method, source, target, headers=None, query=""):
     return user.put(f"{target}{query}", headers={"X-Copy-From": source, **(headers or {})})
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("method", ["COPY", "PUT"])
 @pytest.mark.parametrize("slash", ["", "/"])
 def test_a_copy_is_all_of_it(owner, source, container, method, slash):

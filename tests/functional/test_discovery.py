@@ -137,6 +137,7 @@ def test_requests_in_one_go_are_answered_in_order(swift):
     assert answer.count(b"HTTP/1.1 200 OK") == 3 and answer.endswith(b"OK")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "body", [b"5\r\nhello", b"5\r\nhello\r\n", b"zz\r\n", b"5\r\nhelloX\r\n0\r\n\r\n", b"-1\r\n", b"5;" + b"x" * 9000]
 )

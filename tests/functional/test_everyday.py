@@ -270,6 +270,7 @@ def user_of_a_folder(commands, url, bucket, tmp_path, may_list):
         commands.ok("iam", "policy", "remove", name)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("may_list", [True, False])
 def test_a_user_of_a_folder_keeps_the_segments_of_old_versions(commands, owner, endpoint, bucket, tmp_path, may_list):
     assert owner.post(bucket, headers={"X-Versions-Enabled": "true"}).status == 204
@@ -554,6 +555,7 @@ def test_rm_asks_and_takes_all_that_is_meant_and_no_more(commands, owner, tmp_pa
     owner.delete(f"{name}_segments")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("answer", "is_there"), [("n\n", True), ("", True), ("y\n", False)])
 def test_the_response_to_the_prompt_decides(commands, owner, bucket, answer, is_there):
     owner.upload(bucket, "dir/o")
@@ -575,6 +577,7 @@ def fetch(url):
         return answer.read()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("digest", ["sha1", "sha256", "sha512"])
 def test_a_link_works(commands, owner, bucket, digest):
     owner.post(bucket, headers={"X-Container-Meta-Temp-Url-Key": "ckey"})

@@ -170,6 +170,7 @@ def test_hosts_that_lead_nowhere(swift, host):
     assert swift.anonymous.raw("GET", "/o", {"Host": host}).status in (400, 401, 404, 412, 503)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("name", "status"),
     [("a<b", 400), ("a'b", 400), ("a/./b", 400), ("a/..", 400), ("x" * LONG_NAME, 400), ("a b", 201), ("ü", 201)],
@@ -239,6 +240,7 @@ def test_segments_in_a_frozen_container_outlive_their_manifest(swift, owner, con
     assert owner.get(f"{place}/s").body == b"kept" and owner.head(f"{container}/slo").status == 200
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("how", ["COPY", "PUT"])
 def test_copies_out_of_what_is_frozen_and_not_into_it(owner, frozen, container, how):
     def copied(source, target):

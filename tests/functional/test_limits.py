@@ -37,6 +37,7 @@ def meta(kind, pairs):
     return {f"X-{kind.title()}-Meta-{name}": value for name, value in pairs.items()}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("more", [0, 1])
 @pytest.mark.parametrize("what", ["name", "value", "unicode value", "count", "size"])
@@ -101,6 +102,7 @@ def test_bytes_that_are_no_text_are_refused(swift, owner, container, kind):
     assert answer.status == 400
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("more", [0, 1])
 def test_a_header_that_is_long(limits, place, kind, more):
@@ -110,6 +112,7 @@ def test_a_header_that_is_long(limits, place, kind, more):
     assert place(kind, {"X-Unknown": value}).status == (400 if more else success)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("character", ["n", "é", "雪", "\U0001f600"])
 @pytest.mark.parametrize("more", [0, 1])
 def test_names_of_objects(limits, owner, container, character, more):

@@ -35,6 +35,7 @@ def test_what_a_put_answers(owner, shelf, header):
     assert answer.status == 201 and answer.headers[header]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "name",
     [
@@ -58,6 +59,7 @@ def test_names_that_are_none(owner, shelf, method, name):
     assert owner.request(method, f"{shelf}/{name}").status == 412
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("size", [0, 1, 65535, 65536, 65537, 1 << 20, (1 << 20) + 1])
 @pytest.mark.parametrize("form", ["whole", "chunked"])
 def test_sizes(owner, shelf, size, form):
@@ -93,6 +95,7 @@ def test_a_digest_that_is_told_is_checked(owner, shelf, etag, status, form):
     assert owner.head(shelf, "checked").status == (200 if status == 201 else 404)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("name", "headers", "kind"),
     [
@@ -129,6 +132,7 @@ KEPT = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("header", "value"), KEPT.items())
 def test_headers_that_are_kept(owner, shelf, header, value):
     owner.upload(shelf, "o", b"x", {header: value})
@@ -139,6 +143,7 @@ def test_headers_that_are_kept(owner, shelf, header, value):
     assert header.lower() not in owner.head(shelf, "o").headers
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "header",
     [
@@ -200,6 +205,7 @@ def test_a_name_is_the_same_however_it_is_encoded(owner, shelf, path):
     assert owner.get(f"{shelf}/{path}").body == b"one name"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("path", "name"), [("a+b", "a+b"), ("a%2Bb", "a+b"), ("a%20b", "a b"), ("a%252Fb", "a%2Fb")])
 def test_a_name_is_decoded_once(owner, container, path, name):
     assert owner.put(f"{container}/{path}", body=b"x").status == 201

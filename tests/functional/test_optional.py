@@ -17,6 +17,7 @@ def described(swift):
         pytest.skip(f"the endpoint has no {', '.join(sorted(missing))}: add these filters to the proxy's pipeline")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("value", "quoted"), [("true", True), ("yes", True), ("false", False), ("", False)])
 @pytest.mark.parametrize("method", ["GET", "HEAD"])
 def test_etags_are_quoted_where_the_container_says_so(owner, container, method, value, quoted):

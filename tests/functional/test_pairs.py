@@ -69,6 +69,7 @@ def link_to(container, name, **static):
 # Large objects, links, copies
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", ["slo", "dlo"])
 @pytest.mark.parametrize("through", ["itself", "a link"])
 @pytest.mark.parametrize("method", ["COPY", "PUT"])
@@ -87,6 +88,7 @@ def test_a_large_object_is_copied_as_what_it_reads_as(owner, large, other, name,
     assert not {"x-static-large-object", "x-object-manifest", "content-location"} & set(found.headers)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("name", "marker"), [("slo", "x-static-large-object"), ("dlo", "x-object-manifest")])
 def test_a_manifest_is_copied_as_a_manifest_where_asked(owner, large, other, name, marker):
     assert owner.copy(f"{large}/{name}?multipart-manifest=get", to=f"{other}/same").status == 201
@@ -101,6 +103,7 @@ def test_a_link_is_copied_as_a_link_where_asked(owner, large, other):
     assert owner.get(other, "again").body == WHOLE
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", ["slo", "dlo"])
 @pytest.mark.parametrize(("range_", "body"), [("bytes=4-5", b"ab"), ("bytes=-1", b"b"), ("bytes=0-0", b"a")])
 def test_a_range_of_a_large_object_through_a_link(owner, large, other, name, range_, body):
@@ -134,6 +137,7 @@ def test_the_row_of_a_static_link_to_a_large_object_has_its_etag(owner, large, o
     assert rows == dict.fromkeys(("again", "copy", "l"), (own["hash"], own["slo_etag"]))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("inner", ["slo", "dlo"])
 def test_a_static_large_object_of_large_objects(owner, large, other, inner):
     entries = [{"path": f"/{large}/{inner}"}, {"path": f"/{large}/s/1"}]
@@ -179,6 +183,7 @@ def test_a_large_object_under_versions(owner, large, kept):
     assert [entry["name"] for entry in raw.json] == [f"/{large}/s/0"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("headers", "status", "body"),
     [
@@ -234,6 +239,7 @@ def test_a_quota_counts_what_a_listing_counts(owner, kept):
     owner.post(kept, headers={"X-Remove-Container-Meta-Quota-Count": "x"})
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("mode", ["X-Versions-Location", "X-History-Location"])
 def test_legacy_versions_of_links_and_large_objects(owner, large, other, mode):
     place = owner.new_container({mode: other})
@@ -250,6 +256,7 @@ def test_legacy_versions_of_links_and_large_objects(owner, large, other, mode):
 # With temporary URLs and forms
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", ["slo", "dlo", "link", "static", "link to slo"])
 @pytest.mark.parametrize("method", ["GET", "HEAD"])
 def test_a_temporary_url_of_something_that_stands_for_something(swift, owner, key, large, name, method):
@@ -287,6 +294,7 @@ def test_a_temporary_url_writes_within_the_quota(swift, owner, key, container):
     assert by_link(swift, key, "PUT", container, "o", body=b"12345").status == 201
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("how", ["X-Copy-From", "X-Object-Manifest", "X-Symlink-Target"])
 def test_a_temporary_url_writes_nothing_that_reads(swift, owner, key, large, how):
     assert by_link(swift, key, "PUT", large, "new", headers={how: f"{large}/s/0"}).status == 400
@@ -392,6 +400,7 @@ def test_a_large_object_is_deleted_with_its_segments_through_no_link(owner, larg
         assert owner.get(large, "slo").body == WHOLE
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("what", ["manifest", "copy of the content"])
 def test_a_large_object_over_a_quota(owner, large, what):
     place = owner.new_container({"X-Container-Meta-Quota-Bytes": "6"})
@@ -413,6 +422,7 @@ def test_a_link_takes_no_bytes_of_a_quota(owner, large):
     owner.tidy(place)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", ["slo", "dlo", "link"])
 def test_a_site_of_things_that_stand_for_something(swift, owner, large, name):
     if name == "link":
@@ -433,6 +443,7 @@ def test_a_script_reads_a_link(swift, owner, large):
     assert answer.body == b"aaaaa" and answer.headers["access-control-allow-origin"] == page
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", ["slo", "dlo"])
 @pytest.mark.parametrize(("readers", "status"), [("", (401, 409)), (".r:*,.rlistings", (200,))])
 def test_who_reads_a_large_object_needs_its_segments_too(swift, owner, large, other, name, readers, status):
@@ -446,6 +457,7 @@ def test_who_reads_a_large_object_needs_its_segments_too(swift, owner, large, ot
     assert answer.status in status and (answer.status == 200) == (answer.body == b"aaaaa")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", ["slo", "dlo", "link", "plain"])
 def test_things_that_end_stand_for_nothing_afterwards(owner, large, name):
     headers = {"X-Delete-After": "1000"}

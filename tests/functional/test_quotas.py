@@ -67,6 +67,7 @@ def test_an_upload_that_does_not_say_how_long_it_is(owner, container, size, stat
     assert owner.names(container) == (["o"] if status == 201 else [])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("unit", ["Bytes", "Count"])
 @pytest.mark.parametrize(("value", "status"), [("-1", 400), ("x", 400), ("1.5", 400), ("0", 204), ("", 204)])
 def test_a_quota_is_a_whole_number(owner, container, unit, value, status):

@@ -102,6 +102,7 @@ def test_administrators_signatures(swift):
     assert SIGNATURE not in str(answer)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("user", ["member", "stranger", "anonymous"])
 @pytest.mark.parametrize("method", ["GET", "HEAD"])
 def test_keys_are_shown_to_the_owner_alone(swift, owner, vault, user, method):

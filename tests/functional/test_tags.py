@@ -12,6 +12,7 @@ def book(owner):
     return book
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", ["o", ""], ids=["object", "container"])
 def test_tags_are_the_owners(swift, owner, book, name):
     target = f"{book}?tags-of={name}"

@@ -33,6 +33,7 @@ def text_path(owner, *path):
     return "/".join(["/v1", owner.account, *path])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("algorithm", ["sha1", "sha256", "sha512"])
 @pytest.mark.parametrize("name", ["o", "with space", "ünï/cödé 100%", "a+b&c=d?e#f"])
 def test_get_by_link(swift, owner, container, name, algorithm):
@@ -69,6 +70,7 @@ def test_range_and_conditions_by_link(swift, owner, container):
     assert swift.anonymous.raw("GET", path, {"If-None-Match": etag}).status == 304
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("change", ["key", "method", "expired", "path", "signature", "account"])
 def test_a_link_that_is_no_good(swift, owner, container, change):
     owner.upload(container, "o")
@@ -113,6 +115,7 @@ def test_keys_are_shown_to_owners_alone(swift, owner, container):
     assert answer.status == 204 and "x-container-meta-temp-url-key" not in answer.headers
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("name", "status"), [("photos/one", 200), ("photos/", 404), ("photo", 401), ("other", 401)])
 def test_a_link_to_a_prefix(swift, owner, container, name, status):
     owner.upload(container, "photos/one")
@@ -206,6 +209,7 @@ def test_a_form_redirects_with_what_came_of_it(swift, owner, container):
     assert answer.status == 303 and answer.headers["location"] == "http://example.com/done?status=201&message="
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("options", "status"),
     [
@@ -236,6 +240,7 @@ def test_a_form_at_its_limits(swift, owner, container, limit, files):
     assert answer.status == 201 and owner.get(container, "pf").body == files[0][1]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("algorithm", ["sha1", "sha256", "sha512"])
 @pytest.mark.parametrize("form_of", ["hex", "base64"])
 def test_how_a_form_is_signed(swift, owner, container, algorithm, form_of):
@@ -245,6 +250,7 @@ def test_how_a_form_is_signed(swift, owner, container, algorithm, form_of):
     assert send_form(swift, owner, container, "p", signature=signature, expires=expires).status == 201
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("algorithm", ["sha1", "sha256", "sha512"])
 @pytest.mark.parametrize("padded", [True, False])
 def test_a_link_signed_in_base64(swift, owner, container, algorithm, padded):
@@ -257,6 +263,7 @@ def test_a_link_signed_in_base64(swift, owner, container, algorithm, padded):
     assert swift.anonymous.raw("GET", path).status == 200
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("expires", "status"),
     [("%Y-%m-%dT%H:%M:%SZ", 200), ("%Y-%m-%dT%H:%M:%S+0000", 401), ("%Y-%m-%d", 401), ("%H:%M", 401), ("soon", 401)],

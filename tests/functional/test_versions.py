@@ -177,6 +177,7 @@ def test_versions_can_be_paged_one_by_one(owner, kept):
 # In another container
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("header", ["X-Versions-Location", "X-History-Location"])
 def test_what_a_put_replaces_is_kept(owner, header):
     v = owner.new_container()

@@ -128,6 +128,7 @@ def test_a_preflight(swift, shared):
     assert answer.headers["access-control-allow-headers"] == "x-auth-token, x-object-meta-a"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("origin", "method", "status"),
     [

@@ -73,6 +73,7 @@ def status(is_allowed):
     return 200 if is_allowed else 403
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("acl", ACLS)
 @minio_differs("403 == 200", NO_ACLS, cases="nobody-public")
 def test_who_reads_an_object(opened, who, acl):
@@ -83,6 +84,7 @@ def test_who_reads_an_object(opened, who, acl):
     assert answer.status == client.head(f"{opened[1]}/{acl}").status
 
 
+@pytest.mark.sampled
 @minio_differs("403 == 200", NO_ACLS, cases="^public.*nobody")
 def test_who_lists_a_bucket(opened, who):
     (acl, path), (name, client) = opened, who
@@ -110,6 +112,7 @@ def test_what_a_canned_acl_says(opened, main):
         assert grants(answer) == [*expected, ("FULL_CONTROL", owner(answer))]
 
 
+@pytest.mark.sampled
 def test_nobody_else_sees_or_sets_an_acl(opened, who):
     _, client = who
     for target in (opened[1], f"{opened[1]}/public-read"):
@@ -165,6 +168,7 @@ def test_one_permission_on_a_bucket(main, alt, alt_id, made, permission, form):
     assert {name for name, is_so in can.items() if is_so} == GRANTED[permission]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("permission", GRANTED)
 def test_one_permission_on_an_object(main, alt, alt_id, made, permission):
     key = f"{made()}/o"
@@ -177,6 +181,7 @@ def test_one_permission_on_an_object(main, alt, alt_id, made, permission):
     assert answer.status == status(permission in ("WRITE_ACP", "FULL_CONTROL"))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("headers", "code"),
     [
@@ -194,6 +199,7 @@ def test_headers_that_are_no_acl(main, made, headers, code):
     assert main.get(f"{path}/o").status == 404
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "grantee", ["no-such-account", "no-such-account:ann", "a/b", "x" * 300], ids=lambda id: id[:20]
 )
@@ -288,6 +294,7 @@ def test_ownership_controls(main, made, ownership):
     assert main.get(f"{path}?ownershipControls").code == "OwnershipControlsNotFoundError"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("ownership", "headers", "is_writers"),
     [

@@ -86,6 +86,7 @@ def test_writes_and_deletions(main, key, together):
     assert main.get(key).status in (200, 404)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("size", [40, 200_000, 2_200_000], ids=["short", "middle", "long"])
 @pytest.mark.parametrize("is_versioned", [False, True], ids=["plain", "versions"])
 def test_one_creates(main, key, together, size, is_versioned):
@@ -99,6 +100,7 @@ def test_one_creates(main, key, together, size, is_versioned):
     assert main.get(key).body == sent[won[0]]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_versioned", [False, True], ids=["plain", "versions"])
 def test_one_replaces(main, key, together, is_versioned):
     if is_versioned:

@@ -84,6 +84,7 @@ def test_a_document_that_is_none(main, known, taker, document):
     assert b"root:" not in answer.body and main.get(known).body == b"known"
 
 
+@pytest.mark.sampled
 @minio_differs(
     "200 == 400",
     "MinIO accepts a tagging document of 8 MiB. The limit is ours: it bounds the parser's work.",

@@ -37,6 +37,7 @@ BAD = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("form", GOOD)
 def test_a_bucket_comes_and_goes(main, new_name, form):
     target = "/" + form.format(new_name())
@@ -166,6 +167,7 @@ def test_nobody_sees_what_is_there(nobody, bucket, new_name):
     assert nobody.send("GET", f"/{new_name()}").status >= 400
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("name", "path"),
     [

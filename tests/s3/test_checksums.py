@@ -53,6 +53,7 @@ def value(algorithm, data=BODY):
     return b64encode(DIGESTS[algorithm](data)).decode()
 
 
+@pytest.mark.sampled
 @each
 @minio_differs(
     "KeyError.*x-amz-checksum-type",
@@ -69,6 +70,7 @@ def test_a_right_checksum_is_kept_and_shown_to_who_asks(main, key, algorithm):
         assert (found[name], found["x-amz-checksum-type"]) == (value(algorithm), "FULL_OBJECT")
 
 
+@pytest.mark.sampled
 @each
 @pytest.mark.parametrize("size", [0, 1, STREAMED_BYTES], ids=lambda size: f"{size} bytes")
 def test_of_bodies_of_any_size(main, key, algorithm, size):
@@ -125,6 +127,7 @@ def test_a_range_has_no_checksum_of_the_whole(main, key, method, span):
 NO_DEFAULT = minio_differs("KeyError|None", "MinIO stores no checksum unless the client sends one. AWS computes one.")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("size", [0, 1, STREAMED_BYTES])
 @pytest.mark.parametrize("content", [None, UNSIGNED], ids=["signed", "unsigned"])
 @pytest.mark.parametrize("headers", [{}, {"x-amz-server-side-encryption": "AES256"}], ids=["plain", "encrypted"])
@@ -159,6 +162,7 @@ def test_a_multipart_upload_without_a_checksum_gets_crc64nvme(main, key):
     assert main.head(key, MODE).headers["x-amz-checksum-crc64nvme"] == value("crc64nvme")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("algorithm", [name for name in DIGESTS if name != "crc64nvme"])
 @minio_differs("KeyError|None|400", "MinIO lacks the newer algorithms, and does not compute the checksum of a copy.")
 def test_a_composite_checksum_becomes_that_of_all_bytes_in_a_copy(main, key, algorithm):
@@ -209,6 +213,7 @@ UNVERIFIABLE = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("headers", "code"), UNVERIFIABLE.values(), ids=UNVERIFIABLE)
 @minio_differs(
     r"\(200, ''\)|XAmzCo|InvalidArgument",
@@ -255,6 +260,7 @@ def test_a_trailer_that_contradicts_the_headers_stores_nothing(main, key, announ
     assert main.get(key).status == 404
 
 
+@pytest.mark.sampled
 @each
 @minio_differs("None == ", "MinIO ignores x-amz-checksum-algorithm on a copy. The API reference has it for CopyObject.")
 def test_a_copy_gets_the_checksum_that_it_asks_for(main, key, algorithm):

@@ -14,6 +14,7 @@ pytestmark = pytest.mark.cluster
 KIB = 1024
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "sizes",
     [(), (1,), (8 * KIB,), (64 * KIB, 1), (8 * KIB,) * 20, (1,) * 100, (200 * KIB, 70 * KIB, 3), (3 * KIB * KIB,)],

@@ -118,6 +118,7 @@ def test_rules_come_back_and_go(main, nobody, empty_bucket):
     assert nobody.ask("OPTIONS", f"{empty_bucket}/o", headers=asked).status == 403
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "wrong",
     [

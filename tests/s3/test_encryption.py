@@ -41,6 +41,7 @@ needs_tls = minio_differs("400|InvalidRequest", NEEDS_TLS)
 case_needs_tls = minio_differs("400|InvalidRequest", NEEDS_TLS, cases="sse-c")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("mode", MODES)
 @case_needs_tls
 def test_objects_and_ranges_are_read_back_with_their_encryption(main, key, mode):
@@ -164,6 +165,7 @@ def test_a_stranger_does_not_learn_which_keys_exist(nobody, key):
     assert nobody.put(key, b"x", {SSE: "aws:kms", KEY_ID: "no-such-key"}).code == "AccessDenied"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", ["empty", "single", "multipart"])
 @needs_tls
 def test_a_read_needs_the_customers_key(main, key, kind):
@@ -233,6 +235,7 @@ INVALID_RULES = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("rule", "code"), INVALID_RULES.values(), ids=INVALID_RULES)
 @minio_differs("kms:KeyNotFound", OWN_CODE, cases="unknown key")
 @minio_differs(

@@ -74,6 +74,7 @@ INVALID = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("rules", "code"), INVALID.values(), ids=INVALID)
 @minio_differs(
     "'(Invalid(Argument|StorageClass)|InternalError)' ==",

@@ -90,6 +90,7 @@ def test_version_1_page_by_page(main, filled, keys, prefix, delimiter, most):
     assert found == rows(keys, prefix, delimiter)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "after", ["", "a", "a/", "a/b/1", "a/zz", "b", "c d/e", "ä/1", "zzz", "\U0001f600/1", "\U0010ffff"]
 )

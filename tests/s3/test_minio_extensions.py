@@ -30,6 +30,7 @@ def archive():
     return buffer.getvalue()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("mode", MODES)
 def test_extracted_files_are_encrypted_as_the_request_states(main, empty_bucket, mode):
     assert main.put(f"{empty_bucket}/a.tar", archive(), {EXTRACT: "true", **MODES[mode]}).status == 200

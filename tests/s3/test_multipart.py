@@ -44,6 +44,7 @@ def test_parts_become_an_object(main, key):
     assert upload.complete().xml.findtext("ETag") == found.headers["etag"], "who asks again hears the same"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("number", "size"), [(1, len(FIRST)), (2, len(LAST))])
 def test_a_part_is_read_by_its_number(main, key, upload, number, size):
     upload.put(1, FIRST)
@@ -88,6 +89,7 @@ def test_more_parts_than_an_upload_can_have(upload):
     assert answer.status == 400
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("how", ["put", "complete", "abort", "list"])
 @minio_differs(
     r"\(204, ''\)",
@@ -130,6 +132,7 @@ def test_conditions_about_what_is_there(main, key, headers, status):
     assert main.get(key).body == (b"after" if status == 200 else b"before")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("range_", "found"), [(None, b"0123456789"), ("bytes=2-4", b"234"), ("bytes=0-0", b"0")], ids=str
 )
@@ -150,6 +153,7 @@ def test_a_range_that_a_source_does_not_have(main, key, upload, range_):
     assert upload.put(1, headers=headers).status in (400, 416)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("algorithm", ["CRC32", "CRC32C", "SHA1", "SHA256", "CRC64NVME"])
 @minio_differs(
     r"assert \(None\)",
@@ -169,6 +173,7 @@ def test_the_checksum_that_was_asked_for(main, key, algorithm):
     assert attributes.texts("ObjectParts/PartsCount") == ["1"] and attributes.texts("ObjectSize") == ["1"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("numbers", "type_"), [((1, 2), "COMPOSITE"), ((2, 7), "FULL_OBJECT")], ids=["1-2", "2-7"])
 @minio_differs(
     r"None\) == ",

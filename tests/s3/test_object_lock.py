@@ -90,6 +90,7 @@ INVALID_DEFAULTS = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("default", "code"), INVALID_DEFAULTS.values(), ids=INVALID_DEFAULTS)
 @minio_differs(
     "assert '(InvalidArgument)?' ==",
@@ -188,6 +189,7 @@ INVALID_RETENTIONS = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("document", INVALID_RETENTIONS.values(), ids=INVALID_RETENTIONS)
 def test_an_invalid_retention_is_refused(main, key, document):
     version_of(main, key)
@@ -246,6 +248,7 @@ def test_an_acl_lets_a_writer_neither_lock_nor_bypass(main, alt, own_bucket):
     assert put(alt, f"{own_bucket}/k", headers=HELD).code == alt.delete(version, BYPASS).code == "AccessDenied"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "condition",
     [

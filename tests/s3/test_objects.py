@@ -20,6 +20,7 @@ def digits(main, bucket):
     return f"{bucket}/digits"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("size", [0, 1, 65_535, 65_536, 1 << 20, (1 << 20) + 1, 6 << 20])
 def test_a_body_comes_back_as_it_was(main, key, size):
     body = hashlib.shake_128(str(size).encode()).digest(size)
@@ -247,6 +248,7 @@ def test_no_line_can_be_put_into_an_answer(main, digits):
     assert answer.status == 400 and "set-cookie" not in answer.headers
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "headers",
     [
@@ -271,6 +273,7 @@ METADATA = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("items", METADATA.values(), ids=METADATA)
 @pytest.mark.parametrize("encryption", [{}, {"x-amz-server-side-encryption": "AES256"}], ids=["plain", "encrypted"])
 @minio_differs("400 == 200", "MinIO counts the prefix of each name. AWS counts only names and values.", cases="many")

@@ -61,6 +61,7 @@ def test_an_action_that_is_allowed(main, alt, path, action):
     assert {alt.ask(method, path + rest).status for method, rest, _ in others} == {403}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("action", REQUESTS)
 def test_an_action_that_is_denied(main, alt, path, action):
     method, rest, expected = REQUESTS[action]
@@ -71,6 +72,7 @@ def test_an_action_that_is_denied(main, alt, path, action):
     assert alt.ask(method, path + rest).status == main.ask(method, path + rest).status == 403
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("resource", "allowed"),
     [("/*", ["a/1", "a/2", "b"]), ("/a/*", ["a/1", "a/2"]), ("/?/1", ["a/1"]), ("/b", ["b"]), ("/A/*", [])],
@@ -95,6 +97,7 @@ CONDITIONS = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("condition", "good", "bad"), CONDITIONS.values(), ids=CONDITIONS)
 def test_conditions_of_listings(main, alt, path, condition, good, bad):
     statement = {"Action": "s3:ListBucket", "Resource": arns(path, ""), "Condition": condition}
@@ -102,6 +105,7 @@ def test_conditions_of_listings(main, alt, path, condition, good, bad):
     assert [alt.get(path + query).status for query in (good, bad)] == [200, 403]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("condition", "is_met"),
     [
@@ -126,6 +130,7 @@ def test_conditions_of_requests(main, alt, path, condition, is_met):
     assert answer.status == (200 if is_met else 403)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("condition", "headers", "is_met"),
     [

@@ -126,6 +126,7 @@ def test_version_2_signs_a_header_whether_or_not_it_is_also_a_parameter(nobody, 
     assert nobody.send("PUT", url_v2(main, "PUT", key, headers), b"x", headers).status == 200
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "added",
     ["x-amz-acl=public-read", "X-Amz-Acl=public-read", "x%2Damz-acl=public-read", "x-amz-copy-source=a/b",

@@ -149,6 +149,7 @@ def filled(main, bucket):
     return bucket
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("action", "use"), USES.values(), ids=USES)
 @minio_differs("400 == 200", "MinIO refuses a session policy with NotAction. IAM's policy language has that element.")
 @minio_differs(

@@ -30,6 +30,7 @@ def test_a_clock_may_be_a_little_wrong(main, known, off_min):
     assert main.ask("GET", known, off_s=off_min * MINUTE_S).status == 200
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("off_min", [-16, 16, -60 * 24 * 365, 60 * 24 * 365])
 @pytest.mark.parametrize("method", ["GET", "PUT", "DELETE"])
 def test_a_clock_that_is_too_wrong(main, known, method, off_min):
@@ -38,6 +39,7 @@ def test_a_clock_that_is_too_wrong(main, known, method, off_min):
     assert main.get(known).body == b"known"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("change", "status", "code"),
     [
@@ -100,6 +102,7 @@ def test_what_was_signed_cannot_be_changed_on_the_way(main, known, method, chang
     assert main.get(known).body == b"known"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "authorization",
     [
@@ -158,6 +161,7 @@ def test_a_signed_url_reads_and_writes(nobody, main, key):
     assert main.get(key).status == 404
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("expires_s", "off_s", "status", "code"),
     [

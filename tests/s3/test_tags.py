@@ -46,6 +46,7 @@ BAD = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("tags", GOOD.values(), ids=GOOD)
 @minio_differs("400 == 200", ASCII_TAGS, cases="other alphabets")
 def test_tags_are_read_as_they_were_put(main, key, tags):
@@ -142,6 +143,7 @@ def test_tags_of_nothing(main, key, method):
     assert main.ask(method, f"{key}?tagging", document([]) if method == "PUT" else b"").code == "NoSuchKey"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("method", ["GET", "PUT", "DELETE"])
 @pytest.mark.parametrize("who", ["alt", "nobody"])
 @pytest.mark.parametrize("is_bucket", [True, False], ids=["bucket", "object"])
@@ -159,6 +161,7 @@ def configuration(tags):
     return f"<CreateBucketConfiguration><Tags>{pairs}</Tags></CreateBucketConfiguration>".encode()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("tags", GOOD.values(), ids=GOOD)
 @minio_differs(
     "<404",

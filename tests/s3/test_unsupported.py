@@ -33,6 +33,7 @@ DOCUMENTS = {
 }  # fmt: skip
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("request_line", "document", "status"), DOCUMENTS.values(), ids=DOCUMENTS)
 @minio_differs(
     r"assert \d+ == ",
@@ -59,6 +60,7 @@ REQUESTS = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("method", "query", "headers", "status"), REQUESTS.values(), ids=REQUESTS)
 @minio_differs(r"assert \d+ == ", "MinIO ignores most of these, and refuses the others with another status.")
 def test_a_header_or_parameter_that_would_be_ignored_is_refused(main, key, method, query, headers, status):

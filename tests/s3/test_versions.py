@@ -87,6 +87,7 @@ def test_a_history_is_listed_and_uncovered_version_by_version(main, empty_bucket
     assert main.get(f"{empty_bucket}/k").code == "NoSuchKey"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("state", "has_id"), [("Enabled", True), ("Suspended", False)])
 def test_a_write_returns_a_version_id_only_while_versioning_is_enabled(main, empty_bucket, state, has_id):
     do(main, empty_bucket, ["Enabled", state])
@@ -142,6 +143,7 @@ def named(key, more=""):
     return f"<Object><Key>{key}</Key>{more}</Object>"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("objects", "deleted", "errors"),
     [

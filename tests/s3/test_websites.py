@@ -114,6 +114,7 @@ def test_each_operation_needs_its_own_permission(main, alt, empty_bucket):
         assert statuses() == expected
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("target", "status", "served"),
     [

@@ -38,6 +38,7 @@ def test_each_public_class_name_is_defined_once():
     assert not {name: found for name, found in places.items() if len(found) > 1}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("of_folders", [False, True], ids=["modules", "sibling folders"])
 def test_imports_form_no_cycle(of_folders):
     graph = defaultdict(set)

@@ -51,6 +51,7 @@ def ask(app, method, path, query, headers):
     return send(app, method, f"/v1/AUTH_a{path}", query=query, headers=headers, **{"wsgi.input": MemoryBody(b"")})
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("filter_", OPTIONAL)
 def test_what_a_missing_filter_understood_is_refused(ini, filter_):
     app, _ = build(without(ini, filter_), "proxy-server")

@@ -135,6 +135,7 @@ def test_a_new_secret_key_still_needs_an_access_key(site, name):
     assert code == 78 and "OBJSTORE_ACCESS_KEY is not; set both" in error and not (site.root / "new").exists()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("secret", "count"), [(OWNER["OBJSTORE_SECRET_KEY"], 0), ("a failed guess", 1)])
 def test_other_keys_of_the_owner_are_reported(tmp_path, secret, count):
     site, warnings = Site(tmp_path, environ=OWNER), []
@@ -206,6 +207,7 @@ def test_diverged_changes_are_reported_and_saved(site):
     assert site.start() == ""
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_lost", [True, False])
 @pytest.mark.parametrize("options", [(), ("--zone", "z1", "--ip", "127.0.0.1")], ids=["linked", "siblings"])
 @pytest.mark.parametrize("places", [["x/a", "x/b", "x/c"], ["c", "y/z", "a"]], ids=["moved", "renamed"])
@@ -259,6 +261,7 @@ def test_a_backup_needs_no_option_and_no_secret(site):
     assert site.places() == ["a", "b", "c"] and site.problems == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("place", ["a new directory", "instead of etc", "over etc"])
 def test_an_old_backup_yields_to_the_drives_but_a_rollback_does_not(site, place):
     site.change("old")
@@ -288,6 +291,7 @@ def test_a_backup_of_an_earlier_release_needs_the_drives_to_be_named(site):
     assert site.places() == ["a", "b", "c"] and read_copy(site.root / "a" / LINKED_DATA)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "name", ["swift.conf", "keymaster.conf", "proxy-server.conf", "object.ring.gz", "recovery.key", "cluster.key", "n1"]
 )
@@ -319,6 +323,7 @@ def test_a_full_drive_keeps_its_copy_and_gets_the_next_when_it_has_space(site, m
     assert site.note == "new"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "words", [["b"], ["{b}"], ["b", "{b}", "--lost"], ["{b}", "{b}", "--yes"], ["b", "b"]], ids=str
 )

@@ -262,6 +262,7 @@ def test_a_daemon_s_row_says_what_its_last_pass_did():
     assert format_daemon_row({"daemon": "of another version", "counts": 3}, 0.0)["counts"] == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("age_h", "fault", "expected"),
     [

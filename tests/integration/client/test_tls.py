@@ -37,6 +37,7 @@ def test_who_is_vouched_for_is_talked_to(proxy, authority):
     assert len(put(proxy, TlsTrust(authority.ca_file))) == 1
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("proxy", "is_known"), [("127.0.0.1", False), ("other.example", True)], indirect=["proxy"])
 def test_cve_2013_6396_who_is_not_gets_no_key(proxy, authority, is_known):
     with pytest.raises(ClientError, match="CERTIFICATE_VERIFY_FAILED"):

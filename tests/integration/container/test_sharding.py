@@ -179,6 +179,7 @@ def test_a_split_copies_what_a_quorum_has_and_leaves_a_root_as_swift_does(site):
     eventually(lambda: not list(site.nodes.directory.glob("node*/*/tmp/*")), "the copy has left no files")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("large_bytes", [0, live_copy.LARGE_BYTES], ids=["child process", "thread"])
 def test_the_files_of_new_shards_pass_the_audit(site, monkeypatch, large_bytes):
     monkeypatch.setattr(live_copy, "LARGE_BYTES", large_bytes)
@@ -250,6 +251,7 @@ def test_a_map_that_swift_has_changed_is_no_longer_a_generation(site):
     assert (root.state().generation, root.state().sharding) == ("", "sharded")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("step", "points"), [(1, NAMES[:-1]), (3, ["b", "e", "h"]), (5, ["d"]), (10, []), (11, [])], ids=str
 )
@@ -274,6 +276,7 @@ def test_no_copy_is_made_without_a_quorum_of_the_source_or_of_a_destination(site
         assert site.copy(ROOT, found).counts == {found[0].name: [5, 15], found[1].name: [5, 15]}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("large_bytes", [0, live_copy.LARGE_BYTES], ids=["child process", "thread"])
 def test_a_replica_with_a_damaged_index_is_not_copied(site, monkeypatch, large_bytes):
     monkeypatch.setattr(live_copy, "LARGE_BYTES", large_bytes)
@@ -388,6 +391,7 @@ def test_a_retired_root_with_rows_is_restored_without_them(site, monkeypatch):
     assert (lost.state().generation, lost.info().object_count) == (site.generation, 10)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("drops_rows", [True, False])
 def test_a_new_drive_is_backfilled_with_a_retired_root_and_a_handoff_is_removed(site, monkeypatch, drops_rows):
     if not drops_rows:
@@ -445,6 +449,7 @@ def test_counts_become_exact_after_a_wrong_clock_a_lost_report_and_a_lagging_rep
     eventually(lambda: site.counts() == {(12, 36)}, "the replica that has caught up has reported again")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("are_new", [False, True])
 def test_the_updater_reports_the_shards_of_a_drive_in_one_request_to_each_replica_of_the_root(site, are_new):
     names = site.change([ROOT], ["b", "d", "f", "g"])

@@ -116,6 +116,7 @@ def test_threat_cve_2025_62506_a_limited_key_cannot_obtain_an_unlimited_one(site
     assert limited.code("PUT", "add-user", {"secretKey": "taken over"}, accessKey=user.access) == DENIED
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("limit", [{"policy": json.loads(policy(allow(["iam:*", "sts:*"])))}, {"expiration": LATER}])
 def test_a_limited_key_and_its_sessions_get_no_key_of_their_user_from_iam(site, admin, iam, limit):
     name = admin.user(admin.policy(allow(["iam:*", "sts:*"]))).access
@@ -164,6 +165,7 @@ def test_the_service_accounts_of_an_owner_are_for_owners_and_never_administer_th
         assert delegate.code("PUT", "add-service-account", {"targetUser": name}) == "XMinioAdminNoSuchUser"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("who", ["main:owner", "main:second"])
 def test_an_owner_lists_and_removes_the_service_accounts_of_all_owners(site, admin, who):
     def listings(client):

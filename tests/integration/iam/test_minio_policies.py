@@ -20,6 +20,7 @@ def version(site):
     return bucket, f"/{bucket}/k?versionId={stored.headers['x-amz-version-id']}"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("holder", ["user", "service account"])
 @pytest.mark.parametrize(
     ("action", "method", "target"),

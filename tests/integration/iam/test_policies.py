@@ -126,6 +126,7 @@ CASES = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("account", "own", "of_bucket", "named", "status"), CASES.values(), ids=CASES)
 def test_identity_and_bucket_policies_combine_as_on_aws(site, bucket, account, own, of_bucket, named, status):
     statements = [allow("s3:GetObject") | {"Effect": own}] if own else []

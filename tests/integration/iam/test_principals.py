@@ -43,6 +43,7 @@ def reads(site, bucket, *callers):
     return [site.s3(each, "GET", f"/{bucket}/a").status == 200 for each in callers]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("account", "effect", "element", "expected"),
     [

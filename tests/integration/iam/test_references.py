@@ -107,6 +107,7 @@ def store(site, iam, buckets):
 # Reading
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_reference_to_an_object_that_its_writer_may_not_read_is_refused(store, kind):
     assert store.refer(store.writer_of_shared(), kind, store.ref, f"{store.secret}/key") in (400, 403)
@@ -118,6 +119,7 @@ def test_a_refused_static_symlink_names_the_missing_permission(store):
     assert (answer.status, answer.body) == (403, b"The target of a static link must be readable by its writer.")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_reference_outlasts_the_permissions_of_its_writer(store, kind):
     writer = store.writer_of_shared()
@@ -147,6 +149,7 @@ def test_a_symlink_into_another_account_needs_permission_there(store):
     assert store.read() == SECRET
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("first", "last"), CHAINS)
 def test_a_reference_cannot_lead_further_through_another_reference(store, first, last):
     middle = f"{store.folder}middle"
@@ -157,6 +160,7 @@ def test_a_reference_cannot_lead_further_through_another_reference(store, first,
     assert store.read() == SECRET
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_versioned", [False, True])
 @pytest.mark.parametrize(("first", "last"), [each for each in CHAINS if not each[0].startswith("static")])
 def test_a_target_that_later_becomes_a_reference_opens_nothing(store, first, last, is_versioned):
@@ -191,6 +195,7 @@ def test_an_owner_who_posts_a_manifest_replaces_its_limits(store):
     assert store.read() == SECRET
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("statements", "symlink_status", "manifest_status"),
     [
@@ -243,6 +248,7 @@ def test_an_error_page_needs_permission_to_read_it(store):
 # Deleting
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", [each for each in KINDS if each.endswith("manifest")])
 @pytest.mark.parametrize("action", ["s3:GetObject", "s3:PutObject", "s3:DeleteObject"])
 def test_a_manifest_needs_permission_to_write_or_delete_its_segments(store, kind, action):
@@ -333,6 +339,7 @@ def test_a_user_with_permission_for_a_prefix_deletes_a_manifest_of_many_segments
     assert {store.read(f"/{name}") for name in names} == {404}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "target",
     ["%00versions%00a/%00b", "c" * 3000 + "/o", "c/" + "%E2%98%83" * 800, "c//", "c/%FF"],
@@ -345,6 +352,7 @@ def test_a_target_with_an_impossible_name_causes_no_server_error(store, target):
             assert store.site.swift(OWNER, "GET", store.ref).status < 500
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("may_read", [False, True], ids=["unreadable", "readable"])
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_writer_restores_an_owners_reference_only_with_permission_to_read_its_target(store, kind, may_read):

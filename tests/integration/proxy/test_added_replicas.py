@@ -25,6 +25,7 @@ def grow(nodes, before, after):  # noqa: F811
     return ProxyClient(app_factory({"swift_dir": str(own)}, **nodes.proxy_settings))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("before", "after"),
     [((A,), (A, B, C)), ((A, B), (A, B, C)), ((A,), (B,))],
@@ -48,6 +49,7 @@ def test_an_upload_that_began_with_fewer_replicas_is_not_acknowledged(nodes):  #
     assert [late.put(PATH, body=bytes(size)).status for size in (1, 2_000_000)] == [503, 503]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("method", "path", "status"),
     [

@@ -45,6 +45,7 @@ def replicas(nodes):
     return Replicas(nodes)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("writer", WRITERS)
 @pytest.mark.parametrize("span", [None, (BAD, BAD + 9), (BAD - 9, BAD + 99_999), (5, BAD + 5)], ids=str)
 def test_the_response_is_complete_and_the_damaged_replica_is_quarantined(replicas, writer, span, caplog):
@@ -57,6 +58,7 @@ def test_the_response_is_complete_and_the_damaged_replica_is_quarantined(replica
     assert "Traceback" not in caplog.text
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("size", [10, 100_000])
 def test_several_ranges_are_continued(replicas, size):
     for file in replicas.files[:2]:

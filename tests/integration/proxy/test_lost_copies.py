@@ -158,6 +158,7 @@ CHANGES = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", ["object"])
 @pytest.mark.parametrize("change, status", CHANGES.values(), ids=CHANGES)
 def test_a_write_needs_a_majority_that_would_know_of_something_later(nodes, proxy, kind, hurt, change, status):

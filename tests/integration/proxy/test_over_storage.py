@@ -674,6 +674,7 @@ def moved_to_handoffs(nodes, proxy, count):
         nodes.lose_objects(node.id)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("copies", "status"), [(2, 202), (1, 503), (0, 404)])
 def test_metadata_is_posted_to_copies_that_lie_on_handoffs_alone(tmp_path, copies, status):
     with StorageNodes(tmp_path, nodes=5, engine=FILES, consistency="available") as nodes:

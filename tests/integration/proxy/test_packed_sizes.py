@@ -19,6 +19,7 @@ def nodes(request, tmp_path):
         yield running
 
 
+@pytest.mark.sampled
 def test_each_drive_packs_its_share_up_to_the_threshold(nodes):
     proxy, largest = nodes.proxy(), PACKED_BYTES_MAX * (2 if nodes.scheme else 1)
     for size in (65_537, 300_001, largest, largest + 5000):

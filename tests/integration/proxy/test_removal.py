@@ -133,6 +133,7 @@ def test_bulk_deletions_skip_the_object_and_delete_the_others(nodes, s3, bucket,
     assert [s3("GET", bucket, name).status for name in ("k", "a", "b")] == [200, 404, 404]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("protected", ["outer", "inner", "segment"])
 def test_a_large_object_is_not_deleted_from_under_a_protected_piece(s3, bucket, rule, protected):
     site, path = s3.swift, f"{ACCOUNT}/{bucket}"

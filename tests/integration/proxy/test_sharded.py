@@ -303,6 +303,7 @@ def test_a_container_is_deleted_only_when_its_shards_are_empty_whatever_the_root
     assert site.names() == live_names(sharding, sharding.shards[0].name) == ["a"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_finished", [False, True])
 def test_a_container_server_refuses_to_delete_a_root_with_objects(site, is_finished):
     site.put(*NAMES)

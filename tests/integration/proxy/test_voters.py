@@ -64,6 +64,7 @@ def nodes(tmp_path):
         yield running
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("has_stale", [False, True], ids=["two limited", "one limited, one stale"])
 @pytest.mark.parametrize("request_of", ["small", "streamed", "delete"])
 def test_a_primary_that_has_returned_is_used_at_once_if_the_quorum_needs_it(
@@ -136,6 +137,7 @@ def test_it_acknowledges_what_others_will_find(nodes, late, method, headers, bod
     assert late.request(method, PATH, headers, body).status // 100 == hundreds
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("gone", "status"), [(B, 503), (C, 201)], ids=["one who stays", "who has left"])
 def test_it_acknowledges_rows_that_others_will_list(nodes, late, gone, status):
     nodes.refuses = lambda kind, node, environ: (
@@ -144,6 +146,7 @@ def test_it_acknowledges_rows_that_others_will_list(nodes, late, gone, status):
     assert late.put(PATH, body=b"a").status == status
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("gone", "status"), [(B, 503), (C, 201)], ids=["one who stays", "who has left"])
 def test_it_acknowledges_rows_of_a_shard_that_others_will_list(nodes, late, gone, status):
     with closing(Replicas(nodes, "container")) as databases:
@@ -165,6 +168,7 @@ def test_it_acknowledges_rows_of_a_shard_that_others_will_list(nodes, late, gone
     assert late.put(PATH, body=b"a").status == status
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("consistency", "headers"), [("strong", {}), ("available", {"If-None-Match": "*"})])
 @pytest.mark.parametrize("size", [1, 100_000])
 def test_write_affinity_keeps_no_write_from_the_primaries(tmp_path, consistency, headers, size):

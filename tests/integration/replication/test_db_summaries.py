@@ -76,6 +76,7 @@ DIFFERENCES = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("differ", DIFFERENCES.values(), ids=DIFFERENCES)
 def test_only_the_database_that_differs_is_visited_and_one_pass_repairs_it(containers, nodes, differ):
     containers.replicate(0, "c0")
@@ -156,6 +157,7 @@ def write_during_comparisons(containers, failing=()):
     containers.nodes.refuses = write
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("reason", ["a peer fails", "a replica is lost", "many rows arrive"])
 def test_a_busy_container_is_visited_at_once_if_writes_cannot_explain_the_difference(containers, reason):
     order = containers.order("c0")[0]
@@ -169,6 +171,7 @@ def test_a_busy_container_is_visited_at_once_if_writes_cannot_explain_the_differ
     assert "b" in containers.names_in(1, "c0")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("end", ["quiet", "overdue", "single pass"])
 def test_the_visit_of_a_container_that_changes_during_the_comparison_is_postponed(containers, nodes, monkeypatch, end):
     replicator, clock = containers.replicator(containers.order("c0")[0][0].id), SystemClock()

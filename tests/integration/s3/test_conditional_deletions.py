@@ -76,6 +76,7 @@ def test_a_delete_marker_matches_no_etag(s3, bucket):
     assert len(versions(s3, bucket)) == 2
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("size", ["-1", "one", "9" * 20])
 def test_a_size_that_is_no_number_is_refused(s3, bucket, size):
     s3("PUT", bucket, "k")

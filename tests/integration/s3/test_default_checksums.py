@@ -35,6 +35,7 @@ def test_a_copy_computes_its_checksum_in_one_read(s3, site, bucket, size):
     assert copied.text("ChecksumCRC64NVME") == s3("HEAD", bucket, "copy", headers=MODE).headers[NAME] == value(body)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("size", [3, 70_000])
 @pytest.mark.parametrize("key", [{}, CUSTOMER_KEY], ids=["root key", "customer key"])
 def test_the_checksum_of_an_encrypted_object_is_encrypted(nodes, key, size):

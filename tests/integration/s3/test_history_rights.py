@@ -37,6 +37,7 @@ PUBLISHERS = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("withdraw", [ReplicaBucket.delete, ReplicaBucket.put], ids=["deleted", "replaced"])
 @pytest.mark.parametrize("publish", PUBLISHERS)
 def test_a_visitor_does_not_reach_a_public_object_that_is_gone(site, bucket, publish, withdraw):
@@ -76,6 +77,7 @@ def test_a_deny_of_listings_applies_to_an_earlier_state(bucket):
     assert read_at(bucket, OWNER, "now", "") == [False, False]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("pattern", ["{alias}", "{bucket}--mon*", "*--monday-s3alias"])
 def test_a_deny_on_the_name_of_a_snapshot_applies_to_that_snapshot(site, bucket, pattern):
     bucket.put()

@@ -83,6 +83,7 @@ def test_a_snapshot_and_a_marker_find_the_oldest_of_many_versions(nodes, site):
     assert set(page.texts("Key")) == {bucket.keys[1]}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_known", [True, False], ids=["this release", "servers that ignore of_versions"])
 def test_a_delimiter_does_not_apply_to_version_ids(nodes, site, monkeypatch, is_known):
     monkeypatch.setattr(listing, "OF_VERSIONS", OF_VERSIONS if is_known else "unknown")

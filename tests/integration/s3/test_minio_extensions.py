@@ -74,6 +74,7 @@ ROUTES = [route for each in routes.TABLES for route in each]
 OF_REPLICATION = ("x-minio-source-mtime", "x-minio-source-etag", "x-minio-source-deletemarker", "x-minio-anything")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", [*table.HEADERS, *OF_REPLICATION])
 def test_every_route_implements_a_header_or_refuses_it(plain, name):
     plain.put("key", b"kept")
@@ -86,6 +87,7 @@ def test_every_route_implements_a_header_or_refuses_it(plain, name):
     assert plain("GET", "/key", **{name.replace("-", "_"): "false"}).body == b"kept"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", [*table.PARAMETERS, "x-minio-extract", "X-Minio-Anything"])
 def test_every_route_implements_a_parameter_or_refuses_it(plain, name):
     extension = table.PARAMETERS.get(name, table.MinioExtension("", level="object"))
@@ -109,6 +111,7 @@ def test_an_application_may_add_its_own_parameter_metadata_to_the_url_of_an_obje
 # Forced deletions
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("key", "left"),
     [("a", ["a!", "a/", "ab"]), ("a/", ["a", "a!", "ab"]), ("absent", None)],
@@ -144,6 +147,7 @@ def test_purge_of_a_bucket_deletes_nothing_without_the_permission_to_delete_the_
     assert (bucket("DELETE", who=who, **FORCE).code, stored(bucket)) == ("AccessDenied", ["a"])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("action", ["s3:DeleteObject", "s3:DeleteObjectVersion", "s3:ListBucketVersions"])
 @pytest.mark.parametrize("of_bucket", [False, True], ids=["identity policy", "bucket policy"])
 def test_purge_obeys_a_deny(bucket, action, of_bucket):
@@ -174,6 +178,7 @@ def test_purge_needs_the_permission_for_versions_only_in_a_bucket_with_versions(
         assert (each("DELETE", "/a", who=who, **FORCE).status, stored(each)) == (status, left)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("newer_count", [1, 2 * PAGE])
 def test_purge_that_a_snapshot_stops_does_not_bring_back_an_old_version(bucket, newer_count):
     bucket.put("a", b"pinned")
@@ -256,6 +261,7 @@ def test_listings_show_the_metadata_of_the_listed_version(bucket):
     assert b"UserMetadata" not in bucket("GET", "?list-type=2").body
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("query", ["list-type=2", "versions"])
 @pytest.mark.parametrize(
     ("denied", "shown"),
@@ -317,6 +323,7 @@ def extract(bucket, body, **options):
 LARGE = random.Random(0).randbytes(200_000)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("compress", [bytes, gzip.compress, bz2.compress])
 def test_archive_becomes_objects(plain, compress, monkeypatch):
     monkeypatch.setattr(staging, "_RANGE_BYTES", 70_000)
@@ -354,6 +361,7 @@ def test_archive_with_a_wrong_digest_stores_nothing(plain, header):
     assert (reply.code, stored(plain)) == ("BadDigest", [])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("content", [b"x", LARGE], ids=["small", "large"])
 def test_each_file_needs_its_own_permission(plain, content):
     who = user(plain, allow("s3:PutObject"), deny("s3:PutObject", arn(plain, "private/*")))
@@ -397,6 +405,7 @@ def test_if_none_match_protects_each_key(plain):
     assert plain("GET", "/a").body == b"kept"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("body", "code"),
     [
@@ -427,6 +436,7 @@ def sparse(size):
     return archive(("a", b"x", {"GNU.sparse.map": "0,1", "GNU.sparse.size": str(size)}))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "body",
     [bz2.compress(archive(("a", bytes(1 << 20)))), sparse(5 << 20), archive(*[(name, b"") for name in "abcd"])],

@@ -48,6 +48,7 @@ def tag_after(s3, bucket, concurrent_request):
     return s3("HEAD", bucket, "k").headers
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_versioned", [False, True], ids=["plain", "versioned"])
 def test_an_object_that_is_uploaded_meanwhile_keeps_its_metadata(s3, is_versioned):
     bucket = s3.bucket()
@@ -58,6 +59,7 @@ def test_an_object_that_is_uploaded_meanwhile_keeps_its_metadata(s3, is_versione
     assert (headers["x-amz-meta-name"], headers.get("content-encoding")) == ("new", None)
 
 
+@pytest.mark.sampled
 def test_an_upload_that_arrives_later_with_an_earlier_timestamp_keeps_its_metadata(s3):
     bucket = s3.bucket()
     path, expiring = f"/v1/AUTH_a/{bucket}/k", {"x-object-meta-name": "old", "x-delete-after": "1000"}
@@ -78,6 +80,7 @@ def test_a_version_that_becomes_current_meanwhile_keeps_its_metadata(s3):
     assert (headers["x-amz-meta-name"], headers.get("content-encoding")) == ("old", "gzip")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("engine", [PACKED, FILES], ids=["packed", "files"])
 def test_an_upload_that_is_prepared_meanwhile_keeps_its_metadata(tmp_path, monkeypatch, engine):
     finish, steps, uploads = fragment_write._finish, [], []
@@ -122,6 +125,7 @@ def before_the_next(s3, method, mark, action):
     s3.swift.faults.append(fault)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_early", [True, False], ids=["before the link is read", "after that"])
 def test_the_response_names_the_version_that_has_got_the_tags(s3, is_early):
     bucket, versions = versioned_bucket(s3), []
@@ -157,6 +161,7 @@ def test_continuous_changes_of_tags_do_not_starve_an_upload(s3):
     assert (status, s3("GET", bucket, "k").body) == (200, b"new")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 def test_continuous_posts_of_the_swift_api_do_not_starve_a_versioned_write(s3, method):
     bucket = versioned_bucket(s3)
@@ -175,6 +180,7 @@ def test_continuous_posts_of_the_swift_api_do_not_starve_a_versioned_write(s3, m
     assert s3("GET", bucket, query={"versions": ""}).body.count(b"<VersionId>") == 2
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_versioned", [False, True])
 def test_a_post_of_the_swift_api_carries_changed_tags_in_a_bucket_without_acls(s3, monkeypatch, is_versioned):
     bucket, preserved = versioned_bucket(s3) if is_versioned else s3.bucket(), post._preserved_headers
@@ -185,6 +191,7 @@ def test_a_post_of_the_swift_api_carries_changed_tags_in_a_bucket_without_acls(s
     assert b"scanned" in s3("GET", bucket, "k", query={"tagging": ""}).body
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("later", ["tags", "acl", "swift"])
 def test_a_post_carries_the_tags_and_the_acl_that_a_majority_has(s3, monkeypatch, later):
     """A replica that has missed a change would otherwise keep its old values under the newest timestamp."""
@@ -206,6 +213,7 @@ def test_a_post_carries_the_tags_and_the_acl_that_a_majority_has(s3, monkeypatch
     assert not s3.swift.head(path).headers.items() & outdated.items()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("first", ["tags", "acl"])
 def test_concurrent_changes_of_the_tags_and_the_acl_both_take_effect(s3, monkeypatch, first):
     bucket, acquire = s3.bucket(), PromiseRound.acquire

@@ -26,6 +26,7 @@ def sites(nodes):
     return [site_with_own_secrets(nodes.proxy(), min_segment_size="1") for _ in range(2)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("has_parts", [False, True])
 @pytest.mark.parametrize("route", ROUTES)
 def test_a_replica_that_is_made_current_again_travels_back(sites, route, has_parts):

@@ -121,6 +121,7 @@ def test_an_update_never_creates_its_version(pair):
 # Object lock
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "at_b, at_a, expected",
     [
@@ -247,6 +248,7 @@ def test_the_default_encryption_of_the_target_applies(pair):
 # References and invalid requests
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("header", ["x_symlink_target", "x_object_manifest"])
 def test_a_reference_may_lead_only_into_its_own_bucket(pair, header):
     a, b = pair()

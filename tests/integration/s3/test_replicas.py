@@ -69,6 +69,7 @@ def stored_state(bucket):
 # What is kept
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("mode", ["Enabled", "", "Suspended"])
 @pytest.mark.parametrize("body", [b"", b"small", LARGE], ids=["empty", "small", "streamed"])
 def test_a_replica_reads_like_its_original_and_an_echo_writes_nothing(pair, mode, body):
@@ -101,6 +102,7 @@ ENCRYPTIONS = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", ENCRYPTIONS)
 def test_parts_and_encryption_are_kept_under_the_targets_own_secrets(pair, kind):
     a, b = pair()
@@ -159,6 +161,7 @@ def test_nested_manifests_and_swifts_large_objects_arrive_as_parts(pair, monkeyp
     assert (b.content("nested"), b.history()) == (b"abbccc", a.history())
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("mode", ["", "Suspended"])
 def test_the_parts_of_a_replaced_object_are_released(pair, mode):
     a, b = pair(mode)
@@ -201,6 +204,7 @@ def test_a_marker_that_lost_a_race_loses_at_both_sites(pair):
     assert a.history() == b.history() and a.content() == b"later"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("age_s", [MONTH_S, pytest.param(0, marks=pytest.mark.long)])
 @pytest.mark.parametrize("mode", ["", "Suspended"])
 def test_the_last_writer_of_the_null_version_wins_in_any_order(sites, pair, mode, age_s):
@@ -253,6 +257,7 @@ def test_a_versioned_target_keeps_every_state_of_an_unversioned_source(pair):
     assert [row[1] for row in b.history()[0]] == [each.time.normal for each in reversed(changes)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("mode", ["Enabled", "", "Suspended"])
 def test_two_writes_with_one_timestamp_end_with_the_same_winner(pair, mode):
     a, b = pair(mode)

@@ -205,6 +205,7 @@ def test_each_request_needs_its_permission(site, other, target):
     assert set_remote_target(Admin(site, writer), bucket, other.authority, remote).status == 403
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_replicated", [False, True])
 def test_swifts_restore_adds_a_version_only_where_it_has_to_travel(site, target, is_replicated):
     bucket = new_name("restored")

@@ -205,6 +205,7 @@ def test_a_restore_leaves_history_as_it_was_and_needs_no_repetition(key):
     assert {len(row["hash"]) for row in rows} == {32}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("when", ["before the request", "before the link"])
 def test_a_stale_plan_does_not_replace_a_clients_write(key, when):
     old = key.put()
@@ -220,6 +221,7 @@ def test_a_stale_plan_does_not_replace_a_clients_write(key, when):
     assert (key.get().body, len(key.versions())) == (b"client", 3)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("step", ["PUT", "POST"])
 def test_a_deletion_during_a_restore_leaves_no_version_without_a_body(key, step):
     key.restore(key.put(b"flags the bucket"))

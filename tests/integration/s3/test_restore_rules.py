@@ -61,6 +61,7 @@ def test_restores_stay_within_a_quota_also_after_the_old_version_is_deleted(site
     assert site.swift(OWNER, "HEAD", f"/{bucket.name}").headers["x-container-bytes-used"] == str(len(BODY))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "stated, default, expected",
     [
@@ -88,6 +89,7 @@ def test_a_proxy_that_encrypts_everything_encrypts_a_restored_version(nodes, buc
     assert [body == BODY for body in stored_bodies(nodes, f"\0versions\0{bucket.name}")] == [False, True]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("per_manifest", [128, 2], ids=["flat", "nested"])
 def test_a_multipart_object_gets_encrypted_parts_of_its_own(nodes, bucket, monkeypatch, per_manifest):
     monkeypatch.setattr(completion, "PARTS_PER_MANIFEST", per_manifest)

@@ -82,6 +82,7 @@ REPLACEMENTS = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("replacement", REPLACEMENTS)
 def test_its_age_counts_from_its_replacement_and_undo_returns_it(world, replacement):
     key = Key(world, rule(noncurrent(7)))

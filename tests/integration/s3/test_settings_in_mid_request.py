@@ -95,6 +95,7 @@ def test_a_write_that_a_snapshot_has_overtaken_succeeds_when_it_is_retried(world
     assert b"snapshot" in world.s3("DELETE", bucket, "k", query={"versionId": "null"}).body
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("write", ["put", "delete"])
 @pytest.mark.parametrize("before", [None, "Suspended"])
 @pytest.mark.parametrize(
@@ -119,6 +120,7 @@ def test_an_object_is_archived_from_the_moment_that_legacy_versioning_is_enabled
     assert (send().status, send().status, len(world.keys(archive))) == (503, 201, 1)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("write", ["put", "completion", "delete"])
 @pytest.mark.parametrize("change", [take_snapshot, enable_lock])
 def test_a_write_that_began_with_versioning_succeeds(world, change, write):

@@ -55,6 +55,7 @@ SHARES = {
 USES = {"swift-write": ("PUT", "/new"), "bucket-acl": ("GET", "")}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("how", SHARES)
 def test_a_shared_container_works_by_its_bucket_name(site, name, how):
     method, key = USES.get(how, ("GET", "/o"))

@@ -138,6 +138,7 @@ def test_pages_and_common_prefixes_are_those_of_the_bucket_at_that_time(bucket, 
     assert list(pages("s")) == wanted
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("query", "marker", "next_marker"), [("", "marker", "NextMarker"), ("versions&", "key-marker", "NextKeyMarker")]
 )

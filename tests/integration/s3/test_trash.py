@@ -49,6 +49,7 @@ def test_a_restored_object_outlives_the_version_whose_body_it_shared(world):
     assert (count_after(world, bucket, 8), world.s3("GET", bucket, "k").body) == (1, b"12345")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("rules", "counts"),
     [

@@ -18,6 +18,7 @@ def put_with(s3, bucket, app):
     return reply.code, reply.body.decode()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("response", "code", "message"),
     [

@@ -28,6 +28,7 @@ def test_a_bucket_is_not_deleted_if_its_objects_cannot_be_counted(s3, site, buck
     assert site.delete(f"/v1/AUTH_a/{bucket}").status == 503
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("method", "path", "query"),
     [("GET", "", "versions"), ("GET", "/k", "version-id=1234567890.12345"), ("DELETE", "", "")],

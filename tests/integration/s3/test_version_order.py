@@ -114,6 +114,7 @@ def matching(body):
 # Wrong clocks
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("fast", "correct", "history"),
     [
@@ -192,6 +193,7 @@ def test_a_legacy_delete_marker_follows_an_object_from_a_fast_clock(site, fast_c
 # Writes that are overtaken
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("body", ["slow", LARGE], ids=["small", "large"])
 def test_an_upload_follows_a_conditional_write_that_did_not_see_it(key, body):
     key.write("a")
@@ -252,6 +254,7 @@ def test_an_overtaken_delete_is_current(key):
     assert key.history() == ["-", "b", "a"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("other", "status", "history"), [("-", 204, "- - a"), ("b", 412, "b a")])
 def test_a_conditional_delete_that_is_overtaken_after_its_promises_leaves_a_marker_only_if_it_succeeds(
     nodes, monkeypatch, key, other, status, history
@@ -276,6 +279,7 @@ def test_a_conditional_delete_that_is_overtaken_after_its_promises_leaves_a_mark
 # Refused writes
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("other", "code"), [("-", "NoSuchKey"), ("b", "PreconditionFailed")])
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 def test_a_refused_write_leaves_no_version(key, method, other, code):
@@ -315,6 +319,7 @@ def test_a_refused_legacy_delete_leaves_no_marker(s3, site):
 # Concurrent deletions
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("steps", ["a - -", "a - b", "a b -"])
 @pytest.mark.parametrize("first", [1, 2])
 def test_two_concurrent_deletions_of_versions_leave_the_oldest_current(key, steps, first):
@@ -324,6 +329,7 @@ def test_two_concurrent_deletions_of_versions_leave_the_oldest_current(key, step
     assert key.history() == ["a"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("step", ["b", "-"])
 def test_a_version_that_is_deleted_before_it_is_current_leaves_the_previous_one(key, step):
     key.write("a")
@@ -366,6 +372,7 @@ def test_a_key_has_one_latest_version_while_its_first_upload_commits(key):
     assert flags == ["true"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("current", "page_size"), [("a", "1000"), ("a", "1"), ("-", "1000")])
 def test_the_version_of_a_failed_upload_is_not_the_latest(site, key, current, page_size):
     latest = key.write(current)

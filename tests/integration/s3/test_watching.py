@@ -201,6 +201,7 @@ def test_a_listener_on_all_buckets_gets_those_on_which_it_may_listen(here, there
     assert listener.until("last") == [("s3:BucketCreated:*", shown, ""), ("s3:BucketRemoved:*", hidden, "")]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("who", "query", "status"),
     [
@@ -221,6 +222,7 @@ def test_a_refused_listener_leaves_nothing(here, who, query, status):
     assert here.watchers() == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("cause", ["policy", "key", "bucket", "stop"])
 def test_a_listener_ends_with_its_right_its_bucket_or_its_server(here, listen, cause):
     bucket, iam = here.bucket(), Iam(here)

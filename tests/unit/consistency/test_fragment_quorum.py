@@ -203,6 +203,7 @@ ALL = [
 CASES = [case if case in QUICK else pytest.param(*case, marks=pytest.mark.long) for case in ALL]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("scheme, writes, trouble", CASES)
 def test_reads_never_go_back_and_succeed_with_one_loss(scheme, writes, trouble):
     assert Model(ErasureScheme(*map(int, scheme.split("+"))), writes.split(), trouble).explore() > 5

@@ -80,6 +80,7 @@ def random_change(chance, source):
     return source.remove(version).id
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_versioned", [True, False])
 @pytest.mark.parametrize("is_in_order", [True, False])
 def test_the_target_converges(is_versioned, is_in_order):

@@ -50,6 +50,7 @@ def copy_during(change, source, target, monkeypatch):
     live_copy.copy(source, target)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(3))
 def test_the_copy_has_the_state_at_its_start(broker, tmp_path, monkeypatch, seed):
     chance, source, target = random.Random(seed), path_of(broker), tmp_path / "copy"

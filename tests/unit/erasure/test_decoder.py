@@ -48,6 +48,7 @@ class Stored:
         return b"".join(decoder.rebuild(stripe, index) for stripe in self.stripes(decoder, indexes))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("ec_type", [each for each in EC_TYPES if not each.startswith("jerasure")])
 @pytest.mark.parametrize("unsealed", [(), (0, 3), range(5)], ids=["ours", "mixed", "Swift's"])
 def test_any_k_archives_restore_the_object_and_the_other_archives(ec_type, unsealed):

@@ -108,6 +108,7 @@ def test_threat_wrong_bytes_no_range_of_a_small_damaged_object_is_answered(node,
     assert is_quarantined(node)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("damage", [flip(0), flip(5_000_000), flip(-1)], ids=["first", "middle", "last"])
 @pytest.mark.parametrize("by", ["crc", "md5"])
 @pytest.mark.parametrize("iterate", [False, True], ids=["transfer", "iterate"])

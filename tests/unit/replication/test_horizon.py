@@ -89,6 +89,7 @@ def test_after_a_shutdown_or_a_jump_of_the_clock_two_passes_of_every_node_come_f
     assert nodes.reclaims_by_age
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("last", "response"),
     [
@@ -149,6 +150,7 @@ def settled(root, count):
     return nodes
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("count", [12, pytest.param(48, marks=pytest.mark.long)])
 @pytest.mark.parametrize("down", [set(), {"127.0.0.12"}])
 def test_a_node_needs_a_few_requests_in_a_cluster_of_any_size(tmp_path, count, down):

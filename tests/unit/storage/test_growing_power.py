@@ -60,6 +60,7 @@ def link_all(engine, power):
         engine.link_ahead(address(name, power), power + 1)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("has_record", [True, False], ids=["record", "no record"])
 @pytest.mark.parametrize(("old", "new"), [(0, 1), (2, 4), pytest.param(1, 6, marks=pytest.mark.long)])
 @pytest.mark.parametrize("first", ["reads", "hashes", "sweep"])

@@ -81,6 +81,7 @@ def reap(nodes, s3, bucket, days, abandoned_days=30):
     return reaper.run(job)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("days", "abandoned_days", "is_gone"), [(29, 30, False), (31, 30, True), (1000, 0, False)], ids=str
 )
@@ -144,6 +145,7 @@ def test_a_repeated_completion_keeps_the_parts_of_an_upload_that_began_long_ago(
     assert reap(nodes, s3, bucket, 0.1) == {"removed": 1}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_aborted", [False, True])
 def test_a_completion_that_outlasts_the_reaper_fails_if_its_parts_may_be_gone(
     nodes, s3, bucket, upload, monkeypatch, is_aborted

@@ -24,6 +24,7 @@ def serve(directory, count, elapsed_s, now_s):
     RequestHistory(directory.request_history, counts, lambda: now_s).add(counts.totals())
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("step", [5, 60])
 def test_requests_of_all_machines_are_added_up(agents, step):
     first, second, now_s = agents.first(), agents.join("z2"), time.time()

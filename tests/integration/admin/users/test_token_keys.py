@@ -96,6 +96,7 @@ def test_a_node_that_cannot_follow_in_the_middle_is_named_and_its_tokens_are_ope
     assert set(keys(agents.nodes[0])) == set(keys(agents.nodes[1]))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("line", "reason"),
     [("", "no fernet_keys"), ("fernet_key_1 = x\nfernet_keys = y", "has fernet_key_1")],
@@ -111,6 +112,7 @@ def test_keys_that_are_kept_another_way_are_changed_by_hand(agents, line, reason
     assert conf.read_text() == before and len(keys(agents.nodes[1])) == 1
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("key", ["x", "!" * 44, "A" * 43 + "\n", "A" * 22])
 def test_what_is_no_key_is_refused_by_the_node_that_gets_it(agents, key):
     first, second = agents.nodes

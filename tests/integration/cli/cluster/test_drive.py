@@ -122,6 +122,7 @@ def test_a_working_drive_stays_in_its_quorums_while_it_is_replaced(root):
         }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("flags", [["--lost"], []], ids=["declared", "missing"])
 def test_a_lost_drive_is_replaced_in_one_step(root, flags):
     if not flags:
@@ -132,6 +133,7 @@ def test_a_lost_drive_is_replaced_in_one_step(root, flags):
     assert (root / "nodes" / "n3" / "d9").is_dir()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("words", [["add", "n2", "d2"], ["replace", "n2", "d1", "d2"]], ids=["add", "replace"])
 def test_a_drive_with_data_of_earlier_days_joins_only_when_asked_to(root, words):
     (root / "nodes" / "n2" / "d2" / "objects" / "7").mkdir(parents=True)
@@ -191,6 +193,7 @@ def test_where_nothing_has_to_move_nobody_is_asked(root):
     assert json.loads(done("ring", "status", root, "--json"))["version"] == before["version"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("words", "code", "text"),
     [

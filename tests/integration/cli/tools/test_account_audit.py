@@ -53,6 +53,7 @@ def data(nodes, node):
     return files(nodes, node, "objects/*/*/*/*.data")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", ["AUTH_a", "/v1/AUTH_a/c%20d"])
 @pytest.mark.parametrize("options", [[], ["-d"]])
 def test_whole_copies_are_nothing_to_say(nodes, proxy, name, options):
@@ -115,6 +116,7 @@ def test_a_server_that_is_away_is_said_and_nothing_more_of_it(nodes, proxy):
     assert not any("missing from this replica's" in problem["text"] for problem in found["problems"])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("page_rows", [1, 2, 3, 4])
 def test_listings_are_read_to_their_end_whatever_a_page_holds(nodes, proxy, page_rows):
     survey = ReplicaProbe(load_cluster(nodes.directory), tool_client("test", 60), page_rows)

@@ -105,6 +105,7 @@ def test_nothing_follows_while_a_nodes_replicators_have_not(local, changes):
     assert local.steps.go_on()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("ring", STORAGE_KINDS)
 def test_clean_passes_release_nothing_while_one_moving_partition_lacks_proof(local, ring):
     found = load(local.directory.etc / f"{ring}.ring.gz")

@@ -117,6 +117,7 @@ def test_the_view_of_an_earlier_release_also_shows_a_silent_node(agents, monkeyp
     assert (found.silent, found.digests) == (("n2",), {})
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("age_s", "responding"), [(20, ["n2"]), (30, [])])
 def test_an_ageing_view_blames_only_the_coordinator(agents, monkeypatch, age_s, responding):
     def age(view):

@@ -44,6 +44,7 @@ def test_users_are_limited_and_removed(ask, directory):
     assert authors.count(f'author="{BOSS}"') == 3
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("method", "path", "body", "status", "text"),
     [

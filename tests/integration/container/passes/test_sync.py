@@ -159,6 +159,7 @@ def test_an_object_of_uploaded_parts_arrives_whole(world):
     assert "x-static-large-object" not in theirs.headers and done(world)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_static", [False, True])
 def test_links_arrive_as_links(world, is_static):
     put(world, "target", b"body")
@@ -179,6 +180,7 @@ def test_links_arrive_as_links(world, is_static):
     assert world.there.get(f"{world.far}/link").body == b"body" and done(world)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("has_sync_key", [False, True])
 def test_a_reference_with_limits_reaches_only_synced_containers_there(world, has_sync_key):
     targets = f"/v1/AUTH_b/{world.name}"
@@ -398,6 +400,7 @@ def test_a_container_that_is_no_longer_synced_is_left_alone(world):
     assert not world.way.seen
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "realms", ["", "[realm]\nkey = first\ncluster_one = http://one.example/v1/\n", "[other]\nkey = x\n"]
 )
@@ -420,6 +423,7 @@ def test_keys_are_exchanged_without_a_pause(world, key):
     assert listing(world.there, world.far) == ["o"] and not done(world)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("hosts", "arrives"), [("192.0.2.7", True), ("", False), ("192.0.2.8", False)])
 def test_without_a_realm_the_containers_key_is_said_to_hosts_that_are_allowed(make_world, hosts, arrives):
     world = make_world("http://127.0.0.1:8080/v1", allowed_sync_hosts=hosts)
@@ -469,6 +473,7 @@ def test_partitions_and_devices_can_be_chosen(world):
     assert not list(daemon.jobs(PassScope(devices=frozenset({"none"}))))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("mark", ["x-object-sysmeta-crypto-body-meta", "x-object-transient-sysmeta-crypto-meta"])
 def test_what_is_still_encrypted_is_not_sent_as_if_it_were_plain(world, mark):
     put(world, "o", b"cipher")

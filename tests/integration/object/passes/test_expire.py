@@ -277,6 +277,7 @@ class TestSharing:
         assert list(expiry.expirer(dequeue_from_legacy="no").jobs(EVERYTHING)) == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("key", ["delay_reaping_AUTH_a", "delay_reaping_AUTH_a/c"])
 def test_reaping_can_be_delayed(expiry, key):
     expiry.put()
@@ -490,6 +491,7 @@ def test_what_is_sent_is_what_swift_sends(expiry, operation, kind, method):
             assert name in free or found.lower() == value.lower(), name
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("count", [1, 3])
 def test_a_clock_that_is_ahead_of_the_others_deletes_nothing_early(expiry, count, caplog):
     for number in range(count):
@@ -571,6 +573,7 @@ class TestContainerDeleter:
         assert (code, said) == (1, "0 objects queued for deletion\n")
         assert 'resume with: --marker "a"' in error
 
+    @pytest.mark.sampled
     @pytest.mark.parametrize("words", [("AUTH_a",), ("AUTH_a/x", "c"), ("AUTH_a", "c", "--timestamp", "soon")])
     def test_what_makes_no_sense_is_wrong_usage(self, expiry, words):
         with pytest.raises(SystemExit, match="2"):

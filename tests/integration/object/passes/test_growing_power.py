@@ -220,6 +220,7 @@ def test_no_step_waits_for_the_rest_of_a_replication_pass(start):
         assert jobs and all(replicator.run(job) == {"deferred": 1} for job in jobs)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_compared", [False, True], ids=["digests", "change tokens"])
 def test_members_with_another_power_do_not_count_as_lost_fragments(start, monkeypatch, is_compared):
     growing = start("coded")
@@ -292,6 +293,7 @@ class TestRelinker:
         assert entry["step"] == "cleanup" and entry["parts_done"] == entry["total_parts"] > 0
         assert [each["return_code"] for each in recon["workers"].values()] == [0]
 
+    @pytest.mark.sampled
     @pytest.mark.parametrize(
         "line",
         ["relink CONF", "CONF relink", "CONF --debug relink", "--device cleanup CONF relink", "--debug relink CONF"],
@@ -308,6 +310,7 @@ class TestRelinker:
         assert self.run(growing, "relink", "--skip-mount-check", "--device", "sd0", "-p", partition) == 0
         assert all((path.stat().st_nlink == 2) == (path.parts[-4] == partition) for path in files)
 
+    @pytest.mark.sampled
     @pytest.mark.parametrize(
         ("arguments", "code", "text"),
         [

@@ -304,6 +304,7 @@ SIZES = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("count, small, expected", SIZES.values(), ids=SIZES)
 @pytest.mark.parametrize("is_handoff", [False, True])
 def test_rsync_is_for_what_is_not_small(nodes, copies, count, small, expected, is_handoff):

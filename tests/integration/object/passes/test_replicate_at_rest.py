@@ -84,6 +84,7 @@ def test_a_change_on_all_replicas_costs_one_request_to_each_node(monkeypatch, no
         assert counts["hashmatch"] == 2 * counts["attempted"] == 2 * counts["success"] > 20
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("patience_s", [60.0, -1.0], ids=["in time", "slow disks"])
 def test_of_many_changed_partitions_the_one_that_differs_is_repaired(
     monkeypatch, nodes, copies, replicators, patience_s

@@ -142,6 +142,7 @@ def test_many_partitions_reach_each_peer_in_one_session_and_one_sync(nodes, copi
     assert kinds(nodes) == {summaries.PACKED_CONTENT_TYPE}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "sender, receiver",
     [(PACKED, PACKED), (PACKED, FILES), (FILES, PACKED), (PACKED, UNPACKING), (UNPACKING, PACKED)],
@@ -347,6 +348,7 @@ def test_a_rebuild_of_young_objects_leaves_the_notes_of_a_current_write(one_slot
     assert receiver.aborted.withdraw(address, now, ()) == WritePropagation(True, frozenset())
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "wrong",
     [

@@ -27,6 +27,7 @@ def bucket(moves):
     return bucket
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_converted", [False, True])
 def test_an_overwrite_frees_the_old_body(world, moves, bucket, is_converted):
     if is_converted:
@@ -58,6 +59,7 @@ def test_an_upload_that_outlasts_the_conversion_frees_the_body_of_the_copy(world
     assert (world.bodies(bucket), moves.s3("GET", bucket, "k").body) == ([], b"newer")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 def test_the_mover_frees_the_body_if_the_proxy_stopped_after_its_write(world, moves, bucket, method):
     target = {"x-backend-storage-policy-index": str(moves.record(bucket).target)}

@@ -124,6 +124,7 @@ def test_a_large_body_of_unknown_length_is_placed(world):
     assert world.bodies(path.rpartition("/")[2]) == [("WARM", len(body))]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("headers", "status"),
     [

@@ -32,6 +32,7 @@ def due_object(world, **settings):
     return bucket
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_encrypted", [False, pytest.param(True, marks=long)])
 @pytest.mark.parametrize("is_posted", [True, pytest.param(False, marks=long)])
 @pytest.mark.parametrize("versioning", [None, "Enabled"])
@@ -119,6 +120,7 @@ WRITES = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "step", [pytest.param((Transitions, "_copy"), marks=long), (StoredName, "put")], ids=["copy", "switch"]
 )
@@ -153,6 +155,7 @@ def _fail(*arguments):
     raise ConversionFailed("killed")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("then", ["scan", "sweep", pytest.param("delete", marks=long)])
 def test_an_interrupted_transition_leaves_no_garbage(world, monkeypatch, then):
     bucket = due_object(world)

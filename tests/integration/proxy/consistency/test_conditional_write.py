@@ -96,6 +96,7 @@ def test_a_condition_about_nothing(proxy, container, how, condition, status, bef
     assert write(proxy, f"{container}/o", how, **condition) == status
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("how", HOW)
 def test_a_filter_has_a_condition(proxy, container, how):
     asked = []
@@ -127,6 +128,7 @@ def test_of_many_who_create_a_name_one_does(proxy, nodes, container, how, name):
     assert set(answers) <= {201, 412, 409}
 
 
+@pytest.mark.sampled
 def test_a_counter_misses_no_step(proxy, nodes, container):
     """Each client reads the number and writes the next one, on condition that no other client has changed it."""
     proxies = [proxy, nodes.proxy()]

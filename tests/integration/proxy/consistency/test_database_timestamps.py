@@ -49,6 +49,7 @@ def held(nodes, method, primaries):
     return waiting, go_on
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("path", "kind", "method"),
     [(CONTAINER, "container", "POST"), (CONTAINER, "container", "PUT"), (ACCOUNT, "account", "POST")],
@@ -123,6 +124,7 @@ def test_with_servers_that_do_not_say_a_change_is_dated_again(strong_nodes, prox
     assert [slow.delete(CONTAINER).status, proxy.head(CONTAINER).status] == [204, 404]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("colours", "kept"), [(("green", "red"), "red"), (("red", ""), None)])
 @pytest.mark.parametrize(("kind", "path"), [("container", CONTAINER), ("account", ACCOUNT)])
 def test_of_two_changes_with_one_date_all_replicas_keep_the_same(strong_nodes, proxy, kind, path, colours, kept):

@@ -21,6 +21,7 @@ def test_the_proxy_relies_on_a_promise_for_less_time_than_a_server_keeps_it():
     assert conditional_write.EXCLUSIVE_S < HELD_S
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 @pytest.mark.parametrize("has_expired", [False, True])
 def test_a_later_write_stands_in_for_a_promised_one_only_in_time(tmp_path, monkeypatch, method, has_expired):
@@ -50,6 +51,7 @@ def test_a_later_write_stands_in_for_a_promised_one_only_in_time(tmp_path, monke
         assert (writing.join().status, second.status) == (503 if has_expired else success, success)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_moving", [False, True])
 def test_an_upload_whose_promises_have_expired_does_not_succeed_beside_its_competitor(tmp_path, monkeypatch, is_moving):
     with StorageNodes(tmp_path, 3, consistency="strong", engine=FILES) as nodes, closing(MoveWorld(nodes)) as world:

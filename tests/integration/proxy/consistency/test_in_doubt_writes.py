@@ -101,6 +101,7 @@ def test_a_write_rules_it_out_while_who_has_it_is_away(nodes, proxy, unanswered,
     assert bodies(nodes) == {b"new"}
 
 
+@pytest.mark.sampled
 def test_a_post_does_not_rule_out_a_body_and_leaves_the_doubt_for_the_next(nodes, proxy, unanswered):
     unanswered(0)
     away(nodes, 0)

@@ -74,6 +74,7 @@ def prepare(proxy, write):
         assert put(proxy) == 201
 
 
+@pytest.mark.sampled
 @EACH
 def test_a_row_that_a_majority_has_is_enough(nodes, proxy, primaries, write, status):
     prepare(proxy, write)
@@ -99,6 +100,7 @@ def test_who_does_not_know_the_object_says_nothing_of_its_row(nodes, proxy, prim
     assert post(proxy) == 503
 
 
+@pytest.mark.sampled
 @EACH
 def test_rows_are_sent_again_to_who_was_slow(nodes, proxy, primaries, write, status):
     prepare(proxy, write)
@@ -143,6 +145,7 @@ def test_a_delete_that_meets_a_later_one_is_listed(nodes, proxy, primaries):
     assert (delete(proxy), listed(proxy)) == (404, [])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("index", range(3))
 def test_who_has_not_done_the_write_is_not_waited_for_again(nodes, proxy, primaries, index):
     away = proxy.app._services.object_place(0, "AUTH_a", "c", "o").primaries[index].id

@@ -53,6 +53,7 @@ def test_a_whole_read_leaves_archives_whose_other_segments_are_needed(site, exam
     assert site.get().body == BODY
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("size", [10 * SEGMENT, len(BODY)])
 @pytest.mark.parametrize("start", [None, 5 * SEGMENT], ids=["whole", "range"])
 def test_a_damaged_archive_without_seals_is_replaced_in_the_read(site, size, start):

@@ -33,6 +33,7 @@ def test_fragments_of_two_writes_do_not_add_up_to_a_quorum(site, holders, expect
         assert (response.status, response.body == expected) == (200, True)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("loser", [OTHER, b""], ids=["other", "empty"])
 def test_a_fragment_of_the_losing_write_does_not_hide_the_object(site, loser):
     stamp = {"x-timestamp": SystemClock().now().internal}
@@ -95,6 +96,7 @@ def test_a_read_that_lacks_fragments_does_not_fall_back_to_the_losing_write(site
     assert site.get(without=(1, 2)).status == 503
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("method", "size", "status"), [("PUT", SMALL, 200), ("PUT", LARGE, 503), ("DELETE", 0, 204)])
 def test_a_version_whose_id_is_taken_gets_another_or_fails(site, monkeypatch, method, size, status):
     stopped = SimClock(SystemClock().now().seconds)
@@ -116,6 +118,7 @@ def test_a_version_whose_id_is_taken_gets_another_or_fails(site, monkeypatch, me
     assert s3(method, bucket, "key", body=body_of(size, 9)).headers["x-amz-version-id"] != version
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("method", "body", "refusal"), [("PUT", ONE, 412), ("DELETE", b"", 404)], ids=["put", "delete"]
 )
@@ -141,6 +144,7 @@ def test_a_refused_write_does_not_remove_an_equal_version_of_another_request(sit
     assert current.body == ONE if body else current.code == "NoSuchKey"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 def test_a_refused_import_does_not_remove_the_version_that_an_equal_one_has_stored(site, method):
     s3 = S3Site(site.proxy)
@@ -211,6 +215,7 @@ def test_the_retry_of_an_import_keeps_the_original_id(site, monkeypatch):
     assert s3("PUT", bucket, "key", headers=original, body=ONE).headers["x-amz-version-id"] == original[ORIGINAL_TIME]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("scheme", [None, ErasureScheme(2, 2)], ids=["replicas", "fragments"])
 def test_a_version_that_reaches_a_server_twice_is_acknowledged(tmp_path, monkeypatch, scheme):
     handle, repeats = PutHandler.__call__, [1]
@@ -231,6 +236,7 @@ def test_a_version_that_reaches_a_server_twice_is_acknowledged(tmp_path, monkeyp
         assert (s3("GET", bucket, "key").body, repeats) == (ONE, [])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("scheme", [None, ErasureScheme(2, 2)], ids=["replicas", "fragments"])
 def test_a_version_that_meets_its_id_on_one_drive_removes_both_writes(tmp_path, monkeypatch, scheme):
     handle, others = PutHandler.__call__, [1]

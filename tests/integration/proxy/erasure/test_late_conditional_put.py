@@ -8,6 +8,7 @@ from tests.integration.proxy.erasure.conftest import LARGE, SMALL, body_of
 IF_ABSENT = {"If-None-Match": "*"}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("size", [SMALL, LARGE])
 def test_only_one_of_two_creations_succeeds_if_the_first_outlasts_its_promises(site, monkeypatch, size):
     admit, statuses = ConditionalWrite.admit, []

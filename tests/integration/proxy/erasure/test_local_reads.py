@@ -44,6 +44,7 @@ def reads_locally(site, method, expected, headers=()):
     return not any(kind == "object" for kind, *_ in site.nodes.seen)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("size", [SMALL, LARGE])
 def test_a_settled_object_is_read_without_a_request(site, size):
     site.put(BODY[:size])

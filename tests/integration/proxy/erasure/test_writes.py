@@ -30,6 +30,7 @@ def concurrently(*functions):
     return [results[number] for number in range(len(functions))]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_chunked", [False, True])
 @pytest.mark.parametrize("size", [0, 1, SEGMENT + 1, 4 * SEGMENT, LARGE])
 def test_an_object_is_stored_as_one_committed_archive_on_each_server(site, size, is_chunked):
@@ -49,6 +50,7 @@ def test_a_wrong_etag_stores_nothing(site, size):
     assert not any(map(site.files, range(4)))
 
 
+@pytest.mark.sampled
 @BOTH_SIZES
 @pytest.mark.parametrize("away", [0, 3])
 def test_everything_works_with_one_server_away(site, size, away):
@@ -130,6 +132,7 @@ def test_a_conditional_put_settles_an_interrupted_one_first(site, prepared, stat
     assert {site.get(without=(away,)).body for away in range(4)} == {OLD if status == 201 else NEW}
 
 
+@pytest.mark.sampled
 @BOTH_SIZES
 @pytest.mark.parametrize("committed", [(), (0,)], ids=str)
 def test_a_put_follows_a_version_from_a_clock_that_is_ahead(site, size, committed):
@@ -148,6 +151,7 @@ def test_a_put_with_its_own_timestamp_can_be_repeated(site, committed):
     assert site.get().body == NEW
 
 
+@pytest.mark.sampled
 @BOTH_SIZES
 @pytest.mark.parametrize("away", [None, 1])
 def test_one_of_several_creators_wins(site, size, away):
@@ -206,6 +210,7 @@ def test_a_conditional_delete_needs_only_a_majority(tmp_path):
             assert site.proxy.delete(site.path, {"if-match": "*"}).status == 204
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("away", [None, 1])
 def test_competing_writers_and_readers_all_succeed(site, away):
     bodies = [body_of(size, seed) for seed, size in enumerate([SMALL, SMALL, SMALL, LARGE, SMALL])]

@@ -19,6 +19,7 @@ def refuse(nodes, faulty, methods):
     nodes.refuses = lambda kind, node, environ: node == faulty and environ["REQUEST_METHOD"] in methods
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("methods", [WRITES, {*WRITES, "SPREAD"}], ids=["receives nothing", "pushes nothing either"])
 def test_a_listing_avoids_a_replica_that_cannot_be_repaired(strong_nodes, machines, methods):
     proxy = machines[0]

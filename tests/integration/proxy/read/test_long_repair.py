@@ -36,6 +36,7 @@ def row_count(path):
         return connection.execute("SELECT count(*) FROM object").fetchone()[0]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_lost", [False, True], ids=["behind", "lost"])
 def test_the_others_serve_listings_while_a_replica_is_repaired(machines, lagging, monkeypatch, is_lost):
     if is_lost:

@@ -45,6 +45,7 @@ def several(proxy, method="GET", times=12):
     return {(answer.status, answer.body) for answer in (proxy.request(method, PATH) for _ in range(times))}
 
 
+@pytest.mark.sampled
 @SIZES
 def test_every_read_has_what_one_replica_missed(nodes, primaries, size):
     proxy = nodes.proxy(**PATIENT)
@@ -60,6 +61,7 @@ def test_every_read_has_what_one_replica_missed(nodes, primaries, size):
     assert several(proxy) == {(404, proxy.get(PATH).body)}
 
 
+@pytest.mark.sampled
 @SIZES
 def test_with_one_node_down_a_replica_that_missed_the_write_is_repaired(nodes, proxy, primaries, size):
     proxy.put(PATH, body=b"a" * size)
@@ -197,6 +199,7 @@ def test_what_handoffs_alone_have_is_found(nodes, proxy, primaries, monkeypatch,
     assert nodes.proxy().get(PATH).status == (200 if is_recent else 404)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("headers", "status"),
     [

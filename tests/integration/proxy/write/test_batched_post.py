@@ -85,6 +85,7 @@ def test_servers_that_do_not_know_the_record_get_the_request(nodes, monkeypatch)
     assert http_changes(nodes).count(("object", "POST")) == 3
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("outdated", range(3))
 def test_the_row_of_an_outdated_replica_does_not_replace_the_current_one(nodes, outdated):
     stored(nodes)

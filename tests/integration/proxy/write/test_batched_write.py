@@ -184,6 +184,7 @@ def test_servers_without_the_protocol_get_http_requests(nodes, old_kind, new_kin
     assert http_writes(nodes).count(("object", "PUT")) == 3
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("fault", ["drive", "server"])
 def test_a_write_does_not_wait_for_a_replica_of_the_container_that_has_failed(nodes, fault):
     proxy = connected_proxy(nodes)

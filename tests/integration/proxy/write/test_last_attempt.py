@@ -24,6 +24,7 @@ def fall_behind_a_post(nodes, proxy, monkeypatch, lagging, is_last):
         monkeypatch.setattr(object_change, "CONTENTION_TIMEOUT_S", -1)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_last", [False, True])
 @pytest.mark.parametrize(("replicas", "lagging"), [(3, 0), (3, 1), (4, 1), (5, 2)])
 def test_a_delete_below_a_post_is_never_refused(tmp_path, monkeypatch, replicas, lagging, is_last):
@@ -36,6 +37,7 @@ def test_a_delete_below_a_post_is_never_refused(tmp_path, monkeypatch, replicas,
             assert nodes.proxy().get(PATH).status == (200 if is_last else 404)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_last", [False, True])
 @pytest.mark.parametrize("lagging", [0, 1])
 def test_a_post_below_another_is_never_refused(tmp_path, monkeypatch, lagging, is_last):

@@ -22,6 +22,7 @@ def proxy(request, tmp_path, monkeypatch):
         yield proxy
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("method", "expected"), [("POST", (201, b"new")), ("PUT", (202, b""))])
 def test_a_small_put_that_meets_later_writes_again_is_overwritten_only_by_a_body(proxy, monkeypatch, method, expected):
     began, is_withdrawn = proxy.app._services.clock.now(), object_change.ObjectChanges.is_withdrawn

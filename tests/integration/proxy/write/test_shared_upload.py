@@ -61,6 +61,7 @@ def put_in_pieces(proxy, pieces):
     return proxy.put(PATH, body=BODY, environ={"wsgi.input": IteratorInput(pieces)}).status
 
 
+@pytest.mark.sampled
 def test_objects_that_end_anywhere_in_a_block_share_the_same_files(nodes, offered):
     sizes, proxy = [2 * BLOCK, 2 * BLOCK + 1, 3 * BLOCK - 1, 4 * BLOCK - 320, 6 * BLOCK, len(BODY)], nodes.proxy()
     for size in sizes:
@@ -69,6 +70,7 @@ def test_objects_that_end_anywhere_in_a_block_share_the_same_files(nodes, offere
     assert len(set(offered)) == stored_count(nodes) == nodes.node_count
 
 
+@pytest.mark.sampled
 def test_servers_whose_memory_is_out_of_reach_get_the_object_through_the_socket(nodes, offered, monkeypatch):
     ways = itertools.cycle([lambda *_: None, shared_sink.open_memory_file])
     monkeypatch.setattr(shared_sink, "open_memory_file", lambda *given: next(ways)(*given))
@@ -76,12 +78,14 @@ def test_servers_whose_memory_is_out_of_reach_get_the_object_through_the_socket(
     assert (len(offered), stored_count(nodes)) == (nodes.node_count // 2, nodes.node_count)
 
 
+@pytest.mark.sampled
 def test_uploads_beyond_the_limit_use_the_socket(nodes, offered, monkeypatch):
     monkeypatch.setattr(put_body, "MEMORY_FILES", shared_upload.SharedMemoryFilePool(1))
     put_and_read(nodes.proxy())
     assert (len(offered), stored_count(nodes)) == (1, nodes.node_count)
 
 
+@pytest.mark.sampled
 def test_a_kernel_without_huge_pages_is_not_asked_for_every_upload(nodes, offered, monkeypatch):
     def refuse(*_):
         raise OSError(errno.EINVAL, "no huge pages")
@@ -92,6 +96,7 @@ def test_a_kernel_without_huge_pages_is_not_asked_for_every_upload(nodes, offere
     assert offered == []
 
 
+@pytest.mark.sampled
 def test_progress_within_a_block_is_reported(nodes, monkeypatch):
     reported, line = [], shared_sink.progress_line
     monkeypatch.setattr(shared_sink, "PROGRESS_S", -60.0)
@@ -104,6 +109,7 @@ def test_progress_within_a_block_is_reported(nodes, monkeypatch):
     assert nodes.proxy().get(PATH).body == BODY
 
 
+@pytest.mark.sampled
 def test_a_broken_upload_leaves_nothing_and_its_files_are_never_offered_again(nodes, offered):
     assert put_in_pieces(connected_proxy(nodes), [BODY[:-5]]) == 499
     servers = [nodes.server(node, "object") for node in range(3)]
@@ -113,6 +119,7 @@ def test_a_broken_upload_leaves_nothing_and_its_files_are_never_offered_again(no
     assert len(set(offered)) == 2 * nodes.node_count
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("fault", ["hangs", "fails", "reads other bytes"])
 def test_the_upload_goes_on_without_one_server(nodes, monkeypatch, fault):
     copy_blocks, resumed = UploadReceiver.copy_blocks, green.Future()
@@ -132,6 +139,7 @@ def test_the_upload_goes_on_without_one_server(nodes, monkeypatch, fault):
     assert stored_count(nodes) == nodes.node_count - 1
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("line", [b"-1\r\n", b"x\r\n", b"9" * 30 + b"\r\n", b"%d\r\n" % (BLOCK + 1), b"9\r\n8\r\n"])
 @pytest.mark.parametrize("nodes", ["replicas"], indirect=True)
 def test_a_wrong_line_of_progress_is_refused(nodes, monkeypatch, line):

@@ -103,6 +103,7 @@ def test_servers_without_a_channel_get_a_request_that_names_the_body(nodes):
     assert (count(nodes, "STAGE"), count(nodes, "PUT"), len(data_files(nodes)), staged_files(nodes)) == (3, 3, 3, [])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("size", [0, 10, 300_000])
 def test_a_body_of_unknown_length_is_packed_if_it_is_small(nodes, size):
     proxy = connected_proxy(nodes)
@@ -117,6 +118,7 @@ def test_servers_of_an_earlier_release_get_a_put_with_footers(nodes):
     assert (count(nodes, "PUT"), len(data_files(nodes)), async_pendings(nodes)) == (3, 3, [])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("method", ["put", "delete", "post"])
 def test_an_upload_follows_a_write_from_a_clock_that_is_ahead_without_being_sent_again(nodes, after_staging, method):
     proxy, ahead = connected_proxy(nodes), {"X-Timestamp": "4000000000.00000", "X-Object-Meta-Old": "1"}
@@ -258,6 +260,7 @@ def test_a_small_write_does_not_wait_for_the_file_of_a_large_one(nodes, monkeypa
     assert statuses == [201, 201]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("body", [b"a record", BODY], ids=["record", "upload"])
 def test_a_proxy_that_stops_sends_its_last_confirmations(nodes, holders, monkeypatch, body):
     monkeypatch.setattr(write_channels, "CONFIRM_S", 3600)

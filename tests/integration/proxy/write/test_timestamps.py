@@ -259,6 +259,7 @@ def test_nobody_finds_a_write_below_the_post_that_it_is_to_follow(strong, method
     assert strong.found() == (method == "PUT" and (b"new", None))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("method", ["PUT", "POST", "DELETE"])
 def test_a_write_that_was_read_and_replaced_while_it_was_under_way_does_not_come_back(strong, method):
     strong.proxy.put(PATH, body=b"old")

@@ -554,6 +554,7 @@ def test_counts_that_a_replica_missed_are_right_again_once_all_were_told(account
     assert len({accounts.state(position).hash for position in range(3)}) == 1
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("missed", "sent"),
     [([], 1), ([0, 7, 590], 4), (range(100, 500), 600)],

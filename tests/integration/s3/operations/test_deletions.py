@@ -113,6 +113,7 @@ def test_a_whole_history_goes_at_once(s3, site, bucket):
     assert s3("DELETE", bucket).status == 204
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "key", [" a ", "a\nb", "a&amp;b", "a//b/../c", "\u00e9\U0001f600", "\x01\x1f", "&#x2;&#9;&#31;"]
 )

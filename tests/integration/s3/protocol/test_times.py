@@ -155,6 +155,7 @@ def test_a_conditional_read_usually_takes_one_request(s3, site, bucket, set_cloc
     assert site.methods("GET") == [f"/v1/AUTH_a/{bucket}/k"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("date", "status"), [("Fri, 31 Dec 9999 23:59:59 GMT", 304), ("Mon, 01 Jan 1900 00:00:00 GMT", 200), ("soon", 200)]
 )

@@ -146,6 +146,7 @@ def test_steps_can_be_paused(cluster):
     assert not cluster.go_on() and "paused" in cluster.text()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("steps", range(4))
 def test_a_coordinator_that_has_only_the_rings_continues(cluster, steps):
     cluster.apply(RaisePower(6))

@@ -59,6 +59,7 @@ def steps(etc):
             yield rings(etc)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(8))
 def test_a_step_adds_one_replica_and_keeps_all_others_in_place(tmp_path, seed):
     chance = random.Random(seed)

@@ -28,6 +28,7 @@ def with_checksum(rest, version=b"1"):
     return b"objstore-configuration %s %s\n%s" % (version, hashlib.sha256(rest).hexdigest().encode(), rest)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("secret", SECRETS, ids=lambda secret: secret.kind)
 def test_each_secret_opens_a_new_copy_and_one_of_version_1(secret):
     for data in seal(HEADER, b"content", SECRETS), VERSION_1:

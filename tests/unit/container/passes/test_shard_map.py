@@ -75,6 +75,7 @@ class Bucket:
         return made
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(20))
 def test_each_name_has_one_listed_range_and_at_most_one_destination_at_every_step(seed):
     chance = random.Random(seed)

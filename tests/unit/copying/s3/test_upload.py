@@ -94,6 +94,7 @@ def with_md5s(version, parts):
     return replace(version, parts=tuple(known))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("parts", "has_md5s", "read_bytes"),
     [

@@ -49,6 +49,7 @@ def counts(broker: AccountBroker) -> tuple[int, int]:
     return total.container_count, total.object_count
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(3))
 def test_totals_follow_every_change(broker, monkeypatch, seed):
     monkeypatch.setattr(hidden_containers, "RANGE_ROWS", 3)
@@ -82,6 +83,7 @@ def test_a_replaced_database_is_counted_again(broker):
     assert counts(broker) == (1, 1)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("changed", [None, "b0007", hidden_container("b0007")], ids=["nothing", "bucket", "hidden"])
 def test_a_request_does_not_read_all_hidden_containers(broker, changed):
     merge(broker, *(live(hidden_container(f"b{number:04}")) for number in range(5000)))

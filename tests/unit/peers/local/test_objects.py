@@ -151,6 +151,7 @@ def test_a_proxy_that_does_not_know_of_a_conversion_reads_the_newest_form(tmp_pa
     assert local.respond(NODE, request).body == b"a file again"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.skipif(not CachedFs.is_possible(), reason="Linux 5.12 or later, without a filter for openat2")
 def test_every_write_is_seen_at_once_across_merges_and_compactions(tmp_path, seed, monkeypatch):

@@ -337,6 +337,7 @@ def test_ids_grow_wider_when_they_must():
     assert set(builder.rows[0]) | set(builder.rows[1]) | set(builder.rows[2]) == {0, 70_000}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(3))
 def test_region_shares_around_one_are_met_exactly(seed):
     """The hard case of adding devices: a handful of partitions are the only way into a region."""

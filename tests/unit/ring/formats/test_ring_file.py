@@ -276,6 +276,7 @@ def test_a_section_longer_than_any_ring_is_not_inflated(write):
         load(write(gzip.compress(plain)))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("plain", [plaintext_v1(HEADER, TABLE), sections_v2()], ids=["v1", "v2"])
 def test_a_bomb_is_refused_before_it_is_inflated(write, plain):
     writer = GzipWriter("bomb")

@@ -8,6 +8,7 @@ from objstore.s3.protocol.errors import S3Error
 NEAR_THE_CUTS = [cut + offset for cut in (16 << 10, 32 << 10) for offset in range(-6, 3)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("control", [b"\x01", b"&#x1;", b"&#001;"])
 def test_a_control_character_is_substituted_at_any_position(control):
     for position in NEAR_THE_CUTS:

@@ -61,6 +61,7 @@ def summary(engine):
     return token, next(engine.packed("sda", 0).digests([0])), engine.hashes("sda", 0, "0")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "damage",
     [
@@ -172,6 +173,7 @@ def test_a_lost_overwrite_makes_the_drive_stale_before_the_older_version_is_serv
     assert (states.has("sda", "0"), body_of(restarted, "o")) == (False, b"first")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("which", [0, -1], ids=["sealed", "last"])
 @pytest.mark.parametrize("kept_bytes", [None, 0, 20, 200], ids=["removed", "emptied", "in a header", "in a body"])
 def test_a_lost_volume_changes_the_token_and_the_hashes(filled, start, tmp_path, clock, which, kept_bytes):

@@ -116,6 +116,7 @@ def test_the_route_of_the_console_needs_the_same_permission(exports):
     assert refused.status == 403 and b"only what its author may read" in refused.body
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", ["identity policy", "bucket policy"])
 def test_denies_on_prefixes_and_tags_hold_objects_back_and_the_status_says_so(exports, kind):
     denies = deny("s3:GetObject", exports.arn("secret/*")), deny("s3:GetObject", exports.arn(), **IF_SECRET)
@@ -149,6 +150,7 @@ def eventually_refused(exports):
     return until(lambda: not exports.copy(f"later-{next(numbers)}"), "the daemon refuses", 60, 0.1)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("line", [None, "secret"], ids=["removed", "demoted"])
 def test_a_rule_stops_when_the_auth_filter_no_longer_admits_its_author(exports, line):
     assert exports.store(OWNER) == 200

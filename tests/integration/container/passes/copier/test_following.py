@@ -152,6 +152,7 @@ def test_the_shards_of_a_bucket_are_followed(world):
     assert world.copy() == objects("a", "z") and version_status(world, "z") == COMPLETED
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("body", [b"", b"[]", b'{"cursors": {"a": "b"}}', b"[" * 100_000], ids=range(4))
 def test_a_container_server_refuses_a_malformed_query(world, body):
     feed = world.replication.feed
@@ -170,6 +171,7 @@ def test_a_replica_with_a_new_id_causes_no_second_copy(world):
         assert world.copy() == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("later_count", [1, 5], ids=["below the cursor", "beyond the cursor"])
 def test_restored_databases_that_assign_the_same_rowids_again_are_noticed(world, tmp_path, later_count):
     world.replicate(world.rule())
@@ -244,6 +246,7 @@ def test_a_failed_object_blocks_no_other_and_holds_the_recovery_point(world):
     assert world.status().recovery_point_s > started_s and version_status(world, "bad") == COMPLETED
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_linked_later", [False, True])
 def test_a_version_without_its_link_is_no_failure_and_does_not_hold_the_recovery_point(
     versioned, monkeypatch, is_linked_later
@@ -302,6 +305,7 @@ def test_the_recovery_point_needs_no_daemon_while_idle_and_ignores_a_clock_that_
     assert not world.status().has_daemon
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("has_other_rule", [False, True])
 def test_changes_of_a_disabled_rule_are_sent_when_it_is_enabled(world, has_other_rule):
     own, others = world.rule("own", prefix="own/"), [world.rule("other", prefix="other/")] * has_other_rule
@@ -361,6 +365,7 @@ def test_comparisons_report_and_repair_but_delete_and_revive_nothing(world, monk
     assert world.status().repair.id == wanted and world.target.keys == ["existing", "foreign", "kept", "lost"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("removed", ["rule", "target", "bucket"])
 def test_a_removal_leaves_no_state_and_keeps_no_rows(world, removed):
     world.replicate(world.rule())
@@ -391,6 +396,7 @@ def test_a_target_with_another_endpoint_gets_everything_again(world):
     assert world.copy() + world.copy() == objects("k")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_site", [False, True])
 @pytest.mark.parametrize("versioning", [None, "Enabled"])
 def test_lifecycle_waits_for_a_version_and_only_a_site_gets_its_removals(world, versioning, is_site):

@@ -139,6 +139,7 @@ def test_an_upload_that_began_long_ago_is_awaited(pair, monkeypatch):
     assert pair.settled() == [b"slow"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("write", ["put", "overtaken put", "delete", "restore"])
 def test_a_write_arrives_although_the_copier_has_ceased_to_wait_for_it(pair, wait, write):
     pair.enable_versioning()
@@ -182,6 +183,7 @@ def test_such_a_write_arrives_from_every_kind_of_policy(tmp_path, site, wait, op
         eventually(lambda: pair.world.copy(after_s=3) or pair.there.content() == b"slow", "the version has arrived")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", ["plain", "encrypted", "customer key", "locked", "parts"])
 def test_a_slow_write_to_a_replicated_bucket_keeps_its_attributes(site, wait, kind):
     bucket = ReplicaBucket(site, "Locked" if kind == "locked" else "Enabled")
@@ -236,6 +238,7 @@ def test_a_verification_does_not_miss_a_version_whose_write_has_failed(pair, mon
 # Objects from before versioning
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("removal", ["delete", "expire"])
 @pytest.mark.parametrize("later", ["nothing", "s3", "swift", "delete"])
 def test_a_deletion_arrives_although_versioning_was_enabled_before_it_was_sent(pair, removal, later):
@@ -253,6 +256,7 @@ def test_a_deletion_arrives_although_versioning_was_enabled_before_it_was_sent(p
     assert pair.settled() == {"nothing": [], "delete": [None]}.get(later, [b"new"])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("removal", ["delete", "expire"])
 def test_such_a_deletion_stays_local_if_the_rule_does_not_copy_it(pair, removal):
     pair.put(b"kept")
@@ -267,6 +271,7 @@ def test_such_a_deletion_stays_local_if_the_rule_does_not_copy_it(pair, removal)
     assert pair.there.done("GET", "versionId=null").body == b"kept" and pair.there.content() == b"new"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("api", ["s3", "swift"])
 def test_an_overwrite_arrives_although_versioning_was_enabled_before_it_was_sent(pair, api):
     pair.put(b"overwritten")
@@ -287,6 +292,7 @@ def test_the_deletion_of_a_link_removes_no_null_version(pair):
     assert pair.settled() == [b"second", None, b"first", b"plain"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_tagged", [False, True])
 @pytest.mark.parametrize("api", ["s3", "swift"])
 @pytest.mark.parametrize("removal", ["expire", "delete by id"])
@@ -320,6 +326,7 @@ def test_the_expiry_of_a_null_version_stays_local_unless_the_destination_is_a_si
     assert pair.there.done("GET", "versionId=null").body == b"plain"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_tagged_here", [False, True])
 def test_a_null_version_is_removed_where_it_was_tagged_and_replaced(pair, is_tagged_here):
     """After a failover, the site that removes the version is not the one that has written it."""
@@ -337,6 +344,7 @@ def test_a_null_version_is_removed_where_it_was_tagged_and_replaced(pair, is_tag
     assert pair.there.s3("GET", "versionId=null").status == 404 and pair.there.content() == b"newer"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("status, query", [("Suspended", ""), ("Enabled", "version-id=null")])
 def test_swifts_deletion_of_only_the_link_hides_the_object_at_both_sites(pair, status, query):
     pair.enable_versioning()

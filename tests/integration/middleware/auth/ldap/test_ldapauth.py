@@ -382,6 +382,7 @@ def test_a_directory_that_is_silent_is_given_up():
         assert World(server, timeout="0.2").login().status == 503
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "said",
     [

@@ -61,6 +61,7 @@ def place(site, request):
     return found
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_first", [True, False], ids=["before-versions", "as-a-version"])
 @pytest.mark.parametrize("kind", ["enabled", "history"])
 def test_a_manifest_that_stays_as_a_version_keeps_its_segments(site, kind, is_first):
@@ -151,6 +152,7 @@ def test_segments_that_are_deleted_later_are_those_that_no_version_names(site, m
     assert (queued, place.read()) == ({"c"}, b"ab")
 
 
+@pytest.mark.sampled
 def test_what_is_no_manifest_is_not_deleted(place):
     place.site.put(f"{place.root}/m", body=b"plain")
     place.site.put(f"{place.root}/m", {"x-symlink-target": f"{place.segments.rpartition('/')[2]}/a"})

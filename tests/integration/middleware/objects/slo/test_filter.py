@@ -34,6 +34,7 @@ def put_manifest(site, path, entries, headers=()):
     return site.request("PUT", path, headers, body, query="multipart-manifest=put")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("failing", ["inner", "0"])
 @pytest.mark.parametrize(("failure", "status"), [(404, 409), (500, 409), (503, 503)])
 def test_a_nested_manifest_gets_503_only_while_something_is_unavailable(site, container, failing, failure, status):

@@ -107,6 +107,7 @@ CHANGES = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("change", CHANGES)
 def test_a_download_completes_and_then_frees_the_parts(nodes, change):
     store = Store(nodes, is_versioned=change == "delete the version")

@@ -116,6 +116,7 @@ def test_parts_have_to_be_in_order(s3, upload):
     assert s3.request("POST", upload.path, f"uploadId={upload.id}", body=body).code == "InvalidPartOrder"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "body", [b"", b"<x/>", wanted({}), b"<CompleteMultipartUpload><Part/></CompleteMultipartUpload>"]
 )
@@ -330,6 +331,7 @@ def test_parts_are_listed_in_pages(s3, upload):
     assert (second.texts("Size"), second.text("IsTruncated")) == (["10"], "false")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("count", [1, 2, 3, 5])
 def test_parts_and_uploads_are_complete_whatever_the_size_of_a_page(nodes, count):
     s3 = S3Site(nodes.proxy(), min_segment_size="1", max_bucket_listing="2")
@@ -359,6 +361,7 @@ def test_uploads_are_listed_in_pages_and_by_prefix(s3, bucket):
     assert keys == ["a", "a", "b/", "c"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("method", "query"), [("GET", ""), ("DELETE", ""), ("PUT", "&partNumber=1")])
 @pytest.mark.parametrize("upload", ["0" * 32, "nonsense", "%00", ""])
 def test_there_is_no_such_upload(s3, bucket, method, query, upload):
@@ -439,6 +442,7 @@ def test_an_object_that_becomes_a_version_later_keeps_its_parts(s3, bucket, uplo
     assert to_go(s3, bucket) == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 def test_parts_go_with_a_null_version_that_is_no_longer_current(s3, bucket, upload, method):
     upload.put(1, b"xxxx")

@@ -21,6 +21,7 @@ def nodes(request, tmp_path_factory):
         yield running
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("has_channels", [True, False], ids=["records", "HTTP"])
 @pytest.mark.parametrize("write", WRITES)
 def test_the_parts_of_a_replaced_object_are_queued(nodes, monkeypatch, write, has_channels):
@@ -34,6 +35,7 @@ def test_the_parts_of_a_replaced_object_are_queued(nodes, monkeypatch, write, ha
     assert to_go(s3, bucket) == [part_name(upload.id, 1)]
 
 
+@pytest.mark.sampled
 def test_a_range_is_right_whether_or_not_it_also_lies_within_the_manifest(nodes):
     s3, body = S3Site(nodes.proxy(), min_segment_size="1"), random.Random(1).randbytes(1_500_000)
     bucket = s3.bucket()
