@@ -43,9 +43,9 @@ def fill(snapshot: str, shard: str) -> None:
         run("DELETE FROM main.sqlite_sequence WHERE name = 'object'")
         run("INSERT INTO main.sqlite_sequence SELECT name, seq FROM source.sqlite_sequence WHERE name = 'object'")
         # GROUP BY would sort all rows.
-        sums = "SELECT ?1, sum(1 - deleted), sum(size) FROM main.object WHERE storage_policy_index = ?1"
-        for policy in run("SELECT DISTINCT storage_policy_index FROM main.object").fetchall():
-            run(f"INSERT OR REPLACE INTO main.policy_stat {sums}", policy)
+        sums = "SELECT ?, sum(1 - deleted), sum(size) FROM main.object WHERE storage_policy_index = ?"
+        for (policy,) in run("SELECT DISTINCT storage_policy_index FROM main.object").fetchall():
+            run(f"INSERT OR REPLACE INTO main.policy_stat {sums}", (policy, policy))
         total = 0
         for (text,) in run("SELECT CAST(name || '-' || created_at AS BLOB) FROM main.object"):
             total ^= int.from_bytes(hashlib.md5(text, usedforsecurity=False).digest())
