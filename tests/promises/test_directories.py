@@ -6,7 +6,7 @@ import time
 import pytest
 
 from objstore.cluster.recovery.sealed_copy import read_copy
-from tests.promises import answers, directories, everything, features
+from tests.promises import answers, directories, everything, features, releases
 from tests.support import records
 from tests.support.cluster import PATIENCE_S, Cluster, until
 
@@ -17,7 +17,7 @@ assert NAMES, "no directories found: the test would check nothing"
 CENTURY_S = 100 * 365 * 86_400
 
 
-@pytest.mark.long_except(*(name for name in NAMES if not name.endswith(("-erasure-coded", "-features"))))
+@pytest.mark.long_except(releases.OLDEST, f"{list(releases.COMMITS.values())[-1]}-features")
 @pytest.mark.parametrize("name", NAMES)
 def test_a_directory_of_an_earlier_release_opens_whole(name, tmp_path):
     records.note("upgrade", f"the directory `{name}`")

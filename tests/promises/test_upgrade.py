@@ -20,7 +20,7 @@ from tests.support import records
 from tests.support.cluster import PATIENCE_S, TODAY, until
 from tests.support.machines import Machines
 
-pytestmark = [pytest.mark.cluster, pytest.mark.long]
+pytestmark = pytest.mark.cluster
 CLIENTS = 4
 PAUSE_S = 1.0
 """Each client's pause between two objects. Without it, the passes that the test waits for grow ever longer."""
@@ -31,14 +31,14 @@ class Load:
 
     USER = "load:load"
 
-    def __init__(self, machines):
+    def __init__(self, machines, clients=CLIENTS):
         self._in_service = list(machines)
         self._busy = Counter()
         self._lock = threading.Lock()
         self.written = {}
         self.errors = []
         self._is_over = threading.Event()
-        self._threads = [threading.Thread(target=self._client, args=(number,)) for number in range(CLIENTS)]
+        self._threads = [threading.Thread(target=self._client, args=(number,)) for number in range(clients)]
 
     @contextmanager
     def running(self):
@@ -59,6 +59,13 @@ class Load:
         until(lambda: not self._busy[machine], "its requests have ended")
         yield
         self._in_service.append(machine)
+
+    def check(self, machine, more_than):
+        """Asserts that no request has failed, and that the machine has all objects, which must exceed a number."""
+        assert not self.errors, self.errors[:10]
+        assert len(self.written) > more_than
+        for name, body in self.written.items():
+            assert machine.request("GET", name, user=self.USER)[::2] == (200, body)
 
     @contextmanager
     def _machine(self):
@@ -178,10 +185,12 @@ def shows_releases(machine, *versions):
     return any(line.startswith("Release:") and all(it in line for it in versions) for line in output.splitlines())
 
 
-def prepared(machine, has_features):
+def prepared(machine, has_features, splits_buckets):
     for kind, section, key, value in (*everything.SETTINGS, *(features.SETTINGS if has_features else ())):
         # The features create many more databases, and a pass every second would leave no time for the requests.
         machine.configure(section, key, 10 if has_features and key.endswith("interval") else value, kind=kind)
+    if has_features and not splits_buckets:
+        machine.configure("container-sharder", "shard_size", 0, kind="container")
     # Of a minute: so long proxies leave a node alone that has refused them, and the page has the next one wait.
     machine.configure("app:proxy-server", "error_suppression_interval", 1)
     # Every expirer does all there is. Else they share it, and the oldest release takes nodes that have one port on
@@ -193,24 +202,54 @@ def prepared(machine, has_features):
     return machine
 
 
-@pytest.mark.parametrize("release", ["0.1", "0.4"])
-def test_machines_are_upgraded_and_rolled_back_one_at_a_time(release, tmp_path):
-    commit, has_features = releases.COMMITS[release], release == "0.4"
+def installed(release, folder):
+    """Returns the command of an earlier release."""
+    commit = releases.COMMITS[release]
     if not releases.is_in_history(commit):
         pytest.skip(f"{commit} is not in this clone's history (git fetch --unshallow)")
-    records.note("upgrade", f"three machines from {release} and back, under load")
-    earlier = (releases.installed(commit, tmp_path / "earlier"),)
+    return (releases.installed(commit, folder / "earlier"),)
+
+
+def start_three(machines, program, has_features, splits_buckets=True):
+    """Starts a cluster with the users and the container of these tests, and returns its first machine."""
+    first = prepared(machines.add(program=program, is_started=False), has_features, splits_buckets)
+    for user, key in (("later:later", "later"), (Load.USER, "load"), (features.USER, features.KEY)):
+        first.add_user(user, key, ".admin")
+    first.start()
+    for _ in range(2):
+        prepared(machines.add(program=program, is_started=False), has_features, splits_buckets).start()
+    machines.wait_for_rings()
+    for machine in machines.all:
+        machine.reload()  # Else servers look for new rings every 15 s.
+    assert first.request("PUT", "/load", user=Load.USER)[0] == 201
+    return first
+
+
+def test_machines_of_the_last_release_are_upgraded_one_at_a_time(tmp_path):
+    """The test below adds the rollback, and test_directories.py the remaining features."""
+    release = list(releases.COMMITS)[-1]
+    records.note("upgrade", f"three machines from {release}, under load")
     with Machines(tmp_path) as machines:
-        first = prepared(machines.add(program=earlier, is_started=False), has_features)
-        for user, key in (("later:later", "later"), (Load.USER, "load"), (features.USER, features.KEY)):
-            first.add_user(user, key, ".admin")
-        first.start()
-        for _ in range(2):
-            prepared(machines.add(program=earlier, is_started=False), has_features).start()
-        machines.wait_for_rings()
-        for machine in machines.all:
-            machine.reload()  # Else servers look for new rings every 15 s.
-        assert first.request("PUT", "/load", user=Load.USER)[0] == 201
+        first = start_three(machines, installed(release, tmp_path), has_features=True, splits_buckets=False)
+        account = features.Features(first)
+        account.fill_0_3()
+        recorded = answers.settled(first, lambda _: account.questions())
+        with Load(machines.all, clients=1).running() as load:
+            for machine in machines.all:
+                replace_release(machine, TODAY, load)
+                wait_until_whole(machines.all)
+                all_agree(machine, recorded)
+        account.continue_work()
+        load.check(first, more_than=5)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("release", ["0.1", "0.4"])
+def test_machines_are_upgraded_and_rolled_back_one_at_a_time(release, tmp_path):
+    records.note("upgrade", f"three machines from {release} and back, under load")
+    earlier, has_features = installed(release, tmp_path), release == "0.4"
+    with Machines(tmp_path) as machines:
+        first = start_three(machines, earlier, has_features)
         recorded = filled_with_features(first) if has_features else filled(first, "admin:admin")
         for machine in machines.all if has_features else ():
             # The bucket of the load would otherwise be split into hundreds of shards.
@@ -235,7 +274,4 @@ def test_machines_are_upgraded_and_rolled_back_one_at_a_time(release, tmp_path):
                 all_agree(machine, recorded)
         if has_features:
             features.Features(first).check_continued_work()
-        assert not load.errors, load.errors[:10]
-        assert len(load.written) > 100
-        for name, body in load.written.items():
-            assert first.request("GET", name, user=Load.USER)[::2] == (200, body)
+        load.check(first, more_than=100)
