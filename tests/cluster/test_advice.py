@@ -246,7 +246,7 @@ def patient(tmp_path, request):
         yield Patient(tmp_path, resources, request)
 
 
-@pytest.mark.long_except("new drive", "doctor: secrets", "doctor: rings")
+@pytest.mark.long
 @pytest.mark.parametrize(("tool", "fragment", "produce"), REPAIRS.values(), ids=REPAIRS)
 def test_the_advised_command_ends_the_condition(patient, tool, fragment, produce):
     produce(patient)
@@ -256,7 +256,7 @@ def test_the_advised_command_ends_the_condition(patient, tool, fragment, produce
         until(lambda: patient.cluster.request("GET", "/box/object")[::2] == (200, b"data"), "a read", 2 * PATIENCE_S, 1)
 
 
-@pytest.mark.long_except("doctor: setting")
+@pytest.mark.long
 @pytest.mark.parametrize(("tool", "fragment", "produce", "shown"), SHOWING.values(), ids=SHOWING)
 def test_the_advised_command_shows_the_cause(patient, tool, fragment, produce, shown):
     produce(patient)

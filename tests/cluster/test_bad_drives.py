@@ -153,7 +153,7 @@ def comes_back(machine, directory, missed):
     until(lambda: missed in (hash_hex for _, hash_hex in drive.all()), "the drive has caught up", poll_s=0.5)
 
 
-@pytest.mark.long_except("packed-everything hangs")
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("fault", "operations"),
     [
@@ -185,6 +185,7 @@ def test_status_names_a_hung_drive_before_any_request_has_met_it(faulty):
         drive.heal()
 
 
+@pytest.mark.long
 def test_no_event_loop_has_made_a_call_to_the_drive(faulty):
     """Last, so that it also covers what servers and daemons did during the faults and the repairs."""
     machine, drive = faulty

@@ -35,6 +35,7 @@ def updater_pid(cluster, node):
     return recon.read(path).get("object-updater", {}).get("pid")
 
 
+@pytest.mark.long
 def test_a_node_is_stopped_and_started_with_its_daemons(cluster):
     (first,) = cluster.pids(role="daemons")
     (servers,) = cluster.pids("n1", "object-server")

@@ -50,6 +50,7 @@ def test_rows_that_a_container_server_missed_arrive_when_it_is_back(cluster):
     until(lambda: not pending(cluster), "the rows have been delivered")
 
 
+@pytest.mark.long
 def test_status_tells_how_the_last_pass_of_each_daemon_went(cluster):
     cluster.init()
     cluster.configure("object-updater", "interval", 1, kind="object")
@@ -76,6 +77,7 @@ def test_a_daemon_process_that_dies_is_started_again(cluster):
     until(lambda: cluster.pids("n1", "daemons") not in ([], [before]), "another one runs")
 
 
+@pytest.mark.long
 def test_an_old_directory_without_sections_of_daemons_starts(cluster):
     cluster.init()
     for node in cluster.directory.node_names():
@@ -95,6 +97,7 @@ def test_a_section_that_cannot_be_used_is_told_before_anything_starts(cluster):
     assert "[object-updater] interval = 'soon': expected a number" in error
 
 
+@pytest.mark.long
 def test_once_ends_with_a_word_about_what_was_done(cluster):
     cluster.init()
     done = updater(cluster, "--once")
@@ -111,6 +114,7 @@ def test_once_fails_when_something_could_not_be_done(cluster):
     assert "the pass was incomplete" in done.stderr
 
 
+@pytest.mark.long
 def test_a_daemon_command_without_its_file_says_so(tmp_path):
     done = subprocess.run(
         [sys.executable, "-m", "objstore.cli.services", "object-updater", str(tmp_path / "no.conf")],
@@ -153,6 +157,7 @@ class Unit:
         self.manager.close()
 
 
+@pytest.mark.long
 def test_its_service_manager_hears_of_its_life_and_sigterm_ends_it(cluster, tmp_path):
     cluster.init()
     unit = Unit(cluster, tmp_path, WATCHDOG_USEC="200000")

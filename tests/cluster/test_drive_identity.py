@@ -131,6 +131,7 @@ def test_folders_beside_the_drives_are_left_alone(tmp_path, foreign_drive):
         assert len(findings) == 1 and "d1: nothing is mounted" in str(findings[0])
 
 
+@pytest.mark.long
 def test_join_refuses_a_drive_of_a_member(tmp_path):
     with Machines(tmp_path) as machines:
         first = machines.add()

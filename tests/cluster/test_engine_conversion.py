@@ -110,6 +110,7 @@ def assert_stored_as(target, drives):
             assert not (drive / "objects" / "packed").exists() and sizes - {LARGE_BYTES}
 
 
+@pytest.mark.long
 def test_one_machine_is_converted_and_converted_back(tmp_path):
     cluster = Cluster(tmp_path / "c", nodes=1, replicas=1, policies=("gold", "tin"), engine="files", reads_drives=True)
     with cluster:

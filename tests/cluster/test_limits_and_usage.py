@@ -272,6 +272,7 @@ def test_a_wrong_limit_is_refused(cluster, words, message):
     assert code and message in error
 
 
+@pytest.mark.long
 def test_usage_is_exact_has_no_invented_names_and_survives_a_restart(cluster):
     carol, token = s3(cluster, "counted:carol"), {"X-Auth-Token": cluster.token("counted:carol")}
     assert carol.ask("PUT", "/counted").status == 200

@@ -20,7 +20,7 @@ def cluster(tmp_path_factory, request):
         yield cluster
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 def test_small_objects_are_read_while_no_object_server_answers(cluster):
     login = cluster.login()
 

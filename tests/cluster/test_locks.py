@@ -110,6 +110,7 @@ def test_clients_take_turns_while_nodes_die(cluster, clients, seconds):
     assert turns.total == turns.taken
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("clients", "names"),
     [(12, 5), pytest.param(100, 50, marks=pytest.mark.long)],

@@ -107,6 +107,7 @@ def test_several_configurations_are_a_process_each(machine):
     assert machine.pids() == {}
 
 
+@pytest.mark.long
 def test_a_file_that_cannot_be_used_is_said_and_leaves_nothing(machine):
     conf = machine.swift_dir / "object-server.conf"
     conf.write_text(conf.read_text().replace("mount_check", "mount_chek"))

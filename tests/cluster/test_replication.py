@@ -112,7 +112,7 @@ def test_an_emptied_disk_becomes_whole_again(cluster):
         assert hashlib.md5(body).hexdigest() == headers["etag"]
 
 
-@pytest.mark.long_except("ssync")
+@pytest.mark.long
 def test_a_node_that_was_away_catches_up_with_every_kind_of_change(cluster):
     disks = Disks(cluster)
     kept, overwritten, posted, deleted = (f"small-{number}" for number in range(4))

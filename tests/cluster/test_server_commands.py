@@ -62,6 +62,7 @@ def unit(cluster, tmp_path):
     it.close()
 
 
+@pytest.mark.long
 def test_it_tells_the_service_manager_when_it_serves_and_when_it_stops(cluster, unit):
     assert unit.heard() == "READY=1"
     assert cluster.raw_request("GET", "/healthcheck")[0] == 200
@@ -167,6 +168,7 @@ def test_a_proxy_without_its_rings_is_refused(cluster, tmp_path):
         unit.close()
 
 
+@pytest.mark.long
 def test_the_agent_of_a_node_whose_servers_are_units_runs_alone(tmp_path):
     with Machines(tmp_path) as machines:
         first = machines.add(is_started=False)

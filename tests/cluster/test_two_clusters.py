@@ -62,6 +62,7 @@ def assert_not_counted(first):
         assert first.request("PUT", "/lonely")[0] == 503
 
 
+@pytest.mark.long
 def test_the_second_cluster_gets_nothing_from_proxy_updates_or_replication(pair):
     first, second = pair
     write_and_read(first)
@@ -142,6 +143,7 @@ def test_clients_see_neither_the_cluster_id_nor_the_secrets(pair):
     assert id_of(first) in labels and secrets.prefix.decode() not in shown and secrets.suffix.decode() not in shown
 
 
+@pytest.mark.long
 def test_the_second_cluster_does_not_count_towards_a_quorum(pair):
     first, _ = pair
     assert first.request("PUT", "/photos")[0] in (201, 202)

@@ -129,6 +129,7 @@ def test_ctrl_c_stops_everything_soon_even_frozen_processes(cluster):
     assert time.monotonic() - begin < STOP_TRIPWIRE_S
 
 
+@pytest.mark.long
 def test_detach_returns_when_ready_and_down_stops_it(cluster):
     directory = cluster.init().directory.root
     up = command("up", directory, "--detach")

@@ -20,6 +20,7 @@ os.kill(os.getpid(), signal.SIGKILL)
 """
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("columns", ["40", "120"])
 def test_it_says_what_the_command_says_and_ends_with_its_exit_code(tmp_path, monkeypatch, columns):
     # Wrong usage is explained in lines as long as the environment has it.

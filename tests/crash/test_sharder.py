@@ -78,7 +78,7 @@ def writing(proxy, fixed):
             task.join()
 
 
-@pytest.mark.long_except("split-5")
+@pytest.mark.long
 @pytest.mark.parametrize(("change", "effect_count"), CASES)
 def test_another_node_finishes_the_change_and_the_stalled_one_does_no_harm(tmp_path, change, effect_count):
     bounds, name_count, _ = CHANGES[change]

@@ -41,6 +41,7 @@ def damaged(commands, s3, bucket, tmp_path):  # noqa: F811
     return Damaged(commands, s3, bucket, tmp_path)
 
 
+@pytest.mark.long
 def test_an_earlier_state_is_read_restored_and_the_restore_is_undone(damaged):
     run, name, good = damaged.commands, damaged.name, damaged.good
     code, listed, understood = run("ls", name, "--at", good)

@@ -113,6 +113,7 @@ def test_one_replaces(main, key, together, is_versioned):
     assert main.get(key).body == sent[won[0]]
 
 
+@pytest.mark.long
 @minio_differs(
     r"in \(\[200\], \[204\]\)",
     "MinIO ignores If-Match on DeleteObject. The API reference requires 412 if the ETag differs.",

@@ -40,6 +40,7 @@ def test_a_chunked_body_is_read_up_to_the_limit(app, size, status):
     assert response.startswith(b"HTTP/1.1 %d " % status)
 
 
+@pytest.mark.long
 def test_the_supervisor_does_not_load_webob_before_it_forks(directory):
     console_file.make(directory, Fs())
     code = (

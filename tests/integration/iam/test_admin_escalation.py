@@ -165,7 +165,7 @@ def test_the_service_accounts_of_an_owner_are_for_owners_and_never_administer_th
         assert delegate.code("PUT", "add-service-account", {"targetUser": name}) == "XMinioAdminNoSuchUser"
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("who", ["main:owner", "main:second"])
 def test_an_owner_lists_and_removes_the_service_accounts_of_all_owners(site, admin, who):
     def listings(client):
