@@ -66,8 +66,10 @@ class ReplicaBucket:
         self.source = LocalSource(InternalClient(site.system.app, "test"), "AUTH_main", self.name, with_bodies=True)
         self.transport = SiteTransport(site)
 
-    def client(self, who=OWNER):
-        session = Session(ExistingToken(f"http://{HOST}", ""), retries=0, transport=self.transport)
+    def client(self, who=OWNER, *, logs_in=False):
+        """logs_in: The client's account can use the Swift API."""
+        storage = (f"http://{HOST}/v1/AUTH_main", self.site._token(who)) if logs_in else (f"http://{HOST}", "")
+        session = Session(ExistingToken(*storage), retries=0, transport=self.transport)
         return S3Client(Account(session), [S3Credentials(who, "secret")])
 
     def apply(self, changes, source, who=OWNER):

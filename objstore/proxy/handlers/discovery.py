@@ -45,6 +45,7 @@ def register(cluster: Cluster, settings: ProxySettings) -> None:
         version=__version__,
         strict_cors_mode=settings.strict_cors_mode,
         policies=policies,
+        storage_classes=sorted(cluster.policies.by_class),
         allow_account_management=settings.allow_account_management,
         account_autocreate=settings.account_autocreate,
         allow_open_expired=settings.allow_open_expired,

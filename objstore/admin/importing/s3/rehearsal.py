@@ -152,6 +152,11 @@ class _MemoryBucket:
         sysmeta = {name.removeprefix(_SYSMETA): value for name, value in self._headers.items() if _SYSMETA in name}
         return ContainerInfo(HTTPStatus.OK if self._exists else HTTPStatus.NOT_FOUND, sysmeta=sysmeta)
 
+    def storage_classes(self) -> Iterable[str]:
+        """Returns the operator's classes, like InfoService. The operations use only their names."""
+        names: list[str] = self._account.info.get("swift", {}).get("storage_classes", [])
+        return names
+
     def _respond(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         default = BucketEncryption.load(environ.get(BUCKET_KEY))
         encryption = default.default if default is not None else ObjectEncryption.load(environ.get(ENCRYPTION_KEY))
