@@ -12,7 +12,9 @@ from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import DELETED_PARAMETER, DELETED_TYPE, version_name, versions_container
 from objstore.db.connection import connect
 from objstore.db.replication.inbound import assign_new_id
+from objstore.runtime import green
 from tests.support.iam import OWNER
+from tests.support.live_databases import when_unlocked
 from tests.support.object_lock import versioning
 from tests.support.s3_site import Reply
 
@@ -30,11 +32,11 @@ def insert_rows(databases, names, rows):
     first.write(lambda connection: connection.executemany(_INSERT, rows).rowcount)
     for database in others:
         with (
-            closing(connect(first.location.current())) as source,
-            closing(connect(database.location.current())) as copy,
+            closing(when_unlocked(connect, first.location.current())) as source,
+            closing(when_unlocked(connect, database.location.current())) as copy,
         ):
-            source.backup(copy)
-            assign_new_id(copy, "containers", database.location.device)
+            source.backup(copy, progress=lambda *_: green.sleep(0.001))  # It retries a lock without yielding.
+            when_unlocked(assign_new_id, copy, "containers", database.location.device)
 
 
 class LongHistory:

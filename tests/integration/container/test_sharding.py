@@ -34,6 +34,7 @@ from objstore.wire.consistency import backfill
 from objstore.wire.consistency.times import DIGEST, TIMES
 from objstore.wire.shard_range import ShardRange, ShardState
 from tests.support.database_replicas import Replicas, run_pass
+from tests.support.live_databases import when_unlocked
 from tests.support.sharding import Sharding
 from tests.support.storage_nodes import StorageNodes, eventually
 
@@ -88,6 +89,10 @@ class Site:
 
     def counts(self):
         return {(info.object_count, info.bytes_used) for info in (each.info() for each in self.brokers(ROOT))}
+
+    def await_counts(self, *counts):
+        """A shard's periodic report from before a copy can arrive after the copy's report. The next one corrects it."""
+        eventually(lambda: self.counts() == {counts}, f"the root has the counts {counts}")
 
     def publish(self, generation=None):
         self.generation = generation or self.now()
@@ -163,7 +168,7 @@ def test_a_split_copies_what_a_quorum_has_and_leaves_a_root_as_swift_does(site):
     site.send(right.name, [site.row("h", deleted=1), site.row("new")])
     assert site.copy(ROOT, found).counts == {left.name: [5, 15], right.name: [5, 15]}
     site.activate([ROOT], found)
-    assert site.counts() == {(10, 30)}
+    site.await_counts(10, 30)
     for position in ALL:
         assert site.live(left.name, position) == ["\x00versions", "a", "c", "cold", "d"]
         assert site.live(right.name, position) == ["e", "f", "g", "new", "é"]
@@ -282,8 +287,9 @@ def test_a_replica_with_a_damaged_index_is_not_copied(site, monkeypatch, large_b
     monkeypatch.setattr(live_copy, "LARGE_BYTES", large_bytes)
     assert site.proxy.get(f"/v1/{ROOT}").status == 200
     path = site.brokers(ROOT)[0].database.current()
-    with contextlib.closing(connect(path)) as connection:
-        (page,) = connection.execute("SELECT rootpage FROM sqlite_master WHERE name LIKE 'ix_object%'").fetchone()
+    with contextlib.closing(when_unlocked(connect, path)) as connection:
+        query = "SELECT rootpage FROM sqlite_master WHERE name LIKE 'ix_object%'"
+        (page,) = when_unlocked(connection.execute, query).fetchone()
     left, right = found = site.begin([ROOT], ["d"])
     site.brokers(ROOT)[0].database.flush()
     with open(path, "r+b") as file:
@@ -350,7 +356,7 @@ def test_late_rows_reach_their_shard_through_a_root_and_a_shard_that_are_retired
 def test_a_merge_joins_the_rows_of_its_sources(site):
     (merged,) = site.change(site.change([ROOT], ["b", "f"]), [])
     assert [site.live(merged, position) for position in ALL] == [NAMES] * 3
-    assert site.counts() == {(10, 30)}
+    site.await_counts(10, 30)
 
 
 @pytest.mark.long

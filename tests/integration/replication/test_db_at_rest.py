@@ -15,6 +15,7 @@ from objstore.runtime.disk import change_tokens
 from objstore.wire.replication.change_tokens import CONTENT_TYPE
 from tests.support.database_replicas import Replicas, at, rows, run_pass
 from tests.support.databases import NOW
+from tests.support.live_databases import when_unlocked
 from tests.support.storage_nodes import StorageNodes
 
 NAMES = [f"c{number}" for number in range(6)]
@@ -119,8 +120,8 @@ def test_a_database_that_vanished_from_a_disk_is_back_after_one_pass_of_every_no
 def test_a_change_that_nobody_noted_is_found(containers, nodes):
     """As a server of another make would leave it."""
     (path,) = containers.broker(0, "c0").database.location.files()
-    with contextlib.closing(connect(path)) as connection:
-        connection.execute("UPDATE container_info SET put_timestamp = ?", (at(9).internal,))
+    with contextlib.closing(when_unlocked(connect, path)) as connection:
+        when_unlocked(connection.execute, "UPDATE container_info SET put_timestamp = ?", (at(9).internal,))
     nodes.run(place(containers, 0))
     assert containers.state(1, "c0").put_timestamp == at(9).internal
 

@@ -11,6 +11,7 @@ from objstore.peers.exchange import BackendRequest
 from objstore.proxy.read.primary_calls import PrimaryCalls
 from objstore.proxy.write.update_targets import plan_without_targets
 from objstore.runtime import green
+from tests.support.live_databases import when_unlocked
 from tests.support.storage_nodes import Away, StorageNodes, eventually
 
 CONTAINER = "/v1/AUTH_a/c"
@@ -59,8 +60,8 @@ def test_a_listing_waits_for_the_rows_of_a_replica_whose_writer_is_busy(strong_n
         assert proxy.put(f"{CONTAINER}/o", body=b"a").status == 201
     strong_nodes.unplug(primaries[2])
     (path,) = strong_nodes.device_root(primaries[0]).glob("*/containers/*/*/*/*.db")
-    with closing(connect(str(path))) as writer:
-        writer.execute("BEGIN IMMEDIATE")
+    with closing(when_unlocked(connect, str(path))) as writer:
+        when_unlocked(writer.execute, "BEGIN IMMEDIATE")
         readers = [green.spawn(names, proxy) for _ in range(12)]
         green.sleep(3 * STALE_READ_WAIT_S)  # Any other read would have given up by now.
     assert [reader.join() for reader in readers] == [["o"]] * 12
@@ -73,8 +74,8 @@ def test_a_listing_waits_for_the_rows_of_the_only_replica_if_its_writer_is_busy(
         eventually(lambda: proxy.put(CONTAINER).status in (201, 202), "the container is created")
         assert proxy.put(f"{path}/{name}", body=b"").status == 201
         (file,) = nodes.device_root(0).glob(f"*/{kind}/*/*/*/*.db")
-        with closing(connect(str(file))) as writer:
-            writer.execute("BEGIN IMMEDIATE")
+        with closing(when_unlocked(connect, str(file))) as writer:
+            when_unlocked(writer.execute, "BEGIN IMMEDIATE")
             reader = green.spawn(proxy.get, path)
             green.sleep(3 * STALE_READ_WAIT_S)  # Any other read would have given up by now.
         response = reader.join()

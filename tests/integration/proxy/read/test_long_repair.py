@@ -11,6 +11,7 @@ from objstore.replication.databases import sender
 from objstore.replication.databases.read_repair import DatabaseRepairHandlers
 from objstore.runtime import green
 from tests.integration.proxy.read.test_database_quorum import CONTAINER, names, primaries  # noqa: F401
+from tests.support.live_databases import when_unlocked
 from tests.support.storage_nodes import Away, eventually
 
 NAMES = [f"o{number}" for number in range(6)]
@@ -31,9 +32,8 @@ def lagging(strong_nodes, machines, primaries, monkeypatch):  # noqa: F811
 def row_count(path):
     if not path.exists():
         return 0
-    with closing(connect(str(path))) as connection:
-        connection.execute("PRAGMA busy_timeout = 5000")
-        return connection.execute("SELECT count(*) FROM object").fetchone()[0]
+    with closing(when_unlocked(connect, str(path))) as connection:
+        return when_unlocked(connection.execute, "SELECT count(*) FROM object").fetchone()[0]
 
 
 @pytest.mark.sampled
