@@ -121,8 +121,6 @@ def test_buckets_settings_and_keys_follow_and_so_do_their_removals(sites):
     assert second.request("DELETE", "/plain/old")[0] == 403
     assert "this site is the standby of" in objstore("status", second.directory.root)[1]
 
-    # Until a new standby has sent what only it had, it keeps the objects of a bucket that the other site deletes.
-    eventually(lambda: read_pairing(second.directory).diverged_s is None, "the standby has nothing of its own", *sites)
     # The objects' deletions have no time to travel before their buckets are gone.
     for target in ("/gone/old", "/gone/parts", "/gone", "/again/old", "/again", "/plain?policy", "/plain?replication"):
         ok(here.ask("DELETE", target))

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.clients.test_second_site import SETTINGS, VERSIONING
+from tests.clients.test_second_site import SETTINGS, VERSIONING, buckets_of
 from tests.support.cluster import objstore
 from tests.support.iam import deny, policy
 from tests.support.importing import history, ok, put_parts, put_setting
@@ -39,6 +39,14 @@ def sites(tmp_path):
         yield first, second
         first.assert_no_traceback()
         second.assert_no_traceback()
+
+
+@pytest.fixture
+def separate_sites(tmp_path):
+    """Two sites whose daemons can be frozen while their settings keep following."""
+    first, second = (small_cluster(tmp_path / name, combines_daemons=False) for name in ("first", "second"))
+    with first, second:
+        yield first, second
 
 
 def has_on_drives(cluster, content):
@@ -188,3 +196,29 @@ def test_a_failover_that_cannot_end_soon_is_refused_without_a_pause(sites):
     ok(here.put("/bucket/large", os.urandom(20 << 20)))
     assert "at its bandwidth limit" in refused_without_a_pause(first, second, "--timeout", "60")
     assert site_status(first)["role"] == "active"
+
+
+def test_a_new_standby_deletes_the_buckets_that_it_has_received_and_keeps_its_own_objects(separate_sites):
+    first, second = sites = separate_sites
+    key = default_key(first)
+    here, there, own = s3(first, key), s3(second, key), s3(second, default_key(second))
+    for target in ("/gone", "/gone/old", "/again", "/again/old"):
+        ok(here.put(target))
+    ok(own.put("/own"))
+    ok(own.put("/own/only-here", b"own"))
+    second.freeze_daemons()  # The standby cannot send its own object, so it stays new.
+    pair(first, second)
+    arrived = [(there, "/gone/old"), (there, "/again/old"), (here, "/own")]
+    eventually(lambda: all(client.head(path).status == 200 for client, path in arrived), "all has arrived", *sites)
+
+    first.freeze_daemons()  # The deletions of the objects do not travel before those of their buckets.
+    for target in ("/gone/old", "/gone", "/again/old", "/again", "/own"):
+        ok(here.ask("DELETE", target))
+    ok(here.put("/again"))
+    eventually(lambda: there.head("/gone").status == there.head("/again/old").status == 404, "both are gone", *sites)
+    for cluster in sites:
+        cluster.thaw(cluster.pids(None, "daemons"))
+    eventually(lambda: here.get("/own/only-here").body == b"own", "the standby's own object has arrived", *sites)
+    caught_up(second, first)
+    assert buckets_of(here) == buckets_of(there) == ["again", "own"]
+    assert ok(here.get("/again")).texts("Contents/Key") == []

@@ -30,6 +30,8 @@ from objstore.wire.object_read import CHANGED, OPEN_EXPIRED
 _SYSMETA = "x-container-sysmeta-"
 ID_FIELD, NAME_FIELD, _POLICY_FIELD = _SYSMETA + BUCKET_ID, "has-name", "policy"
 _VERSIONS, _LOCK = _SYSMETA + "versions-container", _SYSMETA + BUCKET_LOCK
+_RECEIVED = "objstore-replication-received"
+"""The standby_period in which a standby has created a bucket. It is local to a site, as all names with its prefix."""
 _PIECE = re.compile(r"(x-\w+-sysmeta-.*?)(-ids)?(-\d+)?")
 """The pieces of a long value are one field, and so are a policy and the IDs of its principals."""
 _REMOVED_AT_ONCE = 8
@@ -64,6 +66,8 @@ class BucketItems:
 
     infos: What read() has last found for each bucket that exists.
     purge_before_s: If the other site has deleted a bucket, the objects from before this time are deleted with it.
+    standby_period: Names the time since this site was last active, or is "" while it is. A bucket that it has received
+    in this time has no objects of its own, so all of them are deleted with it.
     keep_lease: Is called during long work, and raises if this node may not go on.
     """
 
@@ -73,6 +77,7 @@ class BucketItems:
         self._names: BucketNames = green.in_hub(store.client.services)[BUCKET_NAMES]
         self.infos: dict[str, ContainerInfo] = {}
         self.purge_before_s = 0.0
+        self.standby_period = ""
 
     def names(self, account: str) -> list[str]:
         def listed() -> list[str]:
@@ -113,9 +118,11 @@ class BucketItems:
 
     def write(self, name: str, before: FieldValues, after: FieldValues) -> None:
         _, account, bucket = name.split("/")
-        self.infos.pop(name, None)
+        info = self.infos.pop(name, None)
         if before and before[ID_FIELD] != after.get(ID_FIELD):
-            is_gone = self._remove(account, bucket, is_replaced=ID_FIELD in after)
+            is_received = info is not None and info.sysmeta.get(_RECEIVED) == self.standby_period != ""
+            before_s = math.inf if is_received else self.purge_before_s
+            is_gone = self._remove(account, bucket, before_s, is_replaced=ID_FIELD in after)
             if ID_FIELD not in after:
                 if not is_gone:
                     raise AppliedDifferently(
@@ -142,21 +149,21 @@ class BucketItems:
             locked = {_SYSMETA + VERSIONS_LOCKED: "true"} if _LOCK in after else {}
             exists = _checked(store.proxy.infos.container_now({}, account, versions_container(bucket))).exists
             store.send("PUT", f"{account}/{versions_container(bucket)}", locked if exists else locked | placed)
-        store.send(
-            "POST" if info.exists else "PUT", f"{account}/{bucket}", headers if info.exists else headers | placed
-        )
+        if not info.exists:
+            headers |= placed | {_SYSMETA + _RECEIVED: self.standby_period}
+        store.send("POST" if info.exists else "PUT", f"{account}/{bucket}", headers)
         if owner != account:
             raise AppliedDifferently(
                 f"S3 clients find the bucket of {owner} under its name at this site; rename one of them"
             )
 
-    def _remove(self, account: str, bucket: str, *, is_replaced: bool) -> bool:
+    def _remove(self, account: str, bucket: str, before_s: float, *, is_replaced: bool) -> bool:
         """Deletes the objects that the other site had. Returns whether none remain.
 
         is_replaced: The other site has a new bucket of this name, so the visible container stays.
         """
         containers = (bucket, versions_container(bucket), hidden_container(bucket))
-        if not all([self._purge(f"{account}/{each}") for each in containers]):
+        if not all([self._purge(f"{account}/{each}", before_s) for each in containers]):
             return False
         for container in reversed(containers[is_replaced:]):
             if green.in_hub(partial(self._store.send, "DELETE", f"{account}/{container}", {}, 404, 409)) == 409:
@@ -165,27 +172,28 @@ class BucketItems:
             green.in_hub(partial(self._names.release, bucket, account))
         return True
 
-    def _purge(self, container: str) -> bool:
+    def _purge(self, container: str, before_s: float) -> bool:
+        purge = partial(self._purge_object, before_s)
         pages, is_empty = self._store.client.pages(f"/v1/{container}"), True
         while page := green.in_hub(lambda: next(pages, None)):
             for start in range(0, len(page.rows), 100):
                 self._keep_lease()
                 paths = [f"{container}/{row['name']}" for row in page.rows[start : start + 100]]
-                is_empty &= all(green.in_hub(partial(bounded_map, _REMOVED_AT_ONCE, self._purge_object, paths)))
+                is_empty &= all(green.in_hub(partial(bounded_map, _REMOVED_AT_ONCE, purge, paths)))
         return is_empty
 
-    def _purge_object(self, path: str) -> bool:
+    def _purge_object(self, before_s: float, path: str) -> bool:
         found = self._store.client.request("HEAD", f"/v1/{path}", headers={OPEN_EXPIRED: "true"})
         found.discard()
         if not found.is_success and found.status != HTTPStatus.NOT_FOUND:
             raise SiteError(f"an object cannot be read (status {found.status})")
         changed = timestamp_in(found.headers, CHANGED)
-        if not changed.is_set() or changed.seconds >= self.purge_before_s:
+        if not changed.is_set() or changed.seconds >= before_s:
             return not found.is_success
         # A tombstone of the present would hide the objects of a new bucket of this name, which arrive later.
         stamp = {"x-timestamp": Timestamp(changed.ticks + 1).internal}
         if self._store.send("DELETE", path, stamp, 403, 404, 409) == HTTPStatus.FORBIDDEN:
-            if math.isinf(self.purge_before_s):
+            if math.isinf(before_s):
                 raise SiteConflict("the other site has deleted it, but object lock still protects versions here")
             return False
         return True
