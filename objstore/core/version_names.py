@@ -68,6 +68,14 @@ def follow_up_timestamp(at: Timestamp) -> Timestamp:
     return Timestamp(at.ticks, at.offset + 1)
 
 
+def may_commit_version(stamp: Timestamp) -> bool:
+    """Returns whether a write may be the one that makes a version current, with or without a condition.
+
+    Such a write has the time at which the version's upload began, so its age does not show that it has ended.
+    """
+    return stamp.offset in (1, 2)
+
+
 def backdated_timestamp(earliest: Timestamp, now: Timestamp, most_s: float = BACKDATE_MAX_S) -> Timestamp:
     """Returns the timestamp for a tombstone that supersedes an old write, but no upload that is in progress.
 

@@ -13,6 +13,7 @@ from typing import NamedTuple
 from objstore.core.errors import BadRequest, Conflict, Corrupt, DeviceUnavailable, DomainError
 from objstore.core.names import backend_path, wsgi_of
 from objstore.core.timestamp import TICKS_PER_SECOND, InvalidTimestamp, Timestamp
+from objstore.core.version_names import may_commit_version
 from objstore.object.consistency.aborted_writes import AbortedWrites
 from objstore.object.consistency.late_writes import LateWrites
 from objstore.object.context import ObjectContext
@@ -55,6 +56,10 @@ class _Change(NamedTuple):
     def age_s(self, now: Timestamp) -> float:
         return (now.ticks - self.timestamp.ticks) / TICKS_PER_SECOND
 
+    def is_over(self, now: Timestamp) -> bool:
+        """Returns whether its proxy has ended the write."""
+        return self.age_s(now) > IN_FLIGHT_S and not may_commit_version(self.timestamp)
+
 
 class _Stored(NamedTuple):
     """A write that is on the drive. is_last: Whether no later POST is in effect."""
@@ -89,8 +94,7 @@ class RecordReceiver:
         for change in parsed:
             if isinstance(change, str):
                 continue
-            age_s = change.age_s(now)
-            if age_s > IN_FLIGHT_S or self.aborted.receive(change.address, change.timestamp, age_s):
+            if change.is_over(now) or self.aborted.receive(change.address, change.timestamp, change.age_s(now)):
                 changes.append(change)
             else:
                 problems.append(f"{change.method} {change.address.name!r}: the write has been aborted")
@@ -98,13 +102,13 @@ class RecordReceiver:
         results = threads.run(device, self._commit, device, policy_index, changes) if changes else []
         for change, result in zip(changes, results, strict=True):
             problems.append(result if isinstance(result, str) else None)
-            if (age_s := change.age_s(now)) > IN_FLIGHT_S:
+            if change.is_over(now):
                 continue
             if not isinstance(result, _Stored):
                 self.aborted.not_stored(change.address, change.timestamp)
             elif result.is_last:
                 etag = change.headers.get(OBJECT_ETAG) or change.headers.get(ETAG, "")
-                self.late.remember(change.address, change.timestamp, change.method, etag, age_s)
+                self.late.remember(change.address, change.timestamp, change.method, etag, change.age_s(now))
         return problems
 
     def _parse(self, device: str, policy_index: int, frame: bytes) -> list[_Change | str]:

@@ -18,6 +18,7 @@ from __future__ import annotations
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.read_quorum import ReadQuorum
 from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import may_commit_version
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.exchange import BackendExchange, BackendRequest, LocalResponse
 from objstore.proxy.read.primary_calls import PrimaryCalls
@@ -149,12 +150,16 @@ class ObjectQuorumRead:
         quorum = self._quorum
         if quorum.is_majority(holders) or self._repair_count >= _REPAIRS_MAX or quorum.spread() is None:
             return True
-        return self._failures > 0 and not may_be_in_flight(quorum.copy_of(holders[0]).touched, self._clock)
+        return self._failures > 0 and not self._may_be_aborted(holders[0])
 
     def _vouched(self) -> tuple[int, ...]:
         """Returns the members whose version needs no push to stale ones, which takes too long for a large object."""
         holders = () if self._is_thorough else self._quorum.vouched()
-        return () if holders and may_be_in_flight(self._quorum.copy_of(holders[0]).touched, self._clock) else holders
+        return () if holders and self._may_be_aborted(holders[0]) else holders
+
+    def _may_be_aborted(self, holder: int) -> bool:
+        times = self._quorum.copy_of(holder)
+        return may_be_in_flight(times.touched, self._clock) or may_commit_version(times.data)
 
     def _repair_all(self) -> None:
         for _ in self._calls.nodes:

@@ -12,6 +12,7 @@ from objstore.object.consistency import aborted_writes, write_notes
 from objstore.object.handlers.ssync_records import RecordReceiver
 from objstore.object.passes.local_rings import ObjectRings
 from objstore.object.passes.replicate.transfer import SmallTransferLimits
+from objstore.object_layer.order import Committing
 from objstore.replication.objects import bulk_push
 from objstore.replication.objects.rsync import RsyncPush, RsyncResult
 from objstore.ring.part_powers import part_powers
@@ -314,9 +315,11 @@ def record_of(copies, timestamp):
     )
 
 
+@pytest.mark.parametrize("upload_s", [0, 3600], ids=["object", "link of a slow upload"])
 @pytest.mark.parametrize("is_aborted_first", [True, False])
-def test_an_aborted_write_is_refused_or_reported_as_received(copies, receiver, is_aborted_first):
+def test_an_aborted_write_is_refused_or_reported_as_received(copies, receiver, is_aborted_first, upload_s):
     node, now = copies.primaries(NAME)[1], SystemClock().now()
+    now = Committing(Timestamp.from_seconds(now.seconds - upload_s)).stamp if upload_s else now
     address = copies.address(NAME, node)
     if is_aborted_first:
         receiver.aborted.withdraw(address, now, ())

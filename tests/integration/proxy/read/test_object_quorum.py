@@ -1,8 +1,12 @@
 """Reads of a policy whose consistency is strong, over real storage servers."""
 
+import time
+
 import pytest
 
+from objstore.core.timestamp import Timestamp
 from objstore.object.handlers import times
+from objstore.object_layer.order import Committing
 from objstore.proxy.read import object_quorum
 from tests.support.http import wait_until
 from tests.support.storage_nodes import FILES, PATIENT, STRONG, Away, StorageNodes
@@ -155,6 +159,19 @@ def test_where_nothing_can_be_brought_only_what_is_old_is_answered_by_one_copy(
     nodes.refuses = lambda kind, node, environ: environ["REQUEST_METHOD"] == "SSYNC"
     answer = proxy.get(PATH)
     assert (answer.status, answer.body == b"never acknowledged") == (status, status == 200)
+
+
+def test_the_link_of_a_slow_upload_is_not_returned_from_one_replica(nodes, proxy, primaries):
+    """Its proxy may still abort it, although it has the time at which the upload began."""
+    first, second, third = primaries
+    began_s = time.time() - 3600
+    proxy.put(PATH, {"x-timestamp": Timestamp.from_seconds(began_s - 1).internal}, body=b"old")
+    with Away(nodes, first), Away(nodes, third):
+        proxy.put(PATH, {"x-timestamp": Committing(Timestamp.from_seconds(began_s)).stamp.internal}, body=b"link")
+    with Away(nodes, first), Away(nodes, second):
+        proxy.put(PATH, body=b"concurrent")
+    nodes.refuses = lambda kind, node, environ: environ["REQUEST_METHOD"] == "SSYNC"
+    assert proxy.get(PATH).status == 503
 
 
 def test_after_the_last_read_repair_the_version_of_a_majority_is_returned(proxy, three_differ, monkeypatch):

@@ -350,6 +350,25 @@ def test_a_write_that_a_read_has_brought_to_who_refused_it_is_not_dated_again(st
     assert (writing.join().status, strong.found()) == (503, (b"newer", None))
 
 
+def test_a_write_that_a_read_has_repaired_is_not_repeated_however_old_its_timestamp_is(tmp_path):
+    """A proxy's clock may be wrong, and the link of a version has the time at which its upload began."""
+    with StorageNodes(tmp_path, nodes=4) as nodes:
+        strong, past = Strong(nodes), SystemClock().now().ticks - 3600 * 100_000
+        holder, _, third = strong.primaries
+        strong.proxy.put(PATH, {"x-timestamp": Timestamp(past - 1).internal}, body=b"old")
+        strong.hold(lambda _: False, lambda node, _: node == holder)
+        strong.proxy.post(PATH, {"X-Object-Meta-Colour": "blue"})
+        strong.slow.app._services.clock.now = lambda: Timestamp(past)
+        go_on, waiting = strong.hold(is_withdrawal, lambda node, method: node == third and method in READS)
+        writing = green.spawn(strong.slow.put, PATH, body=b"new")
+        eventually(lambda: len(waiting) == 3, "the write is being aborted")
+        assert strong.found() == (b"new", "blue")
+        assert strong.proxy.put(PATH, body=b"newer").status == 201
+        go_on.set()
+        writing.join()
+        assert strong.found() == (b"newer", None)
+
+
 @pytest.mark.parametrize(("is_primary", "status"), [(False, 201), (True, 503)])
 def test_a_write_is_not_dated_again_where_the_handoff_that_has_it_is_a_primary_by_a_newer_ring(
     strong, below_a_post, monkeypatch, is_primary, status
