@@ -108,3 +108,21 @@ def test_the_trash_is_listed_restored_and_emptied(damaged):
     shown = json.loads(run.ok("bucket", "set", name, "--trash", "off", "--json"))
     assert (shown["bytes"], shown["trash"], shown["versioning"]) == (sum(map(len, GOOD.values())), None, "suspended")
     assert (damaged.state(), run.ok("trash", "list", name)) == (GOOD, "")
+
+
+@pytest.mark.parametrize("command", ["restore", "trash", "versions"])
+def test_a_restore_says_that_an_object_has_become_private(damaged, command):
+    run, name, send = damaged.commands, damaged.name, damaged.send
+    assert send("PUT", f"/{name}/dir/public?x-amz-acl=public-read", b"p")[0] == 200
+    (version,) = (each["version_id"] for each in json.loads(run.ok("versions", f"{name}/dir/public", "--json")))
+    run.ok("rm", f"{name}/dir/public")
+    block = b"<PublicAccessBlockConfiguration><BlockPublicAcls>true</BlockPublicAcls></PublicAccessBlockConfiguration>"
+    assert send("PUT", f"/{name}?publicAccessBlock", block)[0] == 200
+    words = {
+        "restore": ("restore", f"{name}/dir/", "--to", version, "-y"),
+        "trash": ("trash", "restore", f"{name}/dir/", "-y"),
+        "versions": ("versions", f"{name}/dir/public", "--restore", version),
+    }
+    code, output, errors = run(*words[command])
+    assert (code, re.findall(r"(\S+): it is private now", errors)) == (0, ["dir/public"])
+    assert command != "trash" or output.endswith("2 restored, 1 made private\n")

@@ -19,11 +19,12 @@ from objstore.client.transfer.merge_join import merge_join
 from objstore.client.transfer.object_info import fetch_segments, head_object
 from objstore.client.transfer.server_copy import ServerCopier, is_multipart_object
 from objstore.client.transfer.workers import JobResult, JobStatus
-from objstore.core.undo import ALL, CHANGES, IF_LATEST, NOW, RESTORE, SHOWN_AT, SNAPSHOT
+from objstore.core.undo import ALL, CHANGES, IF_LATEST, MADE_PRIVATE, NOW, RESTORE, SHOWN_AT, SNAPSHOT
 from objstore.http.status import HTTPStatus
 
 DELETE, REVERT, UNDELETE, COPY, OVERWRITE = "delete", "revert", "undelete", "copy", "overwrite"
 CHANGED = "a client has changed it since the plan was made"
+PRIVATE = "it is private now, because the bucket's settings or your permissions refuse its earlier ACL"
 
 
 class RestoreStep(NamedTuple):
@@ -89,18 +90,19 @@ def _is_copy(account: Account, step: RestoreStep, where: RemoteLocation, to: Rem
 
 
 def execute(account: Account, bucket: str, step: RestoreStep) -> JobResult:
-    """Executes a step within its bucket."""
-    path, condition = f"/{bucket}/{step.name}", {IF_LATEST: step.expected}
+    """Executes a step within its bucket. The `why` of a step that is done can be PRIVATE."""
+    path, condition, why = f"/{bucket}/{step.name}", {IF_LATEST: step.expected}, ""
     try:
         if step.action == DELETE:
             account.delete(path, condition)
         else:
-            account.put(path, query={"version-id": step.version_id, RESTORE: "", **condition})
+            response = account.put(path, query={"version-id": step.version_id, RESTORE: "", **condition})
+            why = PRIVATE if MADE_PRIVATE in response.headers else ""
     except RequestRefused as error:
         if error.status != HTTPStatus.PRECONDITION_FAILED:
             raise
         return JobResult(JobStatus.LEFT_OUT, step.name, why=CHANGED)
-    return JobResult(JobStatus.COPIED, step.name, size_bytes=step.size_bytes)
+    return JobResult(JobStatus.COPIED, step.name, size_bytes=step.size_bytes, why=why)
 
 
 def execute_copy(s3: S3Client, copier: ServerCopier, bucket: str, to: RemoteLocation, step: RestoreStep) -> JobResult:

@@ -113,18 +113,19 @@ def run_jobs(
 ) -> int:
     """Runs the jobs, reports those that were left out or have failed, and returns the exit code."""
     lines = ProgressLines(terminal, workers.progress, unit="objects", is_quiet=arguments.json)
-    done = left_out = failed = 0
+    done = private = left_out = failed = 0
     try:
         for result in workers.run(jobs, lines.draw):
-            done += not result.why
+            done += result.why in ("", restore.PRIVATE)
+            private += result.why == restore.PRIVATE
             left_out += result.kind is JobStatus.LEFT_OUT
             failed += result.kind is JobStatus.FAILED
-            if result.why and left_out + failed <= _PROBLEMS_SHOWN:
+            if result.why and (private if result.why == restore.PRIVATE else left_out + failed) <= _PROBLEMS_SHOWN:
                 lines.clear()
                 terminal.report_problem(printable(f"{result.source}: {result.why}"))
     finally:
         lines.clear()
-        counts = {verb: done, "left_out": left_out, "failed": failed}
+        counts = {verb: done, **({"made_private": private} if private else {}), "left_out": left_out, "failed": failed}
         summary = ", ".join(
             f"{count} {name.replace('_', ' ')}" for name, count in counts.items() if count or name == verb
         )

@@ -5,13 +5,14 @@ from __future__ import annotations
 import argparse
 import json
 
+from objstore.admin.buckets.restore import PRIVATE
 from objstore.cli.login import add_arguments as add_login
 from objstore.cli.objects.remote import format_size, not_found_message, place, printable, with_account
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.location import RemoteLocation
 from objstore.core.http.headers import is_true
-from objstore.core.undo import RESTORE
+from objstore.core.undo import MADE_PRIVATE, RESTORE
 
 EXAMPLE = """\
 example:
@@ -41,7 +42,9 @@ def _versions(account: Account, arguments: argparse.Namespace, terminal: Termina
     if arguments.restore is not None:
         # While versioning is suspended, no version can be added, and the old one itself becomes current.
         is_enabled = is_true((account.head(f"/{where.container}") or {}).get("x-versions-enabled"))
-        account.put(where.path, query={"version-id": arguments.restore} | ({RESTORE: ""} if is_enabled else {}))
+        query = {"version-id": arguments.restore} | ({RESTORE: ""} if is_enabled else {})
+        if MADE_PRIVATE in account.put(where.path, query=query).headers:
+            terminal.report_problem(printable(f"{where.name}: {PRIVATE}"))
     found = account.versions(where.container, where.name)
     if not found:
         raise CommandError(not_found_message(where), code=FAILED)

@@ -21,7 +21,7 @@ from objstore.core.names import ClientPath
 from objstore.core.object_lock import LOCK_KEY, check_lockable
 from objstore.core.row_etag import joined
 from objstore.core.timestamp import Timestamp
-from objstore.core.undo import BODY_OF_PARAMETER, IF_LATEST, NO_VERSION
+from objstore.core.undo import BODY_OF_PARAMETER, IF_LATEST, MADE_PRIVATE, NO_VERSION
 from objstore.core.uploads import S3_ETAG, UPLOAD_ID, is_id
 from objstore.core.version_names import NULL, VERSION_ID, is_deleted
 from objstore.http.status import HTTPStatus
@@ -112,6 +112,8 @@ def _add(key: KeyVersions, request: ObjectRequest, store: Callable[[Timestamp], 
     if isinstance(linked, InDoubt):
         return linked.response
     headers = {"last-modified": at.http_date, CHANGED: at.internal, VERSION_ID: at.normal}
+    if request.restore_terms is not None and request.restore_terms.is_private:
+        headers[MADE_PRIVATE] = "true"
     return request.respond(Response(HTTPStatus.CREATED, headers))
 
 
