@@ -270,6 +270,35 @@ def s3_tags(case):
     return _attempt(case.s3, "PUT", f"tagging&versionId={case.existing().id}", body)
 
 
+@changes("DeleteObjectVersionTagging")
+def s3_delete_tags(case):
+    return _attempt(case.s3, "DELETE", f"tagging&versionId={case.tag(case.existing(), 'a').id}")
+
+
+def _lockable(case, **headers):
+    """Returns a version in a bucket with object lock, which the case's bucket gets if it lacks that."""
+    body = b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>"
+    case.done("PUT", "object-lock", body, key="")
+    return case.put(BODY, **headers)
+
+
+_RETAINED = {"x_amz_object_lock_mode": "GOVERNANCE", "x_amz_object_lock_retain_until_date": "2200-01-01T00:00:00Z"}
+
+
+@changes("PutObjectLegalHold")
+def s3_legal_hold(case):
+    body = b"<LegalHold><Status>ON</Status></LegalHold>"
+    return _attempt(case.s3, "PUT", f"legal-hold&versionId={_lockable(case).id}", body)
+
+
+@changes("PutObjectRetention")
+def s3_retention(case):
+    """A held version has a longer retention."""
+    body = b"<Retention><Mode>GOVERNANCE</Mode><RetainUntilDate>2100-01-01T00:00:00Z</RetainUntilDate></Retention>"
+    version = _lockable(case, **(_RETAINED if case.is_held else {}))
+    return _attempt(case.s3, "PUT", f"retention&versionId={version.id}", body)
+
+
 @changes("PutObject")
 def swift_post(case):
     case.existing()
@@ -310,6 +339,42 @@ def s3_get_version(case):
     return _attempt(case.s3, "GET", f"versionId={case.existing().id}")
 
 
+@reads("GetObject")
+def s3_head(case):
+    case.existing()
+    return _attempt(case.s3, "HEAD")
+
+
+@reads("GetObjectVersion")
+def s3_head_version(case):
+    return _attempt(case.s3, "HEAD", f"versionId={case.existing().id}")
+
+
+@reads("GetObjectVersionAcl")
+def s3_get_acl(case):
+    return _attempt(case.s3, "GET", f"acl&versionId={case.existing().id}")
+
+
+@reads("GetObjectVersionAttributes")
+def s3_get_attributes(case):
+    return _attempt(case.s3, "GET", f"attributes&versionId={case.existing().id}", x_amz_object_attributes="ETag")
+
+
+@reads("GetObjectVersionTagging")
+def s3_get_tags(case):
+    return _attempt(case.s3, "GET", f"tagging&versionId={case.existing().id}")
+
+
+@reads("GetObjectLegalHold")
+def s3_get_legal_hold(case):
+    return _attempt(case.s3, "GET", f"legal-hold&versionId={_lockable(case, x_amz_object_lock_legal_hold='ON').id}")
+
+
+@reads("GetObjectRetention")
+def s3_get_retention(case):
+    return _attempt(case.s3, "GET", f"retention&versionId={_lockable(case, **_RETAINED).id}")
+
+
 @reads("GetObjectVersion")
 def swift_get_version(case):
     return _attempt(case.swift, "GET", f"version-id={case.existing().id}")
@@ -342,6 +407,13 @@ def swift_earlier_state(case):
     return _attempt(case.swift, "GET", f"at={case.existing().id}")
 
 
+@reads("GetObject", AccessRoute.HISTORY)
+def s3_head_earlier_state(case):
+    version = case.existing()
+    case.delete()
+    return _attempt(case.s3, "HEAD", x_amz_objstore_at=version.id)
+
+
 def _snapshot(case):
     case.existing()
     case.done("PUT", "snapshots&name=monday", key="")
@@ -351,6 +423,11 @@ def _snapshot(case):
 @reads("GetObject", AccessRoute.HISTORY)
 def snapshot(case):
     return _attempt(case.site.s3, OWNER, "GET", f"/{_snapshot(case)}")
+
+
+@reads("GetObject", AccessRoute.HISTORY)
+def head_in_snapshot(case):
+    return _attempt(case.site.s3, OWNER, "HEAD", f"/{_snapshot(case)}")
 
 
 @reads("GetObject", AccessRoute.HISTORY)

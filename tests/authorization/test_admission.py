@@ -8,6 +8,7 @@ import json
 import time
 from importlib.metadata import entry_points
 from itertools import product
+from urllib.parse import parse_qsl
 
 import pytest
 
@@ -68,11 +69,16 @@ TABLE = {
     "replica_from_site": (ACCEPTED, ACCEPTED, ACCEPTED, Y, ACCEPTED, ACCEPTED, AT_ACTIVE_SITE, AT_ACTIVE_SITE),
     "s3_acl": (Y, Y, NO_SPACE, KEEPS_ENCRYPTION, NOT_LOCKED, NO_REFERENCE, Y, Y),
     "s3_tags": _READ,
+    "s3_delete_tags": _READ,
+    "s3_legal_hold": (*_READ[:4], "A hold may be set and lifted whatever the retention is.", *_READ[5:]),
+    "s3_retention": _REMOVAL,
     "swift_post": _REMOVAL,
     "replicated_change": (Y, Y, NO_SPACE, KEEPS_ENCRYPTION, Y, NO_REFERENCE, Y, Y),
     "change_from_site": (ACCEPTED, ACCEPTED, NO_SPACE, KEEPS_ENCRYPTION, Y, NO_REFERENCE, *[AT_ACTIVE_SITE] * 2),
     "s3_get": _READ,
     "s3_get_version": _READ,
+    **dict.fromkeys(("s3_head", "s3_head_version", "s3_head_earlier_state", "head_in_snapshot"), _READ),
+    **dict.fromkeys(("s3_get_acl", "s3_get_attributes", "s3_get_tags", "s3_get_legal_hold", "s3_get_retention"), _READ),
     "swift_get_version": _READ,
     "source_of_copy": (*_READ[:-1], "A request counts for the bucket that it is sent to."),
     "listed_metadata": (*_READ[:-2], "Its record is that of a listing, which names no key.", Y),
@@ -99,10 +105,14 @@ class World:
         self.feed.subscribe(self.records.extend)
         self._app = ProxyLogging(self.site.app, parsed(ProxyLoggingSettings), feed=self.feed)
         self.site.app = self._serve
+        self.requests = set()
+        """The method and the subresource of each request."""
 
     def _serve(self, environ, start_response):
         environ["SERVER_PROTOCOL"] = "HTTP/1.1"
         environ[RAW_TARGET] = f"{environ['PATH_INFO']}?{environ['QUERY_STRING']}"
+        named = SUBRESOURCES & dict(parse_qsl(environ["QUERY_STRING"], keep_blank_values=True)).keys()
+        self.requests |= {(environ["REQUEST_METHOD"], name) for name in named or [""]}
         method, response = environ["REQUEST_METHOD"], call(self._app, environ)
         body, now_s = response.read(1 << 20), time.monotonic()
         environ[NOTE](environ, (method, response.status_line, True, 0, len(body), now_s, now_s, now_s))
@@ -302,16 +312,22 @@ STORED_FORM = "It moves or repairs what is stored, which clients cannot see."
 OF_OPERATIONS = {
     "PUT object ": "s3_put s3_copy imported_version",
     "GET object ": "s3_get s3_get_version s3_earlier_state snapshot",
-    "HEAD object ": "s3_get s3_get_version s3_earlier_state snapshot",
+    "HEAD object ": "s3_head s3_head_version s3_head_earlier_state head_in_snapshot",
     "DELETE object ": "s3_delete_version",
     "POST bucket delete": "s3_delete_objects",
     "POST bucket objstore-replicas": "replica replica_of_parts replicated_change replicated_removal",
     "PUT object acl": "s3_acl",
-    **dict.fromkeys(("PUT object tagging", "DELETE object tagging"), "s3_tags"),
-    **dict.fromkeys(("PUT object legal-hold", "PUT object retention"), "locks"),
+    "PUT object tagging": "s3_tags",
+    "DELETE object tagging": "s3_delete_tags",
+    "PUT object legal-hold": "s3_legal_hold",
+    "PUT object retention": "s3_retention",
     **dict.fromkeys(("POST object uploads", "PUT object uploadId", "POST object uploadId"), "s3_multipart_upload"),
     **dict.fromkeys(("GET object uploadId", "DELETE object uploadId"), UNRELATED),
-    **{f"GET object {name}": "s3_get_version" for name in ("acl", "attributes", "legal-hold", "retention", "tagging")},
+    "GET object acl": "s3_get_acl",
+    "GET object attributes": "s3_get_attributes",
+    "GET object legal-hold": "s3_get_legal_hold",
+    "GET object retention": "s3_get_retention",
+    "GET object tagging": "s3_get_tags",
 }
 OF_EXTENSIONS = {
     "x-amz-meta-snowball-auto-extract": "snowball",
@@ -367,3 +383,13 @@ OF_REMOVAL_RULES = {"ObjectLockRule": "locks", "SnapshotRule": "It shares the re
 def test_each_part_of_the_product_names_its_routes_or_rules_or_says_why_it_has_none(accounted, existing):
     assert set(accounted) == existing
     assert {name for text in accounted.values() if not text.endswith(".") for name in text.split()} <= {*ROUTES, *RULES}
+
+
+@pytest.mark.parametrize("operation", [name for name, text in OF_OPERATIONS.items() if text != UNRELATED])
+def test_the_routes_of_an_s3_operation_run_it(world, operation):
+    method, _, subresource = operation.split(" ")
+    for name in OF_OPERATIONS[operation].split():
+        attempt = ROUTES[name].prepare(Case(world))
+        world.requests.clear()
+        assert attempt()
+        assert (method, subresource) in world.requests, name
