@@ -5,11 +5,13 @@ The functions raise OperationRefused. See doc/decisions/0063-following-buckets.m
 
 from __future__ import annotations
 
+from objstore.core.errors import DomainError
 from objstore.core.replicas import NULL_DELETION, deletion_time, is_expiry, is_own_deletion
 from objstore.core.row_etag import split
-from objstore.core.timestamp import Timestamp
+from objstore.core.timestamp import ZERO, Timestamp
 from objstore.core.version_names import NULL_PARAMETER, WRITTEN_PARAMETER, is_plain_time
 from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.unsent_deletions import BUCKET_REPLICATION, UnsentDeletions
 from objstore.object_layer.errors import StoreUnavailable
 from objstore.object_layer.order import REPLICA_BACKDATE_S, Expiring
 from objstore.object_layer.request import version_of
@@ -36,22 +38,34 @@ def renominate_if_slow(key: KeyVersions, at: Timestamp) -> None:
 
 def note_unversioned_past(key: KeyVersions, current: CurrentObject) -> None:
     """Records the end of the null versions from before versioning. A key's first version overwrites the row of that."""
+    stamp = current.stamp if current.is_there or current.stamp.is_set() else _reclaimed_tombstone(key)
     if current.is_plain and keys.S3_REQUEST not in key.environ:
         # Swift's copy of this object is no null version, so it replaces no earlier object at a destination.
         time = Timestamp(max(current.written.ticks - 1, 0))
-    elif not current.is_there and is_own_deletion(current.stamp):
-        time = deletion_time(current.stamp)
+    elif not current.is_there and is_own_deletion(stamp):
+        time = deletion_time(stamp)
     else:
         return
     # After an earlier version, the tombstone may be that of a link, and the null version may still exist.
     if not key.is_replicated() or any(row.at <= time for row in key.listed()):
         return
-    if is_expiry(current.stamp):
+    if is_expiry(stamp):
         last = key.store.head(key.environ, version_of(key.path, NULL_DELETION)).changed
         if deletion_time(last) < time:
             _leave_tombstone(key, NULL_DELETION, max(time, last), is_expired=True)
     else:
         key.note_null_deletion(time)
+
+
+def _reclaimed_tombstone(key: KeyVersions) -> Timestamp:
+    """Returns the timestamp of a deletion of which only the row is left, or ZERO."""
+    if not key.is_replicated():
+        return ZERO
+    deletions: UnsentDeletions = key.environ[BUCKET_REPLICATION](key.environ)
+    try:
+        return deletions.old_deletion(key.path.account or "", key.path.container or "", key.path.obj or "")
+    except DomainError as error:
+        raise StoreUnavailable(str(error)) from None
 
 
 def id_at_destinations(key: KeyVersions, at: Timestamp | None) -> Timestamp | None:
