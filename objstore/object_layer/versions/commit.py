@@ -25,7 +25,7 @@ from objstore.http.wsgi.response import plain
 from objstore.object_layer.errors import OperationRefused
 from objstore.object_layer.store import Applied, InDoubt, Overtaken, Refused, WriteResult, is_gone
 from objstore.object_layer.versions import promotion
-from objstore.object_layer.versions.key import CurrentObject, KeyVersions, contended
+from objstore.object_layer.versions.key import IMPORTED_ID, CurrentObject, KeyVersions, contended
 from objstore.object_layer.versions.original_time import imported_id
 from objstore.object_layer.versions.replicated import note_unversioned_past, renominate_if_slow
 
@@ -33,15 +33,13 @@ _ATTEMPTS = 10
 """The maximum number of ids that one write tries while other requests change the object."""
 _MARGIN_S = 0.01
 """The margin in the lead of a new id, which doubles with each attempt."""
-_IMPORTED_ID = "objstore.imported_id"
-"""The environ key of the id that an imported version has brought with it."""
 
 
 def new_id(key: KeyVersions, current: CurrentObject, *, is_marker: bool = False) -> tuple[Timestamp, Timestamp]:
     """Returns the id for a new version, and the time of the link's change. They differ for an imported version."""
     original = imported_id(key, current.stamp if current.is_plain else None)
     note_unversioned_past(key, current)
-    key.environ[_IMPORTED_ID] = original
+    key.environ[IMPORTED_ID] = original
     return key.store.new_id(key.environ, current.stamp, original, is_marker=is_marker)
 
 
@@ -108,7 +106,7 @@ def _checked(key: KeyVersions, at: Timestamp, result: Applied | InDoubt) -> Appl
 
 def roll_back(key: KeyVersions, at: Timestamp) -> None:
     """Removes a version that only this request has stored. Raises OperationRefused with 503 if it may remain."""
-    if at == key.environ.get(_IMPORTED_ID):
+    if at == key.environ.get(IMPORTED_ID):
         return
     if not is_gone(key.remove(at, rolls_back=True)):
         why = "The write was not completed, and its version could not be removed. Please try again."

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from functools import partial
+from itertools import islice, takewhile
 from typing import NamedTuple
 
 from objstore.authz.check import denial
 from objstore.consistency.object_forms import original_timestamp
 from objstore.core.bucket_replication.rules import REPLICATION
 from objstore.core.http.headers import is_true
+from objstore.core.lifecycle.rules import STORED as LIFECYCLE
+from objstore.core.lifecycle.trash import TRASH_SYSMETA
 from objstore.core.names import ClientPath
 from objstore.core.replicas import METADATA_CHANGED, NULL_DELETION, deletion_time
 from objstore.core.row_etag import split
@@ -57,8 +61,13 @@ from objstore.object_layer.versions.sharing import guard_of_removal
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import WRITTEN
 
+IMPORTED_ID = "objstore.imported_id"
+"""The environ key of the id that an imported version has brought with it."""
 _FIRST_ROWS = 10
 """The page size for listing an object's versions when only the newest is needed."""
+
+_RETRIED_S = 3600.0
+"""A write that failed this recently shortens its predecessor's period too little to justify a copy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -217,19 +226,38 @@ class KeyVersions:
 
         Only the link records that the version has been current again. The copy has the time of the link as its id, so
         that lifecycle rules, the trash and reads of earlier states find the versions in the order in which they were
-        current.
+        current. A version that has stayed current after a failed write is copied for the same reason.
 
         successor: The id of the version that replaces the link. No copy is made that would be newer.
         """
         source, at = current.version, current.restored
-        if source is None or not at.is_set() or (successor is not None and successor < at):
+        if source is None or (successor is not None and successor < at):
             return
-        newest = next((row.at for row in self.listed(is_brief=True) if row.at <= at), source)
-        if source < newest < at:
-            found = self.store.open(self.environ, version_of(self.path, source))
-            with closing(found.response):
-                if found.is_there:
-                    self._store_copy(RestoredCopy(found.response, source), at)
+        if at.is_set() and source < next((row.at for row in self.listed(is_brief=True) if row.at <= at), source) < at:
+            self._store_again(source, at)
+        if (failed := self._last_failed_write(max(source, at), successor)) is not None:
+            self._store_again(source, Timestamp(failed.ticks + 1))
+
+    def _store_again(self, source: Timestamp, at: Timestamp) -> None:
+        found = self.store.open(self.environ, version_of(self.path, source))
+        with closing(found.response):
+            if found.is_there:
+                self._store_copy(RestoredCopy(found.response, source), at)
+
+    def _last_failed_write(self, after: Timestamp, successor: Timestamp | None) -> Timestamp | None:
+        """Returns the id of the newest old version after this time, unless keep_restored() has stored it.
+
+        The search costs a listing, so it is made only where the age of a version decides about its removal. If the
+        write was merely slow, the result is one needless copy.
+        """
+        sysmeta = info_of(self.environ, self.path).sysmeta
+        if self.environ.get(IMPORTED_ID) is not None or not (TRASH_SYSMETA in sysmeta or LIFECYCLE in sysmeta):
+            return None
+        until_s = min(self.store.clock.now().seconds, successor.seconds if successor else math.inf) - _RETRIED_S
+        newer = takewhile(lambda at: at > after, (row.at for row in self.listed(is_brief=True)))
+        old = list(islice((at for at in newer if at.seconds < until_s), 2))
+        is_kept = len(old) == 2 and old[0].ticks == old[1].ticks + 1
+        return old[0] if old and not is_kept and not self.is_removed(old[0]) else None
 
     def _store_copy(self, copy: WriteContent, at: Timestamp) -> None:
         name = version_of(self.path, at)
