@@ -92,14 +92,20 @@ def _delete_swift_version(key: KeyVersions, request: ObjectRequest) -> SubRespon
         response = _delete_name(key, request)
     else:
         current, denied = key.current(), _deletion_refusal(key, at)
-        # Remove the link first. A version without a link can still be listed, but a dangling link is an error.
-        is_unlinked = denied is None and current.version == at and key.unlink(current.stamp)
-        if current.version is not None and not is_unlinked:
-            shown[CURRENT_ID] = current.version.normal
+        # A destination gets only the version's deletion, and makes the previous one current. So must its source.
+        promotes = denied is None and key.is_replicated() and key.stored(at) is not None
+        # Change the link first. A version without a link can still be listed, but a dangling link is an error.
+        has_moved = promotes and promotion.before_removal(key, at, revives=True)
+        is_unlinked = not promotes and denied is None and current.version == at and key.unlink(current.stamp)
         version = at_version(environ, key.path, at)
         if guard := guard_of_removal(key.store, environ, key.path, at, version.get(keys.CONDITION)):
             version[keys.CONDITION] = guard
         response = request.respond(denied) if denied else key.store.forward(version)
+        if promotes:
+            promotion.after_removal(key, at, revives=response.is_success, has_moved=has_moved)
+            current = key.current()
+        if current.version is not None and not is_unlinked:
+            shown[CURRENT_ID] = current.version.normal
     return SubResponse(response.status_line, [*response.header_list, *shown.items()], response.body)
 
 
@@ -109,7 +115,7 @@ def _delete_name(key: KeyVersions, request: ObjectRequest) -> SubResponse:
     if current.version is not None and key.is_replicated():
         request.authorize()  # The removal of a link is not replicated, but a delete marker is.
         return _hide(KeyVersions(key.store, environ, key.path), request, is_null=False)[1].response
-    if current.restored.is_set():
+    if current.version is not None:
         request.authorize()
         key.keep_restored(current)
     return key.store.forward(environ)

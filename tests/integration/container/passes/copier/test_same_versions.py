@@ -256,6 +256,21 @@ def test_a_deletion_arrives_although_versioning_was_enabled_before_it_was_sent(p
     assert pair.settled() == {"nothing": [], "delete": [None]}.get(later, [b"new"])
 
 
+@pytest.mark.parametrize("later", ["put", "delete"])
+def test_such_a_deletion_arrives_although_its_tombstone_has_been_reclaimed(tmp_path, site, monkeypatch, later):
+    with StorageNodes(tmp_path, engine=FILES) as nodes:
+        pair = Pair(nodes, site)
+        pair.put(b"deleted")
+        pair.replicate()
+        pair.world.delete("k")
+        pair.enable_versioning()
+        assert len([each.unlink() for each in tmp_path.rglob("*.ts")]) == 3
+        now = SystemClock.now  # A signature allows no greater difference than 15 minutes.
+        monkeypatch.setattr(SystemClock, "now", lambda clock: Timestamp.from_seconds(now(clock).seconds + 700))
+        pair.put(b"new") if later == "put" else pair.world.delete("k")
+        assert pair.settled() == [b"new" if later == "put" else None]
+
+
 @pytest.mark.sampled
 @pytest.mark.parametrize("removal", ["delete", "expire"])
 def test_such_a_deletion_stays_local_if_the_rule_does_not_copy_it(pair, removal):
@@ -364,3 +379,26 @@ def test_a_restore_that_could_not_be_replicated_is_refused(pair):
     good = pair.world.versions(pair.world.name)[-1]
     assert pair.world.s3.swift.put(pair.path, query=f"version-id={good}").status == 409
     assert pair.settled() == [b"bad", b"good"]
+
+
+@pytest.mark.parametrize(
+    "history, left",
+    [
+        pytest.param([b"old", b"new"], [b"old"], id="version"),
+        pytest.param([b"old", None], [b"old"], id="delete marker"),
+        pytest.param([b"old", None, b"new"], [None, b"old"], id="version after a delete marker"),
+        pytest.param([b"only"], [], id="only version"),
+    ],
+)
+def test_both_sites_serve_the_same_after_swift_has_deleted_the_latest_version(pair, history, left):
+    pair.enable_versioning()
+    pair.replicate()
+    for body in history:
+        pair.put(body) if body else pair.world.delete("k")
+    pair.world.copy()
+    listing = partial(pair.world.s3.swift.get, pair.path[:-2], query="versions&format=json")
+    latest, *older = (row["version_id"] for row in json.loads(listing().body))
+    deleted = pair.world.s3.swift.delete(pair.path, query=f"version-id={latest}")
+    assert pair.settled() == left
+    current = older[0] if left and left[0] else "null"
+    assert (deleted.status, deleted.headers["x-object-current-version-id"]) == (204, current)
