@@ -120,7 +120,9 @@ def test_a_killed_restore_is_resumed_after_aws_has_failed_to_remove_the_bucket(c
     with subprocess.Popen([*words, "--cluster", cluster.directory.root], stdout=subprocess.DEVNULL) as process:
         until(lambda: cluster.request("HEAD", "/papers/0")[0] == 200, "the restore has begun")
         process.kill()
-    until(lambda: objstore("trash", "restore", "papers", "-y", "--cluster", cluster.directory.root)[0] == 0, "it ends")
+    # A request of the killed process may end after the next plan, which then leaves its key out.
+    runs = [objstore("trash", "restore", "papers", "-y", "--cluster", cluster.directory.root) for _ in range(2)]
+    assert runs[-1][0] == 0, runs
     aws.download("papers", tmp_path / "restored")
     assert material.hashes(tmp_path / "restored") == material.hashes(files)
     assert json.loads(run("bucket", "show", "papers", "--json"))["trash"] == 7
