@@ -6,7 +6,6 @@ themselves. The list is empty on success.
 
 from __future__ import annotations
 
-import secrets
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -26,13 +25,14 @@ from objstore.cluster.state.members import ClusterMember
 from objstore.middleware.auth.tempauth.access_keys import KeyPair
 from objstore.middleware.auth.tempauth.users import User, option_for
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.random_keys import random_key
 
 _KEY_BYTES = 18
 
 
 def new_key() -> str:
     """Generates a random key for a user."""
-    return secrets.token_urlsafe(_KEY_BYTES)
+    return random_key(_KEY_BYTES)
 
 
 class AnyUsers(Protocol):

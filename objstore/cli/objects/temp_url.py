@@ -9,7 +9,6 @@ from __future__ import annotations
 import argparse
 import ipaddress
 import json
-import secrets
 import time
 from datetime import UTC, datetime
 from urllib.parse import unquote, urlsplit
@@ -23,6 +22,7 @@ from objstore.client.location import RemoteLocation
 from objstore.core.names import quoted
 from objstore.core.signatures import DIGEST_BYTES
 from objstore.middleware.signed.tempurl_signature import signed_query
+from objstore.runtime.random_keys import random_key
 
 EXAMPLE = """\
 example:
@@ -115,7 +115,7 @@ def _key(account: Account, where: RemoteLocation, terminal: Terminal, *, makes: 
             )
         if not terminal.confirm(f"{account.name} has no temporary URL key; create one?"):
             raise CommandError("a link cannot be signed without a key", code=FAILED)
-    key = secrets.token_urlsafe(_KEY_BYTES)
+    key = random_key(_KEY_BYTES)
     account.post("", {_KEY: key})
     return key
 

@@ -35,6 +35,7 @@ from objstore.runtime.disk.devices import LINKED_DATA
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.minio_drives import minio_refusal
 from objstore.runtime.net.listen import format_address, is_free, listen
+from objstore.runtime.random_keys import random_key
 
 STORAGE_IP = "127.0.0.1"
 PROXY_WORKERS = "2" if len(os.sched_getaffinity(0)) > 2 else "1"
@@ -127,7 +128,7 @@ def initialise(directory: ClusterDirectory, plan: InitPlan, fs: Fs) -> Admin:
 
 def first_admin() -> Admin:
     """Returns the first user, with a new random key."""
-    return Admin("admin", "admin", secrets.token_urlsafe(_KEY_BYTES))
+    return Admin("admin", "admin", random_key(_KEY_BYTES))
 
 
 def check_directory(root: Path, fs: Fs) -> None:
@@ -236,7 +237,7 @@ def write_shared(etc: Path, plan: InitPlan, admin: Admin) -> None:
     write_new(etc / "swift.conf", text, 0o600)
     fernet_key = base64.urlsafe_b64encode(secrets.token_bytes(32)).decode()
     port = plan.port or free_port(plan.ip)
-    operator = {"user_cluster_admin": f"{secrets.token_urlsafe(_KEY_BYTES)} .admin .reseller_admin"}
+    operator = {"user_cluster_admin": f"{random_key(_KEY_BYTES)} .admin .reseller_admin"}
     tempauth = {**admin.tempauth(fernet_key), **operator}
     write_new(etc / KEYMASTER_FILE, new_keymaster_conf(), 0o600)
     text = ini_templates.proxy_conf(
