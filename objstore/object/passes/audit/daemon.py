@@ -28,8 +28,6 @@ import random
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from enum import Enum
 from functools import partial
 from itertools import chain, pairwise
 
@@ -41,7 +39,8 @@ from objstore.core.policy import Policies
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.pace import Pacer
-from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
+from objstore.daemon.pass_ import FAILURES, Counts, PassReport, PassScope
+from objstore.object.passes.audit.jobs import AuditMode, AuditorJob, ExtentAuditJob, PartitionAuditJob, SweepJob
 from objstore.object.passes.audit.reading import ChecksumReader, read_small
 from objstore.object.passes.audit.settings import TOMBSTONE_LIFE_S, ObjectAuditorSettings
 from objstore.object.passes.audit.state import AuditProgress, ExtentProgress, load, state_path
@@ -80,52 +79,6 @@ PACKED_PER_FILE = 32
 PASSED, QUARANTINED, ERRORS, BYTES, REMOVED = "passes", "quarantined", "errors", "bytes", "removed_temporaries"
 SWEPT, UNPROTECTED = "swept_temporaries", "without_block_checksums"
 _log = logging.getLogger("objstore.object.auditor")
-
-
-class AuditMode(Enum):
-    """The type of scan. Its value appears in the names of state files and recon entries."""
-
-    ALL = "ALL"
-    EMPTY_ONES = "ZBF"
-
-
-@dataclass(frozen=True, slots=True)
-class PartitionAuditJob(PassJob):
-    """The audit of one partition.
-
-    problem: An error in the state file through which the job was found. It is logged when the job runs.
-    is_files_only: Whether other jobs cover the packed objects.
-    """
-
-    mode: AuditMode
-    policy_index: int
-    partition: str
-    problem: str = ""
-    is_files_only: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class ExtentAuditJob(PassJob):
-    """The audit of the packed objects in one extent (storage/packing.py). `following` is 0 for the last one."""
-
-    policy_index: int
-    extent: int
-    following: int
-
-
-@dataclass(frozen=True, slots=True)
-class SweepJob(PassJob):
-    """The removal of old temporary files from one drive.
-
-    paths: The old files in the drive's tmp directories.
-    problem: The error to log if they cannot be listed.
-    """
-
-    paths: tuple[str, ...] = ()
-    problem: str = ""
-
-
-AuditorJob = PartitionAuditJob | ExtentAuditJob | SweepJob
 
 
 class ObjectAuditor:
