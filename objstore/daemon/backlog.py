@@ -8,14 +8,17 @@ from __future__ import annotations
 from collections import deque
 from typing import Generic, TypeVar
 
-from objstore.daemon.pass_ import PassJob
+from objstore.daemon.pass_ import PassJob, due_order
 from objstore.runtime.green import Semaphore
 
 J = TypeVar("J", bound=PassJob)
 
 
 class Backlog(Generic[J]):
-    """A queue of at most `size` jobs. take() returns the oldest job of the drive that has the fewest running jobs."""
+    """A queue of at most `size` jobs. take() returns the oldest job of the drive that has the fewest running jobs.
+
+    Among such drives, it prefers the one whose job is due first.
+    """
 
     def __init__(self, size: int) -> None:
         assert size > 0
@@ -45,7 +48,7 @@ class Backlog(Generic[J]):
             # Wake the next worker, so that it sees the end too.
             self._items.release()
             return None
-        device = min(self._waiting, key=lambda name: self._running.get(name, 0))
+        device = min(self._waiting, key=lambda name: (self._running.get(name, 0), due_order(self._waiting[name][0])))
         jobs = self._waiting[device]
         job = jobs.popleft()
         if not jobs:

@@ -3,6 +3,8 @@
 Each job audits one database. Counts and indexes that disagree with the rows are repaired in place. Any other damage
 that SQLite finds causes immediate quarantine, after which replication restores a good replica. A healthy database that
 is mostly free pages is vacuumed. account/passes/audit.py and container/passes/audit.py use this module.
+
+An interrupted audit resumes after the last database that it has saved, and ends in time (audit_cycle.py).
 """
 
 from __future__ import annotations
@@ -11,16 +13,19 @@ import logging
 import os
 import sqlite3
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 
 from objstore.config.settings import decimal, setting
 from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NotFound
-from objstore.daemon.interleave import interleaved
+from objstore.daemon.audit_cycle import AuditCycle, AuditCycles, ScanCursor, by_due_time
+from objstore.daemon.audit_record import DAY_S, VERIFY_DAYS
 from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.daemon.recon import QUARANTINED_ITEMS
-from objstore.daemon.settings import LOW_CPU_SETTINGS, DaemonSettings, Rate
+from objstore.daemon.settings import AuditorSettings, Rate
 from objstore.db import attributes, on_disk
 from objstore.db.connection import Busy, identity_of
 from objstore.db.database import Database, Databases, MissingStat
@@ -37,14 +42,18 @@ from objstore.db.maintenance.audit import (
 )
 from objstore.db.maintenance.vacuum import vacuum
 from objstore.runtime import green
+from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
+from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.drive_health import DRIVES
+from objstore.runtime.disk.drive_layout import read_layout
 from objstore.storage.quarantine import quarantined
 
 LARGE_INTERVAL_S = 86_400.0
 """The time for which a large file that has passed is not read again, so that many names cost little at rest."""
-_AUDITED = "audited"
+_AUDITED, _SCAN, _LAST_HASH = "audited", "databases", "f" * 32
+_NOT_AUDITED: Counts = {FAILURES: 1}
 _LARGE_FILES = KeyedLock()
 """The auditors of one process, which may serve several nodes, read one large file at a time."""
 
@@ -63,19 +72,40 @@ class DatabaseAuditJob(PassJob):
 
 
 @dataclass(slots=True)
+class _DriveScan:
+    """The progress on one drive. `is_listed` is true once job discovery has reached its end."""
+
+    cycle: AuditCycle
+    cursor: ScanCursor[str]
+    is_listed: bool = False
+
+
+@dataclass(slots=True)
 class DatabaseAuditor:
-    """The Pass of the account auditor and the container auditor."""
+    """The Pass of the account auditor and the container auditor. `verify_s` is verify_days in seconds."""
 
     name: str
     databases: Databases
     devices: Devices
     logger: logging.Logger
     pace: Pacer = field(default_factory=lambda: Pacer(READING_SHARE))
+    verify_s: float = VERIFY_DAYS * DAY_S
+    clock: Clock = field(default_factory=SystemClock)
     _set_aside: int = field(default=0, init=False)
+    _cycles: AuditCycles = field(init=False)
+    _scans: dict[str, _DriveScan] = field(default_factory=dict, init=False)
+
+    def __post_init__(self) -> None:
+        self._cycles = AuditCycles(self.databases.fs, self.clock, self.verify_s)
 
     def jobs(self, scope: PassScope) -> Iterator[DatabaseAuditJob]:
         names = [name for name in self.devices.all_names() if scope.has_device(name)]
-        yield from interleaved(self._jobs_of(name, scope) for name in names)
+        self._cycles.begin_pass()
+        self._scans = {}
+        for name in names if scope.partitions is None else ():
+            with suppress(OSError, DeviceUnavailable):  # The drive's jobs report this.
+                self._open_scan(name, may_resume=not scope.is_once)
+        yield from by_due_time([self._jobs_of(name, scope) for name in names])
         # Count last, so that the number includes most of what this pass has quarantined.
         self._set_aside = sum(map(self._quarantined_on, names))
 
@@ -85,34 +115,78 @@ class DatabaseAuditor:
         except (OSError, DeviceUnavailable):
             return 0
 
+    def _open_scan(self, device: str, *, may_resume: bool) -> None:
+        path, datadir = self.devices.path(device), self.databases.kind.datadir
+        if os.path.isdir(f"{path}/{datadir}"):
+            cycle = self._cycles.open(
+                f"{path}/{datadir}", lambda: str(read_layout(path, datadir)), may_resume=may_resume
+            )
+            cycle.note_scan(_SCAN, is_finished=False)
+            self._scans[device] = _DriveScan(cycle, ScanCursor(cycle.position))
+
     def _jobs_of(self, device: str, scope: PassScope) -> Iterator[DatabaseAuditJob]:
-        datadir = self.databases.kind.datadir
+        datadir, scan = self.databases.kind.datadir, self._scans.get(device)
+        window, start = self._cycles.window(scan and scan.cycle), scan.cycle.position if scan else ""
         try:
             path = self.devices.path(device)
-            for partition in on_disk.partitions(path, datadir):
-                if scope.has_partition(partition):
-                    for location in on_disk.locations(path, datadir, partition):
-                        key = f"{device}/{datadir}/{partition}/{location.hash}"
-                        yield DatabaseAuditJob(key, device, location, is_forced=scope.is_once)
+            partitions = [each for each in on_disk.partitions(path, datadir) if scope.has_partition(each)]
+            partitions = [each for each in partitions if _position(each, _LAST_HASH) > start]
+            for count, partition in enumerate(partitions, 1):
+                for location in on_disk.locations(path, datadir, partition):
+                    if (position := _position(partition, location.hash)) > start:
+                        if scan is not None:
+                            scan.cursor.add(position)
+                        key, due = f"{device}/{datadir}/{partition}/{location.hash}", window.due(count, len(partitions))
+                        yield DatabaseAuditJob(key, device, location, is_forced=scope.is_once, due=due)
         except (OSError, DeviceUnavailable) as error:
+            if scan is not None and not isinstance(error, DeviceUnavailable):
+                scan.cycle.note_gap()
+                scan.is_listed = True
             yield DatabaseAuditJob(f"{device}/{datadir}", device, None, str(error))
+        else:
+            if scan is not None:
+                scan.is_listed = True
 
     def run(self, job: DatabaseAuditJob) -> Counts:
         if job.location is None:
             self.logger.error("device=%s problem=%r: cannot read the drive's databases", job.device, job.reason)
             return {FAILURES: 1}
-        database = Database(self.databases, job.location)
         try:
-            return self._audit(database, job.is_forced)
+            counts = self._audit(Database(self.databases, job.location), job)
         except (NotFound, FileNotFoundError):  # A split or a replicator has removed the file meanwhile.
-            return {}
+            counts = {}
         except Corrupt:  # The database has already been quarantined, and the error logged.
-            return {"quarantined": 1, FAILURES: 1}
+            counts = {"quarantined": 1, FAILURES: 1}
         except (DomainError, OSError, sqlite3.Error, Busy) as error:
             self.logger.warning("job=%s problem=%s: not audited", job.key, error)
-            return {FAILURES: 1}
+            counts = _NOT_AUDITED
+        except Exception:  # A job that fails every time must not keep the next cycle from beginning.
+            self._note_done(job.device, job.location, has_gap=True)
+            raise
+        self._note_done(job.device, job.location, has_gap=counts == _NOT_AUDITED)
+        return counts
+
+    def _note_done(self, device: str, location: Location, *, has_gap: bool) -> None:
+        if (scan := self._scans.get(device)) is None:
+            return
+        if has_gap:
+            scan.cycle.note_gap()
+        if scan.cycle.is_save_due:  # The position lags by this job, so a resumed scan is never empty.
+            self._save(scan.cycle, scan.cycle.save)
+        scan.cursor.done(_position(int(location.partition), location.hash))
+        scan.cycle.position = scan.cursor.position
+
+    def _save(self, cycle: AuditCycle, write: Callable[[], None]) -> None:
+        threads, drive = self.databases.threads, os.path.dirname(cycle.directory)
+        try:
+            unless_stalled(partial(threads.run, drive, write), partial(threads.check, drive))
+        except (OSError, DeviceUnavailable) as error:
+            self.logger.warning("path=%r: cannot save the auditor's progress: %s", cycle.directory, error)
 
     def finished(self, report: PassReport) -> Mapping[str, object]:
+        for scan in list(self._scans.values()):
+            scan.cycle.note_scan(_SCAN, is_finished=scan.is_listed and scan.cursor.is_idle)
+            self._save(scan.cycle, partial(self._cycles.end, scan.cycle))
         kind = self.databases.kind.server
         return {
             f"{kind}_auditor_pass_completed": report.elapsed_s,
@@ -122,12 +196,14 @@ class DatabaseAuditor:
             QUARANTINED_ITEMS: self._set_aside,
         }
 
-    def _audit(self, database: Database, is_forced: bool) -> Counts:
+    def _audit(self, database: Database, job: DatabaseAuditJob) -> Counts:
         location = database.location
         database.read(self._check_stat)  # This also merges pending rows and migrates old tables.
         for path in database.files():
             key = database.read_in_thread(key_if_large, path)
-            if key and not is_forced and database.read_in_thread(_has_passed_recently, path, key):
+            if key and not job.is_forced and (passed_s := database.read_in_thread(_recent_pass_s, path, key)):
+                if (scan := self._scans.get(job.device)) is not None:
+                    scan.cycle.note_verified_at(passed_s)
                 continue
             is_healthy = key and self._has_healthy_copy(path, location)
             found = DatabaseAuditResult() if is_healthy else self._inspect(path, location)
@@ -202,9 +278,15 @@ def key_if_large(path: str) -> str:
     return str(identity_of(path)[1]) if is_large(path) else ""
 
 
-def _has_passed_recently(path: str, key: str) -> bool:
+def _position(partition: int, hash_hex: str) -> str:
+    """Returns a text by which databases sort in the order of on_disk.partitions() and on_disk.locations()."""
+    return f"{partition:010d}/{hash_hex[-3:]}/{hash_hex}"
+
+
+def _recent_pass_s(path: str, key: str) -> int | None:
+    """Returns the time at which a large file passed, unless it is due again."""
     passed_s = attributes.read(path, _AUDITED, key)
-    return isinstance(passed_s, int) and 0 <= time.time() - passed_s < LARGE_INTERVAL_S
+    return passed_s if isinstance(passed_s, int) and 0 <= time.time() - passed_s < LARGE_INTERVAL_S else None
 
 
 def note_pass(path: str, key: str) -> None:
@@ -212,10 +294,8 @@ def note_pass(path: str, key: str) -> None:
 
 
 @dataclass(frozen=True)
-class AccountAuditorSettings(DaemonSettings):
+class AccountAuditorSettings(AuditorSettings):
     """Checks account databases and quarantines corrupt ones."""
-
-    OF_ONE_MACHINE = LOW_CPU_SETTINGS
 
     interval: float = setting("1800", decimal(0), "Seconds from the start of one pass to the start of the next.")
     accounts_per_second: float = setting("200", decimal(0), "Maximum databases read per second. 0 means no limit.")
@@ -226,10 +306,8 @@ class AccountAuditorSettings(DaemonSettings):
 
 
 @dataclass(frozen=True)
-class ContainerAuditorSettings(DaemonSettings):
+class ContainerAuditorSettings(AuditorSettings):
     """Checks container databases and quarantines corrupt ones."""
-
-    OF_ONE_MACHINE = LOW_CPU_SETTINGS
 
     interval: float = setting("1800", decimal(0), "Seconds from the start of one pass to the start of the next.")
     containers_per_second: float = setting("200", decimal(0), "Maximum databases read per second. 0 means no limit.")

@@ -1,4 +1,4 @@
-"""A rate limiter that computes delays from times that the caller supplies. Pure.
+"""A rate limiter that computes delays from times that the caller supplies, and the due time that ends such a delay.
 
 The runner uses it to pace jobs. Passes use their own instances for smaller units, such as the rows of one container or
 the bytes of one file. The proxy uses it for the limits of users and buckets.
@@ -6,8 +6,30 @@ the bytes of one file. The proxy uses it for the limits of users and buckets.
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
+from objstore.runtime.clock import Clock
+
 BURST_S = 0.5
 """The time for which unused allowance is saved. A burst after a pause is limited to this many seconds' worth."""
+
+
+class DueTime(NamedTuple):
+    """A time by both clocks. The monotonic one stops while a machine sleeps, and the wall clock can be set back."""
+
+    monotonic_s: float
+    wall_s: float
+
+    @classmethod
+    def now(cls, clock: Clock) -> DueTime:
+        return cls(clock.monotonic(), clock.now().seconds)
+
+    def plus(self, seconds: float) -> DueTime:
+        return DueTime(self.monotonic_s + seconds, self.wall_s + seconds)
+
+    def wait_s(self, clock: Clock) -> float:
+        """Returns the seconds until the first of the clocks reaches this time, or 0.0 if one has."""
+        return max(0.0, min(self.monotonic_s - clock.monotonic(), self.wall_s - clock.now().seconds))
 
 
 class Pacer:

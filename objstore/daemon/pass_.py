@@ -17,9 +17,12 @@ Every pass follows these rules:
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Protocol, TypeVar, runtime_checkable
+
+from objstore.daemon.pace import DueTime
 
 Counts = Mapping[str, int]
 """A job's counters, such as {"success": 3, "failures": 1, "bytes": 4096}. The runner adds them up."""
@@ -75,10 +78,17 @@ class PassJob:
     key: An identifier that is unique within the pass, such as "sdb1/objects-1/1723". It appears in logs and progress
     reports.
     device: The drive that the job uses, or "" for none. The runner spreads its threads over the drives.
+    due: The time beyond which a limit that is not strict does not delay the job, or None.
     """
 
     key: str
     device: str
+    due: DueTime | None = field(default=None, kw_only=True, compare=False, repr=False)
+
+
+def due_order(job: PassJob) -> float:
+    """Returns a sort key. Jobs without a due time come first."""
+    return -math.inf if job.due is None else job.due.monotonic_s
 
 
 J = TypeVar("J", bound=PassJob)

@@ -39,7 +39,7 @@ from objstore.core.errors import DeviceUnavailable, PowerMismatch
 from objstore.daemon import recon
 from objstore.daemon.backlog import Backlog
 from objstore.daemon.metric_names import job_metrics
-from objstore.daemon.pace import Pacer
+from objstore.daemon.pace import DueTime, Pacer
 from objstore.daemon.pass_ import EVERYTHING, FAILURES, Counts, MultiStagePass, Pass, PassJob, PassReport, PassScope
 from objstore.daemon.settings import Rate, kind_of
 from objstore.daemon.totals import Totals
@@ -83,6 +83,7 @@ class Schedule:
 
     recon_directory: The directory for reports, or None to write none.
     cpu_percent: The percentage of a core that the passes of run_forever() may use. 0 means no limit.
+    is_cpu_limit_strict: Whether that limit also delays the jobs that are due.
     """
 
     interval_s: float
@@ -90,6 +91,7 @@ class Schedule:
     rate: Rate = Rate()
     recon_directory: Path | None = None
     cpu_percent: float = 0.0
+    is_cpu_limit_strict: bool = True
 
 
 class Runner(Generic[J]):
@@ -301,13 +303,14 @@ class Runner(Generic[J]):
 
     def _work(self, backlog: Backlog[J], pace: Pacer, tally: _Tally) -> None:
         while (job := backlog.take()) is not None:
-            for each in (self._cpu_pace, pace):
-                self._throttle(each)
+            is_allowed = self._throttle(self._cpu_pace, None if self._schedule.is_cpu_limit_strict else job.due)
+            self._throttle(pace)
             if not self._is_stopping:
                 used_s = self._cpu_s()
                 counts = self._run_one(job)
-                # This measures the whole process, including concurrent work, and so errs on the slow side.
-                self._cpu_pace.charge(self._clock.monotonic(), self._cpu_s() - used_s)
+                if is_allowed:  # Otherwise a large store would run up a debt that outlasts its data.
+                    # This measures the whole process, including concurrent work, and so errs on the slow side.
+                    self._cpu_pace.charge(self._clock.monotonic(), self._cpu_s() - used_s)
                 tally.add(counts)
                 self._totals.add(counts)
                 pace.charge(self._clock.monotonic(), self._units(counts))
@@ -337,9 +340,13 @@ class Runner(Generic[J]):
         finally:
             self._busy -= 1
 
-    def _throttle(self, pace: Pacer) -> None:
+    def _throttle(self, pace: Pacer, due: DueTime | None = None) -> bool:
+        """Waits until a limit allows the next job. Returns False if the job has become due first."""
         while not self._is_stopping and (seconds := pace.wait_s(self._clock.monotonic())) > 0:
+            if due is not None and (seconds := min(seconds, due.wait_s(self._clock))) == 0:
+                return False
             green.sleep(min(seconds, 1.0))
+        return True
 
     def _units(self, counts: Counts) -> float:
         name = self._schedule.rate.of

@@ -11,9 +11,11 @@ from pathlib import Path
 
 from objstore.config.priority import PrioritySettings
 from objstore.config.settings import decimal, number, setting, text
+from objstore.daemon.audit_record import DAY_S, VERIFY_DAYS
 
 RECON_DIRECTORY = "/var/cache/swift"
 WORKERS_MAX = 1024
+_VERIFY_DAYS_MAX = 100_000
 WORKERS_DOC = (
     "Number of processes that share the drives, at most one per drive, when the daemon runs as its own command. "
     "Under `objstore up`, all daemons of a node share one process."
@@ -33,7 +35,11 @@ class Rate:
 
 
 LOW_CPU_SETTINGS = {"cpu_percent": "0.02"}
-"""The value of OF_ONE_MACHINE for auditors, which would otherwise never pause on a node with much data."""
+"""The value of OF_ONE_MACHINE for auditors, which would otherwise never pause on a node with much data.
+
+The files of earlier releases have the same line. It stays in them, so that those releases still start and stay idle
+after a rollback, and AuditorSettings.is_strict() tells it from a value that an operator has chosen.
+"""
 
 
 @dataclass(frozen=True)
@@ -55,6 +61,10 @@ class DaemonSettings(PrioritySettings):
         """The daemon's rate limit. Daemons with a `..._per_second` setting override this."""
         return Rate()
 
+    def is_strict(self, limit: str) -> bool:
+        """Returns whether the setting with this name also delays the jobs that are due."""
+        return True
+
     @property
     def worker_count(self) -> int:
         """The number of processes that share the drives when the daemon runs as its own command. Daemons with a setting
@@ -68,6 +78,36 @@ class DaemonSettings(PrioritySettings):
     @property
     def recon_directory(self) -> Path:
         return Path(self.recon_cache_path)
+
+
+@dataclass(frozen=True)
+class AuditorSettings(DaemonSettings):
+    """The settings that all auditors share."""
+
+    OF_ONE_MACHINE = LOW_CPU_SETTINGS
+
+    cpu_percent: float = setting(
+        "0",
+        decimal(0),
+        "Percent of a core that the auditor may use, averaged over 15 minutes. 0 means no limit. The 0.02 of a cluster "
+        "on one machine yields to verify_days, and any other value is strict. Ignored with --once.",
+        advanced=True,
+    )
+    verify_days: float = setting(
+        str(VERIFY_DAYS),
+        decimal(0),
+        "Days within which all data is verified. The auditor exceeds the limits that you have not changed as far as "
+        "that requires, and status reports older data. 0 turns both off.",
+    )
+
+    @property
+    def verify_s(self) -> float:
+        return min(self.verify_days, _VERIFY_DAYS_MAX) * DAY_S
+
+    def is_strict(self, limit: str) -> bool:
+        """Only a limit that an operator has changed takes precedence over verify_days."""
+        given = LOW_CPU_SETTINGS.get(limit) or self.keys()[limit].metadata["default"]
+        return not self.verify_days or bool(getattr(self, limit) != float(given))
 
 
 def kind_of(daemon: str) -> str:

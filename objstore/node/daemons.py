@@ -217,6 +217,7 @@ def _schedule(settings: DaemonSettings, workers: int) -> Schedule:
         rate,
         settings.recon_directory,
         settings.cpu_percent / workers,
+        settings.is_strict("cpu_percent"),
     )
 
 

@@ -14,4 +14,7 @@ from objstore.db.database import Databases
 @reads(ContainerAuditorSettings)
 def factory(surroundings: DaemonContext[ContainerAuditorSettings]) -> DatabaseAuditor:
     logger = logging.getLogger(f"objstore.{surroundings.name}")
-    return DatabaseAuditor(surroundings.name, Databases(KIND, logger), surroundings.devices, logger)
+    databases, verify_s = Databases(KIND, logger), surroundings.settings.verify_s
+    return DatabaseAuditor(
+        surroundings.name, databases, surroundings.devices, logger, verify_s=verify_s, clock=surroundings.clock
+    )

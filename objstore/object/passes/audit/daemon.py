@@ -6,7 +6,7 @@ CRC32C of the body. An inconsistent object is quarantined, and replication resto
 that an S3 client supplied is verified too, and a mismatch is logged. An intact body that lacks block checksums gets
 them (storage/block_checksums.py).
 
-Packed objects are not audited by partition. The second scan reads them after the files, in their order on the drive.
+Packed objects are not audited by partition. The second scan reads them in their order on the drive.
 
 Invariants:
 
@@ -15,7 +15,8 @@ Invariants:
    read might still return.
 2. A write that arrives while its predecessor is being audited is kept, because quarantine checks again under the
    partition's lock.
-3. An interrupted audit resumes where it stopped (object/passes/audit/state.py).
+3. An interrupted audit resumes where it stopped (object/passes/audit/scans.py), and ends in time
+   (daemon/audit_cycle.py).
 
 The auditor also removes old files of interrupted writes from each drive's tmp directories
 (storage/temporaries.py). See doc/formats/objects.md.
@@ -24,12 +25,15 @@ The auditor also removes old files of interrupted writes from each drive's tmp d
 from __future__ import annotations
 
 import logging
+import math
+import os
 import random
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
-from itertools import chain, pairwise
+from itertools import product
 
 from objstore.config.errors import ConfigError, ConfigProblem
 from objstore.config.settings import reads
@@ -37,13 +41,14 @@ from objstore.core.errors import DeviceUnavailable, InsufficientStorage, LockTim
 from objstore.core.hashing import HashSecrets
 from objstore.core.policy import Policies
 from objstore.core.timestamp import Timestamp
+from objstore.daemon.audit_cycle import AuditCycles, by_due_time
 from objstore.daemon.context import DaemonContext
-from objstore.daemon.pace import Pacer
+from objstore.daemon.pace import DueTime, Pacer
 from objstore.daemon.pass_ import FAILURES, Counts, PassReport, PassScope
 from objstore.object.passes.audit.jobs import AuditMode, AuditorJob, ExtentAuditJob, PartitionAuditJob, SweepJob
 from objstore.object.passes.audit.reading import ChecksumReader, read_small
+from objstore.object.passes.audit.scans import PolicyScans
 from objstore.object.passes.audit.settings import TOMBSTONE_LIFE_S, ObjectAuditorSettings
-from objstore.object.passes.audit.state import AuditProgress, ExtentProgress, load, state_path
 from objstore.object.passes.watchers import (
     DELETE,
     QUARANTINE,
@@ -57,6 +62,7 @@ from objstore.replication.horizon import ReclaimHorizon
 from objstore.ring.part_powers import part_powers
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
+from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
@@ -68,13 +74,16 @@ from objstore.storage.engine import Absent, StoredObject, StoredPartition
 from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.fragments import parts_to_verify
 from objstore.storage.integrity import body_problem, client_checksum_problem
-from objstore.storage.packing import PackedObjects
 from objstore.storage.replicas import AuditFailure
 from objstore.storage.temporaries import old_temporaries, remove_old
 from objstore.wire.fragments import Fragment
 
 PACKED_PER_FILE = 32
 """The number of packed objects that are read at once, and that count as one file for files_per_second."""
+LATE_SHARE = 1 / 720
+"""The share of verify_days, an hour by default, by which the limits on reads may keep a job beyond its due time."""
+STAGES_MAX = 8
+"""The most times that a pass returns to the end of a packed log, which clients may extend without a pause."""
 
 PASSED, QUARANTINED, ERRORS, BYTES, REMOVED = "passes", "quarantined", "errors", "bytes", "removed_temporaries"
 SWEPT, UNPROTECTED = "swept_temporaries", "without_block_checksums"
@@ -114,8 +123,12 @@ class ObjectAuditor:
         self._have_watchers_begun = False
         self._shuffle = shuffle
         self._threads = DeviceThreads(settings.threads_per_disk, devices.root)
-        self._progress: dict[tuple[str, int, AuditMode], AuditProgress] = {}
-        self._extents: dict[tuple[str, int], ExtentProgress] = {}
+        self._part_power = part_power
+        self._cycles = AuditCycles(self._fs, clock, settings.verify_s)
+        self._scans: dict[tuple[str, int], PolicyScans] = {}
+        self._stage_count = 0
+        self._due: dict[str, DueTime | None] = {}
+        """The due time of each drive's latest job."""
         self._paces: dict[tuple[str, str], Pacer] = {}
         self._counts = {mode: Counter[str]() for mode in AuditMode}
 
@@ -123,17 +136,33 @@ class ObjectAuditor:
 
     def jobs(self, scope: PassScope) -> Iterator[AuditorJob]:
         self._counts = {mode: Counter[str]() for mode in AuditMode}
-        self._progress = {}
+        self._scans, self._stage_count = {}, 0
         self._have_watchers_begun = False
+        self._cycles.begin_pass()
         if self._settings.temporary_age and scope.partitions is None:
             yield from self._sweeps(scope)
-        modes = (
-            [AuditMode.ALL] if not self._settings.zero_byte_files_per_second else [AuditMode.EMPTY_ONES, AuditMode.ALL]
-        )
-        for mode in modes:
-            for device in self._devices.names():
-                if scope.has_device(device):
-                    yield from self._jobs_of(device, mode, scope)
+        for device, policy in product(filter(scope.has_device, self._devices.names()), self._policies):
+            if scope.has_policy(policy.index):
+                with suppress(OSError, DeviceUnavailable, LockTimeout):
+                    self._scans[device, policy.index] = self._open_scans(device, policy.index, scope)
+        yield from by_due_time([each.jobs(self._cycles.window(each.cycle)) for each in self._scans.values()])
+
+    def further_jobs(self) -> Iterator[AuditorJob]:
+        self._stage_count += 1
+        if self._stage_count <= STAGES_MAX:
+            scans = self._scans.values()
+            yield from by_due_time([each.appended_jobs(self._cycles.window(each.cycle)) for each in scans])
+
+    def _open_scans(self, device: str, policy_index: int, scope: PassScope) -> PolicyScans:
+        """Raises OSError, DeviceUnavailable or LockTimeout."""
+        directory = DriveDirectories(self._devices.path(device)).data(policy_index)
+        scans = PolicyScans(self._fs, self._clock, self._engines[policy_index], device, policy_index, directory)
+        modes = [AuditMode.EMPTY_ONES, AuditMode.ALL] if self._settings.zero_byte_files_per_second else [AuditMode.ALL]
+        cycle = None
+        if scope.partitions is None and os.path.isdir(directory):
+            cycle = self._cycles.open(directory, lambda: str(self._part_power(policy_index)))
+        scans.open(cycle, modes, scope, self._shuffle)
+        return scans
 
     def _sweeps(self, scope: PassScope) -> Iterator[SweepJob]:
         """Yields a job for every drive that has old temporary files."""
@@ -152,53 +181,6 @@ class ObjectAuditor:
                 if paths:
                     yield SweepJob(key, device, tuple(paths))
 
-    def _jobs_of(self, device: str, mode: AuditMode, scope: PassScope) -> Iterator[AuditorJob]:
-        for policy in self._policies:
-            if not scope.has_policy(policy.index):
-                continue
-            engine = self._engines[policy.index]
-            try:
-                directory = DriveDirectories(self._devices.path(device)).data(policy.index)
-                packed = engine.packed(device, policy.index) if scope.partitions is None else None
-                present = engine.partitions(device, policy.index) if packed is None else packed.partitions_with_files()
-                extents, is_resumed = self._extents_of(device, policy.index, directory, packed, mode)
-            except (OSError, DeviceUnavailable, LockTimeout):
-                continue
-            place = f"{device}/{policy.directory('objects')}"
-            if not is_resumed:
-                partitions, problem = self._partitions_of(device, policy.index, directory, present, mode, scope)
-                for partition in filter(lambda name: scope.has_partition(int(name)), partitions):
-                    key = f"{place}/{partition}/{mode.value}"
-                    yield PartitionAuditJob(key, device, mode, policy.index, partition, problem, packed is not None)
-                    problem = ""
-            for extent, following in pairwise(chain(extents, [0])):
-                yield ExtentAuditJob(f"{place}: extent {extent}", device, policy.index, extent, following)
-
-    def _partitions_of(
-        self, device: str, policy_index: int, directory: str, present: list[str], mode: AuditMode, scope: PassScope
-    ) -> tuple[list[str], str]:
-        """Returns the partitions that remain to be audited, and the problem of the state file, if any."""
-        path = state_path(directory, mode.value)
-        loaded, known = load(self._fs, path), set(present)
-        partitions = [name for name in loaded.partitions if name in known]
-        if not partitions:
-            partitions = present
-            self._shuffle(partitions)
-        if scope.partitions is None:
-            progress = AuditProgress(self._fs, path, partitions, self._clock.monotonic())
-            self._progress[device, policy_index, mode] = progress
-        return partitions, loaded.problem
-
-    def _extents_of(
-        self, device: str, policy_index: int, directory: str, packed: PackedObjects | None, mode: AuditMode
-    ) -> tuple[Iterator[int], bool]:
-        """Returns the extents that remain to be audited, and whether an interrupted audit had already reached them."""
-        if packed is None or mode is not AuditMode.ALL:
-            return iter(()), False
-        progress = self._extents[device, policy_index] = ExtentProgress(self._fs, directory, self._clock.monotonic())
-        is_resumed = progress.extent > 0 and next(packed.extents(progress.extent), None) is not None
-        return packed.extents(progress.extent if is_resumed else 0), is_resumed
-
     # Job execution
 
     def run(self, job: AuditorJob) -> Counts:
@@ -209,12 +191,27 @@ class ObjectAuditor:
             for watcher in self._watchers:
                 watcher.start(AuditMode.ALL.value)
         counts: Counter[str] = Counter()
-        if isinstance(job, ExtentAuditJob):
-            self._audit_extent(job, counts)
+        self._due[job.device] = job.due
+        try:
+            if isinstance(job, ExtentAuditJob):
+                self._audit_extent(job, counts)
+            else:
+                self._audit_partition(job, counts)
+        except DeviceUnavailable as error:  # The job remains for the next pass.
+            counts.update({ERRORS: 1, FAILURES: 1})
+            _log.error("job=%s: not audited, left unchanged: %s", job.key, error)
+        except Exception:  # A job that fails every time must not keep the next cycle from beginning.
+            self._note_done(job, has_gap=True)
+            raise
         else:
-            self._audit_partition(job, counts)
+            self._note_done(job, has_gap=bool(counts[ERRORS]))
         self._counts[AuditMode.ALL if isinstance(job, ExtentAuditJob) else job.mode].update(counts)
         return counts
+
+    def _note_done(self, job: PartitionAuditJob | ExtentAuditJob, *, has_gap: bool) -> None:
+        scans = self._scans.get((job.device, job.policy_index))
+        if scans is not None and (save := scans.done(job, has_gap=has_gap)) is not None:
+            self._save(job.device, save)
 
     def _sweep(self, job: SweepJob) -> Counts:
         """Removes old temporary files. Raises OSError, which the runner counts."""
@@ -229,14 +226,7 @@ class ObjectAuditor:
             _log.warning("%s", job.problem)
         for hash_hex in self._listed(job, counts):
             address = ObjectAddress(job.device, job.partition, job.policy_index, "", hash_hex)
-            try:
-                self._audit_or_count(address, job.mode, counts)
-            except DeviceUnavailable as error:
-                self._count_error(counts, address, error)
-                return  # The partition remains to be audited.
-        progress = self._progress.get((job.device, job.policy_index, job.mode))
-        if progress is not None and progress.done(job.partition, self._clock.monotonic()):
-            self._save(job.device, progress)
+            self._audit_or_count(address, job.mode, counts)
 
     def _audit_extent(self, job: ExtentAuditJob, counts: Counter[str]) -> None:
         try:
@@ -249,14 +239,9 @@ class ObjectAuditor:
                 if first:
                     self._wait(job.device, AuditMode.ALL)
                 self._audit_small(addresses[first : first + PACKED_PER_FILE], counts)
-        except (OSError, DeviceUnavailable, InsufficientStorage, LockTimeout) as error:
+        except (OSError, InsufficientStorage, LockTimeout) as error:
             counts.update({ERRORS: 1, FAILURES: 1})
             _log.error("job=%s: not audited, left unchanged: %s", job.key, error)
-            if isinstance(error, DeviceUnavailable):
-                return  # The extent remains to be audited.
-        progress = self._extents[job.device, job.policy_index]
-        if progress.advance(job.following, self._clock.monotonic()):
-            self._save(job.device, progress)
 
     def _audit_small(self, addresses: Sequence[ObjectAddress], counts: Counter[str]) -> None:
         """Audits objects of one drive and policy together. Any doubtful one is audited again on its own."""
@@ -289,6 +274,9 @@ class ObjectAuditor:
         if self._have_watchers_begun:
             for watcher in self._watchers:
                 watcher.end()
+        for scans in list(self._scans.values()):
+            if scans.cycle is not None:
+                self._save(scans.device, partial(self._cycles.end, scans.cycle))
         return {
             f"object_auditor_stats_{mode.value}": {
                 "audit_time": round(report.elapsed_s, 3),
@@ -302,14 +290,10 @@ class ObjectAuditor:
         }
 
     def _listed(self, job: PartitionAuditJob, counts: Counter[str]) -> list[str]:
-        """Returns the hash of every object of a partition that can be listed."""
-        try:
-            engine = self._engines[job.policy_index]
-            partition = engine.partition(job.device, job.policy_index, job.partition)
-            packed = engine.packed(job.device, job.policy_index) if job.is_files_only else None
-        except DeviceUnavailable as error:
-            self._count_error(counts, job, error)
-            return []
+        """Returns the hash of every object of a partition that can be listed. Raises DeviceUnavailable."""
+        engine = self._engines[job.policy_index]
+        partition = engine.partition(job.device, job.policy_index, job.partition)
+        packed = engine.packed(job.device, job.policy_index) if job.is_files_only else None
         scan = partition.scan if packed is None else partial(packed.scan_files, job.partition)
         found, errors = self._threads.run(job.device, scan)
         for problem in errors:
@@ -476,25 +460,28 @@ class ObjectAuditor:
             error,
         )
 
-    def _save(self, device: str, progress: AuditProgress | ExtentProgress) -> None:
+    def _save(self, device: str, write: Callable[[], None]) -> None:
         try:
-            self._threads.run(device, progress.write, self._clock.monotonic())
-        except OSError as error:
+            unless_stalled(partial(self._threads.run, device, write), partial(self._threads.check, device))
+        except (OSError, DeviceUnavailable) as error:
             _log.warning("device=%s: cannot save the auditor's progress: %s", device, error)
 
     def _wait(self, device: str, mode: AuditMode) -> None:
-        per_second = (
-            self._settings.files_per_second if mode is AuditMode.ALL else self._settings.zero_byte_files_per_second
-        )
-        self._pause(self._paces.setdefault((device, mode.value), Pacer(per_second)), 1)
+        self._pause(device, "files_per_second" if mode is AuditMode.ALL else "zero_byte_files_per_second", 1)
 
     def _wait_for_bytes(self, device: str, count: int) -> None:
-        self._pause(self._paces.setdefault((device, BYTES), Pacer(self._settings.bytes_per_second)), count)
+        self._pause(device, "bytes_per_second", count)
 
-    def _pause(self, pace: Pacer, amount: int) -> None:
-        pace.charge(self._clock.monotonic(), amount)
-        if (seconds := pace.wait_s(self._clock.monotonic())) > 0:
-            green.sleep(seconds)
+    def _pause(self, device: str, limit: str, amount: int) -> None:
+        """Keeps to the setting with the name `limit`, unless it yields to a job that is late."""
+        longest_s, due = math.inf, self._due.get(device)
+        if due is not None and not self._settings.is_strict(limit):
+            longest_s = due.plus(LATE_SHARE * self._settings.verify_s).wait_s(self._clock)
+        if longest_s:
+            pace = self._paces.setdefault((device, limit), Pacer(getattr(self._settings, limit)))
+            pace.charge(self._clock.monotonic(), amount)
+            if (seconds := min(pace.wait_s(self._clock.monotonic()), longest_s)) > 0:
+                green.sleep(seconds)
 
 
 @reads(ObjectAuditorSettings)

@@ -6,13 +6,14 @@ import math
 from dataclasses import dataclass
 
 from objstore.config.settings import SettingType, decimal, names, number, setting
-from objstore.daemon.settings import LOW_CPU_SETTINGS, WORKERS_DOC, WORKERS_MAX, DaemonSettings
+from objstore.daemon.settings import WORKERS_DOC, WORKERS_MAX, AuditorSettings
 
 RSYNC_LEFTOVER_S = 86_400.0
 TEMPORARY_AGE_S_MIN = 3600.0
 """The lowest allowed temporary_age, because an upload may pause this long between two pieces."""
 TOMBSTONE_LIFE_S = 86_400.0
 """The minimum time for which the tombstone of a watcher's DELETE is kept."""
+_YIELDS = "The default yields to verify_days."
 
 
 def _age(text: str) -> float:
@@ -43,27 +44,28 @@ _byte_sizes = SettingType(_sizes, "numbers of bytes separated by commas")
 
 
 @dataclass(frozen=True)
-class ObjectAuditorSettings(DaemonSettings):
+class ObjectAuditorSettings(AuditorSettings):
     """Verifies every stored object against its checksum, and quarantines corrupt ones. Zero-byte files are found
     first."""
 
     OF_NEW_CLUSTER = {"interval": "3600"}
-    OF_ONE_MACHINE = LOW_CPU_SETTINGS
 
     interval: float = setting("30", decimal(0), "Seconds from the start of one pass to the start of the next.")
     concurrency: int = setting(
         "1", number(1, WORKERS_MAX), f"Number of drives that are read concurrently. {WORKERS_DOC}"
     )
     files_per_second: float = setting(
-        "20", decimal(0), "Maximum objects read per second and drive; 32 packed objects count as one. 0 means no limit."
+        "20",
+        decimal(0),
+        f"Maximum objects read per second and drive; 32 packed objects count as one. 0 means no limit. {_YIELDS}",
     )
     bytes_per_second: float = setting(
-        "10000000", decimal(0), "Maximum bytes read per second and drive. 0 means no limit."
+        "10000000", decimal(0), f"Maximum bytes read per second and drive. 0 means no limit. {_YIELDS}"
     )
     zero_byte_files_per_second: float = setting(
         "50",
         decimal(0),
-        "Maximum objects checked per second by the initial scan for zero-byte files. 0 skips that scan.",
+        f"Maximum objects checked per second by the initial scan for zero-byte files. 0 skips that scan. {_YIELDS}",
     )
     object_size_stats: tuple[int, ...] = setting(
         "",

@@ -68,6 +68,10 @@ class AuditProgress:
         self._remaining = dict.fromkeys(partitions)
         self._written_s = now_s
 
+    @property
+    def is_finished(self) -> bool:
+        return not self._remaining
+
     def done(self, partition: str, now_s: float) -> bool:
         """Marks a partition as done, and returns whether write() is due."""
         self._remaining.pop(partition, None)

@@ -204,7 +204,7 @@ def test_a_device_that_cannot_be_read_is_a_failure(tmp_path):
     broker = make_container(tmp_path)
     (tmp_path / "sdb1").mkdir()
     (tmp_path / "sdb1" / "containers").symlink_to("containers")
-    assert audited(broker, tmp_path) == [{"passed": 1}, {FAILURES: 1}]
+    assert audited(broker, tmp_path) == [{FAILURES: 1}, {"passed": 1}]
 
 
 def test_a_database_that_is_moved_during_its_audit_is_not_a_failure(tmp_path, monkeypatch):
