@@ -147,6 +147,16 @@ groups:
           summary: "{{ $labels.instance }} has quarantined {{ $labels.kind }} items in the last 24 hours"
           description: Replication restores the items. If several are on one drive, replace that drive.
           page: doc/operations/audit-and-expiry.md
+      - alert: ObjstoreVerificationOverdue
+        expr: objstore_verification_remaining_seconds < 0
+        for: 2h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: the audit of {{ $labels.kind }} data on {{ $labels.device }} is overdue"
+          description: >-
+            Some data has not been verified within verify_days, so damage may go unnoticed. The auditor is not running,
+            is held back by a limit, or cannot read the data.
+          page: doc/operations/audit-and-expiry.md
       - alert: ObjstoreDaemonFails
         expr: objstore_daemon_pass_failures > 0
         for: 6h

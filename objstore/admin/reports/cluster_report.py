@@ -32,6 +32,7 @@ from objstore.cluster.status.policies import configured_policies, fragment_probl
 from objstore.cluster.status.progress import FillProgress, progress_of, progress_rows
 from objstore.cluster.status.remote_nodes import STATE_UNKNOWN, lost_places
 from objstore.cluster.status.site import site_summary
+from objstore.cluster.status.verification import VerificationSummary, combined_verification, verification_in
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
@@ -60,7 +61,7 @@ class _Finding:
 
 def cluster_report(directory: ClusterDirectory) -> dict[str, Any]:
     """Returns a report with the keys `health`, `verdict`, `reasons`, `causes`, `requests`, `consistency`, `totals`,
-    `nodes`, `policies`, `reconstruction`, `progress` and `engines`.
+    `nodes`, `policies`, `reconstruction`, `progress`, `verification` and `engines`.
 
     An unresponsive node has the state "silent", and its `problem` gives the cause. The call blocks for at most
     RESPONSE_TIMEOUT_S longer than node_report(). Raises control.NotRunning.
@@ -127,8 +128,21 @@ def merge_reports(
         "totals": _totals(nodes, len(unresponsive)),
         **policy_status(directory, unavailable, stale, repair, is_upper_bound=is_upper_bound),
         "progress": progress_rows(dict(each for report in reports for each in _progress(report))),
+        "verification": _verification(directory, here, others).to_json(),
         "nodes": sorted([*nodes, *unresponsive], key=lambda node: (len(node["name"]), node["name"])),
     }
+
+
+def _verification(directory: ClusterDirectory, here: Fields, others: NodeResponses[Fields]) -> VerificationSummary:
+    """Combines the reports. A member without one is unknown, whether it was silent or could not be asked."""
+    parts = [verification_in(report, [name]) for name, report in (("this machine", here), *others.good.items())]
+    reported = {*others.good, *(node.text("name") for node in here.objects("nodes", NODES_MAX))}
+    try:
+        members = read_members(directory.etc)
+        missing = {*others.problems, *(node.name for node in (members.nodes if members else ()))} - reported
+    except (DomainError, OSError):
+        missing = {"the other nodes"}
+    return combined_verification([*parts, VerificationSummary(unknown=tuple(missing))])
 
 
 def _is_outdated(reason: HealthProblem, silent: Collection[str], others: NodeResponses[Fields]) -> bool:
@@ -185,6 +199,7 @@ def validate_report(report: Fields) -> Fields:
     list(chain(_places(report, "lost"), _places(report, "read_only")))
     list(_stale(report))
     list(_progress(report))
+    verification_in(report, ())
     return report
 
 

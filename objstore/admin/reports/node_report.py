@@ -23,6 +23,7 @@ from objstore.cluster.state.members import read as read_members
 from objstore.cluster.status.collect import ProbedDrives
 from objstore.cluster.status.progress import FillProgress
 from objstore.cluster.status.report import Status, affects_node_state, cluster_status
+from objstore.cluster.status.verification import local_verification
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.daemon import recon
@@ -45,7 +46,7 @@ def peer_report(directory: ClusterDirectory) -> dict[str, Any]:
 
 
 def node_report(directory: ClusterDirectory, *, is_local: bool = False, probed: ProbedDrives = "all") -> dict[str, Any]:
-    """Returns a report with the keys `reasons`, `nodes`, `reconstruction`, and those below.
+    """Returns a report with the keys `reasons`, `nodes`, `reconstruction`, `verification`, and those below.
 
     lost, lost_elsewhere, read_only, has_proxy: The fields of ClusterSnapshot.
     stale: The replicas that are not in sync.
@@ -117,6 +118,7 @@ def report(directory: str, status: Status, leaving: Mapping[Drive, int], errors:
         "stale": [{**each._asdict(), "partitions": list(each.partitions)} for each in status.facts.stale],
         "silent": list(status.facts.others.silent),
         "reconstruction": status.facts.reconstruction.to_json(),
+        "verification": local_verification(status.facts).to_json(),
     }
 
 

@@ -23,6 +23,7 @@ from objstore.cluster.status.engines import engine_lines
 from objstore.cluster.status.policies import policy_lines
 from objstore.cluster.status.progress import progress_lines
 from objstore.cluster.status.report import status_json
+from objstore.cluster.status.verification import verification_lines
 from objstore.core.names import RESERVED
 from objstore.core.sizes import describe_size
 from objstore.daemon.pass_ import FAILURES
@@ -277,6 +278,7 @@ def _summary_lines(found: Mapping[str, Any], is_verbose: bool) -> list[str]:
         *verdict,
         *progress_lines(found),
         *inventory_lines(found),
+        *verification_lines(found),
         *release_lines(found),
         *policy_lines(found),
         *engine_lines(found.get("engines", ())),

@@ -31,6 +31,8 @@ STEPS = {
     "near-full": "Add a drive: objstore drive add {directory} {node} NEW_DRIVE",
     "full": "Free space on its file system, or add a drive: objstore drive add {directory} {node} NEW_DRIVE",
     "quarantined": "Replication replaces the items. To clear this, move the drive's quarantined directory elsewhere.",
+    "unverified": "The auditors catch up by themselves, unless a limit of yours or a read error prevents it. "
+    "Check {directory}/log/daemons-{node}.log for data that was not audited.",
     "async-pending": "Check that all container servers are running and that their drives are not overloaded.",
     "events": "Check that the target is running and reachable: objstore events list {directory}",
     "sharding": "Start the nodes that are down, and finish any upgrade. The container-sharder then continues.",

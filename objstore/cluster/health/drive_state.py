@@ -6,6 +6,7 @@ The functions only read, and the count of async pendings is bounded. Any call bl
 from __future__ import annotations
 
 import os
+import time
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -16,6 +17,7 @@ from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.core.policy import FILE_ENGINE
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
+from objstore.daemon.audit_record import verification_of
 from objstore.ring.identity.drive_label import DIRECTORY as LABELS
 from objstore.runtime.disk.devices import is_mounted, lacks_inodes
 from objstore.storage.drive import DriveDirectories
@@ -39,6 +41,7 @@ def inspect_drive(node: str, path: Path, mount_check: bool, *, may_estimate: boo
         status, file_system = os.statvfs(path), os.stat(path).st_dev
         pending, is_bound_reached, oldest_s = count_async_pendings(path)
         quarantined_count, partitions = sum(quarantined(path).values()), _partitions(path, may_estimate)
+        verification = verification_of(path, time.time())
     except OSError as error:
         return DriveSnapshot(node, path.name, f"unreadable: {error.strerror}")
     return DriveSnapshot(
@@ -54,6 +57,7 @@ def inspect_drive(node: str, path: Path, mount_check: bool, *, may_estimate: boo
         file_system=file_system,
         lacks_inodes=lacks_inodes(status),
         labelled_s=_labelled_s(path),
+        verification=verification,
     )
 
 

@@ -23,6 +23,7 @@ from objstore.cluster.state.config_summary import UNCONFIRMED, ConfigSummary
 from objstore.consistency.quorum import required_replicas
 from objstore.core.names import quoted
 from objstore.core.policy import ErasureScheme
+from objstore.daemon.audit_record import Verification
 from objstore.daemon.event_backlogs import EventBacklog
 from objstore.daemon.reconstruction_report import ReconstructionReport
 from objstore.daemon.replication_lags import ReplicationLag
@@ -131,6 +132,7 @@ class DriveSnapshot:
     reserved: The bytes that uploads must leave free.
     rings: The names of the rings that have the drive.
     labelled_s: The time at which its servers last labelled it, as they do when they take it into use, or None.
+    verification: The oldest verification of its data, or None if it has no data.
     """
 
     node: str
@@ -151,6 +153,7 @@ class DriveSnapshot:
     reserved: float = 0.0
     rings: frozenset[str] = frozenset()
     labelled_s: float | None = None
+    verification: Verification | None = None
 
     @property
     def is_full(self) -> bool:
@@ -241,6 +244,7 @@ class ClusterSnapshot:
     probe_failures: The nodes and drives that have failed their probes, unless another field has the cause.
     lost_elsewhere: Like `lost`, for the drives of other machines that have failed their probes.
     read_only: The drives that are full or otherwise refuse writes, on all machines.
+    uninspected: The nodes and drives of this machine that lack an entry in `disks`, because they did not respond.
     """
 
     processes: tuple[ProcessSnapshot, ...] = ()
@@ -260,6 +264,7 @@ class ClusterSnapshot:
     probe_failures: tuple[ProbeFailure, ...] = ()
     lost_elsewhere: frozenset[DrivePlace] = frozenset()
     read_only: frozenset[DrivePlace] = frozenset()
+    uninspected: tuple[str, ...] = ()
 
     @property
     def unreachable(self) -> set[str]:
@@ -419,6 +424,10 @@ def _drive_problems(disk: DriveSnapshot, now_s: float) -> Iterator[HealthProblem
         )
     if disk.stale_partitions:
         yield _backfill_problem(disk.node, where, disk.stale_partitions)
+    if disk.verification is not None and (left_s := disk.verification.left_s) is not None and left_s < 0:
+        age = disk.verification.age_s
+        how = "has never been verified completely" if age is None else f"was last verified {duration(age)} ago"
+        yield _degraded("unverified", disk.node, f"{where} {how}, and is overdue by {duration(-left_s)}")
     oldest = disk.pending_oldest_s
     age_s = 0.0 if oldest is None else now_s - oldest
     if age_s > PENDING_AGE_MAX_S or disk.pending > PENDING_COUNT_MAX:

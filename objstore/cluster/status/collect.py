@@ -78,6 +78,7 @@ class _NodeInspection:
     replication: list[ReplicationSnapshot] = field(default_factory=list)
     horizons: dict[str, float] = field(default_factory=dict)
     unknown: list[str] = field(default_factory=list)
+    uninspected: list[str] = field(default_factory=list)
     reconstruction: ReconstructionReport = field(default_factory=ReconstructionReport)
 
 
@@ -109,7 +110,7 @@ def gather(
         servers = [server for server in scan_servers(directory) if server.node != "-"]
     except ConfigError as error:
         text = f"the configuration cannot be read: {directory.etc}: {error.problems[0]}"
-        return ClusterSnapshot(process_facts, daemon_facts, unknown=(("", text),))
+        return ClusterSnapshot(process_facts, daemon_facts, unknown=(("", text),), uninspected=("this machine",))
     rings = load_rings(servers)
     inspections = _inspections(directory, servers, rings, DRIVE_SHARE * deadline_s)
     own_rings = next(iter(rings.values())) if rings else load_rings_in(directory.etc)  # A proxy may have no drives.
@@ -160,6 +161,7 @@ def gather(
         tuple(probe_failures(unexplained, _member_names(directory) | node_at)),
         lost_elsewhere,
         full,
+        (*unresponsive, *(name for each in found.values() for name in each.uninspected)),
     )
 
 
@@ -340,6 +342,7 @@ def _inspect_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_
                 )
             if fact is None:
                 found.unknown.append(f"drive {node}/{name} did not respond within {drive_deadline_s:g} s")
+                found.uninspected.append(f"{node}/{name}")
             else:
                 found.disks.append(replace(fact, is_drained=not any(by_ring.values()), rings=frozenset(by_ring)))
     return found

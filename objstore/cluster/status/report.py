@@ -33,6 +33,7 @@ from objstore.cluster.status.engines import engine_rows
 from objstore.cluster.status.policies import configured_policies, fragment_problems, hides_stale_replicas, policy_status
 from objstore.cluster.status.progress import FillProgress, drive_progress, progress_rows
 from objstore.cluster.status.site import site_problems, site_summary
+from objstore.cluster.status.verification import local_verification
 from objstore.daemon import recon
 from objstore.daemon.event_backlogs import EventBacklog, event_backlogs
 from objstore.daemon.move_reports import MoveReport, move_reports
@@ -118,6 +119,7 @@ class Status:
             "replicated_buckets": [{**lag._asdict(), "node": node} for node, lag in self.lags],
             "bucket_moves": [move._asdict() for move in self.moves],
             "progress": progress_rows(self.progress),
+            "verification": local_verification(self.facts).to_json(),
         }
 
 

@@ -23,6 +23,7 @@ import { toleranceSection } from "./tolerance.js";
  * @typedef {{directory: string, has_users: boolean, takes_nodes: boolean, health: string, reasons: Reason[], moving: Moving,
  *     causes: number[], requests: {state: string, text: string}, consistency: string[], nodes: ClusterNode[],
  *     capacity: {policy: string, scheme: string, is_default: boolean, size_bytes: number, free_bytes: number}[],
+ *     verification: {known_age_s: number | null, drives: number, unverified: string[], unknown: string[]},
  *     progress: (Transfer & {drives: string[]})[], totals: {size_bytes: number}, policies: import("./tolerance.js").PolicyState[], reconstruction: import("./tolerance.js").Progress}} ClusterReport
  */
 

@@ -6,7 +6,7 @@ import { element, icon, nameOf } from "./dom.js";
 import { openDrive } from "./drives.js";
 import { CHARTS, chartOf, fitted, sizeRate } from "./history.js";
 import { activityOf, progressView } from "./progress.js";
-import { countText, numberText, sizeText, timeText } from "./text.js";
+import { countText, durationText, numberText, sizeText, timeText } from "./text.js";
 
 /** @typedef {import("./cluster.js").ClusterReport} ClusterReport */
 /** @typedef {import("./history.js").Span} Span */
@@ -14,6 +14,7 @@ import { countText, numberText, sizeText, timeText } from "./text.js";
 const STATUS_MS = 10000;
 const TOTALS_MS = 15000;
 const NEARLY_FULL = 90;
+const NAMED = 3;
 const rate = new Intl.NumberFormat("en", { maximumSignificantDigits: 2 });
 
 /**
@@ -74,7 +75,16 @@ function healthOf(report) {
     const running = nodes.filter(({ state }) => state === "ready").length;
     const counts = `${running} of ${countText(nodes.length, "node")} and ${drives.filter(Boolean).length} of ${countText(drives.length, "drive")} online${omitted(nodes)}`;
     const problems = element("a", { href: "#/cluster", "aria-label": "Show the problems" }, `Show ${countText(causes.length, "problem")}`);
-    return [figure(verdictMark(verdict)), element("p", {}, summary(report)), detail(counts), ...(causes.length > 0 ? [problems] : [])];
+    return [figure(verdictMark(verdict)), element("p", {}, summary(report)), detail(counts), detail(verificationText(report.verification)), ...(causes.length > 0 ? [problems] : [])];
+}
+
+/** @param {ClusterReport["verification"]} verification */
+function verificationText({ known_age_s: age, drives, unverified, unknown }) {
+    /** @param {string[]} names */
+    const listed = (names) => names.slice(0, NAMED).join(", ") + (names.length > NAMED ? ` and ${names.length - NAMED} more` : "");
+    const gaps = [...(unverified.length > 0 ? [`Not verified yet: ${listed(unverified)}.`] : []), ...(unknown.length > 0 ? [`Verification unknown: ${listed(unknown)}.`] : [])];
+    const subject = gaps.length > 0 ? `The data on ${countText(drives, "other drive")}` : "All data";
+    return [...gaps, ...(age === null ? [] : [`${subject} was verified at most ${durationText(age)} ago.`])].join(" ") || "There is no data to verify yet.";
 }
 
 /** @param {ClusterReport} report */

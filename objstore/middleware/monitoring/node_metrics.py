@@ -4,7 +4,8 @@ Every server reports its rings and its certificate. A storage server also report
 of its kind.
 
 This module counts nothing itself: the counts come from the recon cache, which the daemons write. It reads only those
-small files, the free space of each drive, and the start of a ring or certificate file that has changed.
+small files, the free space and the audit records of each drive, and the start of a ring or certificate file that has
+changed.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ import math
 import os
 import time
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeGuard, TypeVar
@@ -57,6 +59,18 @@ DRIVE_ERRORS = MetricDefinition(
     "gauge",
     "Kernel log errors for a drive, as of the last objstore-drive-audit run.",
     ("device",),
+)
+VERIFICATION_AGE = MetricDefinition(
+    "objstore_verification_age_seconds",
+    "gauge",
+    "Age of the oldest verification on a drive that has data, or +Inf until an audit has covered all of it.",
+    ("device", "kind"),
+)
+VERIFICATION_LEFT = MetricDefinition(
+    "objstore_verification_remaining_seconds",
+    "gauge",
+    "Time until a drive has data that was not verified within verify_days. It is negative once that is so.",
+    ("device", "kind"),
 )
 QUARANTINED = MetricDefinition(
     "objstore_quarantined_items",
@@ -139,6 +153,8 @@ STORAGE_METRICS = (
     *BUCKET_REPLICATION_METRICS,
     SHARD_CHANGES,
     SHARDING_STALLED,
+    VERIFICATION_AGE,
+    VERIFICATION_LEFT,
 )  # fmt: skip
 DEFINITIONS = (*COMMON_METRICS, *STORAGE_METRICS)
 
@@ -236,6 +252,7 @@ def _certificate_expiry(path: Path) -> float | None:
 
 def _storage_families(storage: StorageMetricSources) -> Iterator[MetricFamily]:
     yield from _drive_families(storage.disks, _recon(storage, "drive"))
+    yield from _verification_families(storage)
     known = _recon(storage, storage.kind)
     for definition, value in (
         (QUARANTINED, known.get(recon.QUARANTINED_ITEMS)),
@@ -292,6 +309,16 @@ def _drive_families(drives: ReconDrives, audit: Mapping[str, Any]) -> Iterator[M
         if with_errors is not None:
             errors.add(with_errors.get(device, 0), device)
     yield from (size, available, mounted, errors)
+
+
+def _verification_families(storage: StorageMetricSources) -> Iterator[MetricFamily]:
+    age, left = MetricFamily(VERIFICATION_AGE), MetricFamily(VERIFICATION_LEFT)
+    with suppress(OSError):
+        for device, found in storage.disks.verifications(storage.kind, time.time()).items():
+            age.add(math.inf if found.age_s is None else found.age_s, device, storage.kind)
+            if found.left_s is not None:
+                left.add(found.left_s, device, storage.kind)
+    yield from (age, left)
 
 
 def _daemon_families(kind: str, known: Mapping[str, Any]) -> Iterator[MetricFamily]:

@@ -1,4 +1,4 @@
-"""The read-only drive reports of recon: which drives are mounted, how full they are, and what is in quarantine."""
+"""The read-only drive reports of recon: which drives are mounted, how full they are, and what their audits found."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
+from objstore.daemon.audit_record import Verification, verification_of
 from objstore.runtime.concurrency.timed_calls import call_on_drives
 from objstore.runtime.disk import failed_drives
 from objstore.runtime.disk.devices import is_mounted
@@ -46,6 +47,15 @@ class ReconDrives:
     def usage(self) -> list[dict[str, object]]:
         """Returns the bytes of each drive. size, used and avail are "" for an unmounted or unresponsive drive."""
         return [found or _unknown_usage(name) for name, found in self._each(self._usage).items()]
+
+    def verifications(self, kind: str, now_s: float) -> dict[str, Verification]:
+        """Returns the oldest verification on each mounted drive that has data of a kind. Raises OSError."""
+
+        def read(name: str) -> Verification | None:
+            path = self._root / name
+            return verification_of(path, now_s, kind, expects_records=True) if self.is_mounted(name) else None
+
+        return {name: found for name, found in self._each(read).items() if found is not None}
 
     def _each(self, probe: Callable[[str], T]) -> dict[str, T | None]:
         """Calls probe(name) for all drives concurrently. A drive that fails, times out or is out of service gives
