@@ -3,8 +3,8 @@
     {"age_s": null, "known_age_s": 7200, "drives": 3, "unverified": ["n2/d1"], "unknown": ["n5"], "is_local": false}
 
 `age_s` is null unless every drive with data is known to be verified, and `known_age_s` covers only the `drives` that
-are. `unverified` has the drives with data that no audit has covered yet. `unknown` has the drives and nodes that did not
-report, or run an earlier release. `is_local` is true if the cluster has other machines, which the report leaves out.
+are. `unverified` has the drives with data that no audit has covered yet. `unknown` has the drives and nodes that did
+not report, or run an earlier release. `is_local` is true if the report leaves out the cluster's other machines.
 """
 
 from __future__ import annotations

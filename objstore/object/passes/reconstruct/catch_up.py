@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import chain
 
 from objstore.consistency.joint_quorum import replica_slots_of
@@ -26,6 +26,7 @@ from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
 from objstore.wire.replication.fragments import PARTITIONS_MAX, FragmentSummary
 
+AWAITED_S = 600.0
 _log = logging.getLogger("objstore.object-reconstructor")
 _OF_SWIFT = FragmentSummary(b"", b"", is_in_sync=True, knows_requester=True)
 """A Swift server gives no guarantee, and the cluster's guarantees exclude it."""
@@ -41,6 +42,8 @@ class CatchUpCheck:
     transfers: FragmentTransfers
     policy_index: int
     clock: Clock
+    _awaited_s: dict[tuple[str, int], float] = field(default_factory=dict, init=False)
+    """Since when each empty partition of a drive has gone without a survey."""
 
     def __call__(self, lacking: StalePartitions, partitions: Sequence[int]) -> set[int]:
         """Returns the partitions for which the drive is now in sync. Raises OSError."""
@@ -70,14 +73,37 @@ class CatchUpCheck:
         }
         # Equal digests may hide fragments with the wrong index, so they spare only an empty partition the survey.
         equal = self.transfers.threads.run(local.device, _empty, local, equal)
+        awaited = self._awaited(local, {each: responses[each] for each in local_summaries}, local_summaries)
         surveyed = {
             each: members[each]
             for each in responses
-            if each not in equal and self._has_everything(local, each, own[each], members[each], responses[each])
+            if each not in equal
+            and each not in awaited
+            and self._has_everything(local, each, own[each], members[each], responses[each])
         }
         # A member may have lost its data during the survey.
         again = self._query(own_id, surveyed)
         return equal | {each for each in again if _in_sync(again[each]) >= _in_sync(responses[each])}
+
+    def _awaited(
+        self, local: LocalFragments, responses: Mapping[int, Summaries], own: Mapping[int, FragmentSummary]
+    ) -> set[int]:
+        """Returns the empty partitions on which k other members agree, and which therefore need no survey yet.
+
+        Such surveys would take the time that the rebuild needs. The objects may all be lost, however, so the digests
+        are trusted only for a while.
+        """
+        needed, now_s = fragment_read_quorum(self.transfers.schemes[self.policy_index]), self.clock.monotonic()
+        differing = set()
+        for partition, found in responses.items():
+            digests = {each.digest for each in found.values()}
+            if len(found) >= needed and len(digests) == 1 and digests.isdisjoint([b"", own[partition].digest]):
+                differing.add(partition)
+        empty = self.transfers.threads.run(local.device, _empty, local, differing) if differing else set()
+        since = {each: self._awaited_s.pop((local.device, each), now_s) for each in responses}
+        awaited = {each for each in empty if now_s - since[each] < AWAITED_S}
+        self._awaited_s.update({(local.device, each): since[each] for each in awaited})
+        return awaited
 
     def _query(self, own_id: int, members: Mapping[int, Sequence[ReplicaLocation]]) -> dict[int, Summaries]:
         responses = self.transfers.summaries(self.policy_index, own_id, members)

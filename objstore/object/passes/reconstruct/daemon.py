@@ -2,8 +2,9 @@
 
 A pass has two stages. The first finds out what is missing, at a cost that follows the changes: partitions that are
 cached as in sync need a check of change tokens, changed ones an exchange of digests, and only those that differ a
-survey. The second stage repairs, in the order of how many more fragments an object can lose. It ends after a time
-budget, so that a failure during a long rebuild changes the order.
+survey, unless their rebuild is the share of other members (shares.py). The second stage repairs, in the order of how
+many more fragments an object can lose. It ends after a time budget, so that a failure during a long rebuild changes the
+order.
 
 A handoff copies each fragment to the primary of its index, and removes it once that has confirmed it, as the replicator
 does with objects. A crash at any point leaves too many fragments, never too few. See
@@ -45,10 +46,12 @@ from objstore.object.passes.reconstruct.jobs import (
     FragmentRepairJob,
     FragmentSurveyJob,
     SummaryJob,
+    TakeoverJob,
 )
 from objstore.object.passes.reconstruct.partition import MemberPartition, Urgency, tolerance_among
 from objstore.object.passes.reconstruct.prepared import PreparedVersions
 from objstore.object.passes.reconstruct.report import POSTPONED, PROGRESS, STATS, PartitionHealth, PassFindings
+from objstore.object.passes.reconstruct.shares import takeover_urgency
 from objstore.object.passes.reconstruct.transfers import FragmentTransfers
 from objstore.object.passes.replicate.handoff import Handoff
 from objstore.object.passes.replicate.transfer import TransferResult
@@ -72,6 +75,8 @@ REPAIR_BUDGET_S = 300.0
 REPAIR_BUDGET_FACTOR = 10
 """The second stage may also take this many times as long as the first, which bounds the share of repeated surveys."""
 PROGRESS_EVERY_S = 5.0
+TAKEOVER_PARTITIONS = 16
+"""The partitions of one TakeoverJob. Few enough that their digests are still current when the last one is repaired."""
 _log = logging.getLogger(f"objstore.{NAME}")
 
 ReconstructJob = (
@@ -79,10 +84,12 @@ ReconstructJob = (
     | SummaryJob
     | FragmentSurveyJob
     | FragmentRepairJob
+    | TakeoverJob
     | FragmentHandoffJob
     | ObjectBackfillJob
     | UnavailableDriveJob
 )
+_PartitionsJob = SummaryJob | TakeoverJob | FragmentSurveyJob | FragmentRepairJob
 
 
 class _EqualPartition(NamedTuple):
@@ -124,7 +131,7 @@ class ObjectReconstructor:
         )
         self._inspector = WriteInspector(self.clock)
         self._first_stage: deque[ReconstructJob] = deque()
-        self._second_stage: list[FragmentRepairJob | FragmentHandoffJob] = []
+        self._second_stage: list[FragmentRepairJob | TakeoverJob | FragmentHandoffJob] = []
         self._findings = PassFindings(self.transfers.schemes)
         self._scope = PassScope()
         self._started_s = self._reported_s = self._deadline_s = -math.inf
@@ -208,7 +215,9 @@ class ObjectReconstructor:
             assert ring is not None, "a ring that has been loaded is never lost"
             if isinstance(job, ObjectTokenCheckJob):
                 self._check_tokens(job, ring, counts)
-            elif isinstance(job, SummaryJob):
+            elif isinstance(job, TakeoverJob) and self.clock.monotonic() > self._deadline_s:
+                counts[DEFERRED] += 1
+            elif isinstance(job, SummaryJob | TakeoverJob):
                 self._compare(job, ring, counts)
             elif isinstance(job, FragmentHandoffJob):
                 self._revert(job, ring, counts)
@@ -221,9 +230,7 @@ class ObjectReconstructor:
             self._fail(counts, job, str(error))
         return +counts
 
-    def _partition(
-        self, job: SummaryJob | FragmentSurveyJob | FragmentRepairJob, number: int, ring: Ring, counts: Counter[str]
-    ) -> MemberPartition | None:
+    def _partition(self, job: _PartitionsJob, number: int, ring: Ring, counts: Counter[str]) -> MemberPartition | None:
         """Returns None if a new ring has taken the partition from the drive. The next pass then hands it off."""
         if (own := self._own(job.device, ring, number)) is None:
             return None
@@ -247,8 +254,8 @@ class ObjectReconstructor:
         self._first_stage.extend(_summary_jobs(job.device, job.policy_index, sorted(found.changed)))
         counts["unchanged"] += len(job.partitions) - len(found.changed)
 
-    def _compare(self, job: SummaryJob, ring: Ring, counts: Counter[str]) -> None:
-        """Exchanges digests, and queues a survey for each partition that differs on a member that responds."""
+    def _compare(self, job: SummaryJob | TakeoverJob, ring: Ring, counts: Counter[str]) -> None:
+        """Exchanges digests, and acts on each partition that differs on a member that responds."""
         partitions = [each for number in job.partitions if (each := self._partition(job, number, ring, counts))]
         if not partitions:
             return
@@ -262,26 +269,34 @@ class ObjectReconstructor:
             self._fail(counts, job, failure.reason)
             counts[POSTPONED] += failure.is_postponed
         equal: list[_EqualPartition] = []
+        later: dict[Urgency, list[int]] = {}
         for partition in partitions:
             number, own = partition.number, local_summaries.get(partition.number)
             responding = [each for each in partition.members if each.id not in silent]
-            tokens = [
-                (node, remote.token)
+            remotes = [
+                (node, remote)
                 for node in responding
                 if isinstance(response := responses.get(node.id), Mapping) and (remote := response.get(number))
-                if own is not None and remote.digest == own.digest
             ]
+            tokens = [(node, remote.token) for node, remote in remotes if own and remote.digest == own.digest]
+            same, stale = {node.id for node, _ in tokens}, {node.id for node, each in remotes if not each.is_in_sync}
             if own is not None and len(tokens) == len(responding) - 1:
                 equal.append(_EqualPartition(partition, responding, own.token, tokens))
+            elif isinstance(job, TakeoverJob):
+                self._take_over(job, partition)
+            elif urgency := takeover_urgency(partition.scheme, number, partition.own, responding, same, stale):
+                later.setdefault(urgency, []).append(number)
             else:
                 self._queue_survey(job, number)
+        for urgency, numbers in later.items():
+            self._second_stage += _takeover_jobs(job.device, job.policy_index, numbers, urgency)
         while equal:
             wanted = [(each.partition.number, indexes[each.partition.number]) for each in equal]
             inspected = transfers.threads.run(job.device, self._inspector.inspect_leading, local, wanted)
             for found in inspected:
                 self._conclude(job, equal.pop(0), found)
 
-    def _conclude(self, job: SummaryJob, equal: _EqualPartition, found: Irregularities | None) -> None:
+    def _conclude(self, job: SummaryJob | TakeoverJob, equal: _EqualPartition, found: Irregularities | None) -> None:
         """Acts on the inspection of a partition whose digests are equal."""
         partition = equal.partition
         if found is not None and found.prepared:
@@ -295,7 +310,7 @@ class ObjectReconstructor:
         if found is not None and not found.prepared and len(equal.responding) == len(partition.members):
             self._remember(partition, equal.own_token, equal.tokens)
 
-    def _queue_survey(self, job: SummaryJob, number: int) -> None:
+    def _queue_survey(self, job: SummaryJob | TakeoverJob, number: int) -> None:
         key = f"{place(job.device, job.policy_index)}/{number}"
         self._first_stage.append(FragmentSurveyJob(key, job.device, job.policy_index, number))
 
@@ -346,6 +361,15 @@ class ObjectReconstructor:
         self._note_health(partition.counts, job, job.partition, found.health)
         advance(max(counted, job.share - found.needs[job.urgency]))  # Other nodes may have done some of it.
 
+    def _take_over(self, job: TakeoverJob, partition: MemberPartition) -> None:
+        """Makes all repairs that this member can, which the survey that it has skipped would have queued."""
+        if self.clock.monotonic() > self._deadline_s:
+            partition.counts[DEFERRED] += 1
+            return
+        found = partition.repair(Urgency(partition.scheme.parity_fragments, True), self._report_progress)
+        self._note_health(partition.counts, job, partition.number, found.health)
+        self._inspect(partition, may_skip=not found.has_prepared)
+
     def _revert(self, job: FragmentHandoffJob, ring: Ring, counts: Counter[str]) -> None:
         if job.partition >= ring.partition_count:
             self._fail(counts, job, "the ring has no such partition, so it is skipped")
@@ -385,7 +409,7 @@ class ObjectReconstructor:
     def _note_health(
         self,
         counts: Counter[str],
-        job: ObjectTokenCheckJob | SummaryJob | FragmentSurveyJob | FragmentRepairJob,
+        job: ObjectTokenCheckJob | _PartitionsJob,
         partition: int,
         health: PartitionHealth,
     ) -> None:
@@ -433,3 +457,11 @@ class ObjectReconstructor:
 def _summary_jobs(device: str, policy_index: int, partitions: Sequence[int]) -> Iterator[SummaryJob]:
     for some in groups(partitions, PARTITIONS_MAX):
         yield SummaryJob(f"{place(device, policy_index)}: {some[0]} and others", device, policy_index, some)
+
+
+def _takeover_jobs(
+    device: str, policy_index: int, partitions: Sequence[int], urgency: Urgency
+) -> Iterator[TakeoverJob]:
+    for some in groups(partitions, TAKEOVER_PARTITIONS):
+        key = f"{place(device, policy_index)}: takeover of {some[0]} and others"
+        yield TakeoverJob(key, device, policy_index, some, urgency)

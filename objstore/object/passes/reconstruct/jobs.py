@@ -42,6 +42,15 @@ class FragmentRepairJob(PassJob):
 
 
 @dataclass(frozen=True, slots=True)
+class TakeoverJob(PassJob):
+    """The repair of those partitions in the shares of other members (shares.py) whose digests still differ."""
+
+    policy_index: int
+    partitions: tuple[int, ...]
+    urgency: Urgency
+
+
+@dataclass(frozen=True, slots=True)
 class FragmentHandoffJob(PassJob):
     """The move of a partition of which the drive is no member."""
 
