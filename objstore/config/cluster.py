@@ -101,6 +101,7 @@ class Cluster:
     recording: RecordingSettings = RecordingSettings()
     usage_names_max: int = 0
     """0 if usage is not counted."""
+    prefers_repair: bool = False
 
 
 def _target_names(value: str) -> tuple[str, ...]:
@@ -132,6 +133,12 @@ class OwnSettings(Settings):
         networks,
         "The addresses or networks of hosts that cannot prove the cluster key, such as Swift's nodes and proxies. "
         "They are admitted by address, and traffic with them is not encrypted.",
+    )
+    prefer: str = setting(
+        "clients",
+        choice("clients", "repair"),
+        "What comes first on a busy node. With clients, the repair of replicas, fragments and databases has a lower "
+        "priority than requests. With repair, it has the same priority and never pauses.",
     )
     usage: bool = setting("yes", boolean, "Count the requests and bytes of each user and bucket.")
     usage_names_max: int = setting(
@@ -274,7 +281,8 @@ def load_cluster(swift_dir: Path) -> Cluster:
         own.bucket_log_interval,
     )
     hosts, usage_names_max = own.unauthenticated_hosts, own.usage_names_max if own.usage else 0
-    return Cluster(swift_dir, secrets, policies, limits.limits(), is_strong, traffic, hosts, recording, usage_names_max)
+    rest = traffic, hosts, recording, usage_names_max, own.prefer == "repair"
+    return Cluster(swift_dir, secrets, policies, limits.limits(), is_strong, *rest)
 
 
 def _pairs(ini: IniFile, section: str) -> dict[str, str]:

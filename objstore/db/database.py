@@ -22,6 +22,7 @@ The account and container brokers are built on this module. It keeps these rules
 from __future__ import annotations
 
 import logging
+import math
 import os
 import sqlite3
 import time
@@ -58,7 +59,7 @@ from objstore.db.pending.group_commit import AppendGroups
 from objstore.db.pending.tail import Tail, Tails
 from objstore.db.quarantine import quarantine
 from objstore.runtime import green
-from objstore.runtime.concurrency.background_steps import BackgroundSteps
+from objstore.runtime.concurrency.background_steps import REPAIR_FLOOR, BackgroundSteps
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import is_exhausted
@@ -110,6 +111,7 @@ class Databases:
         fs: Fs | None = None,
         *,
         idle_connections: int = IDLE_CONNECTIONS,
+        prefers_repair: bool = False,
     ) -> None:
         """`fs` performs file changes, from the event loop and from native threads. Tests pass one that fails."""
         self.kind = kind
@@ -122,7 +124,8 @@ class Databases:
         self.threads = DeviceThreads(THREADS_PER_DEVICE)
         self.writers = KeyedLock()
         self.gates = KeyedLock()
-        self.large_arrivals = BackgroundSteps()
+        self.prefers_repair = prefers_repair
+        self.large_arrivals = BackgroundSteps(math.inf if prefers_repair else REPAIR_FLOOR)
         self.merging: set[str] = set()
         self.syncs_directory = leaves_directory_unsynced()
         self._known: dict[tuple[str, str, str], Database] = {}

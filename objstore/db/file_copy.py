@@ -35,14 +35,16 @@ def run_program(program: str, source: str, target: str, *options: str, expected:
     return code
 
 
-def snapshot(source: str, target: str) -> None:
+def snapshot(source: str, target: str, is_urgent: bool = False) -> None:
     """Copies a consistent snapshot of a database, page by page, to an empty file. Blocks, and runs in a native thread.
 
     Writers wait for the copy only if the file is small, or if Swift or an earlier release writes to it too.
+    An urgent copy keeps the caller's priority, and does not pause.
     Raises sqlite3.Error, Busy or OSError.
     """
     if live_copy.is_large(source):
         options = [live_copy.PACED] if os.stat(source).st_size > PACED_BYTES else []
+        options = [live_copy.URGENT] if is_urgent else options
         if run_program(live_copy.__file__, source, target, *options, expected=live_copy.DISTURBED) == 0:
             return
         os.truncate(target, 0)

@@ -25,7 +25,7 @@ LARGE_BYTES = 4 << 20
 """The size from which maintenance must not lock a whole database. An audit of a smaller one takes under 0.1 s."""
 DISTURBED = 3
 """The exit code if another program has changed or replaced the file."""
-PACED = "--paced"
+PACED, URGENT = "--paced", "--urgent"
 
 _MARKER, _KEPT_SUFFIX = ".copying", ".journal.tmp"
 _LOCK_TIMEOUT_S = 25.0
@@ -146,7 +146,8 @@ def _clean_up(marker: Path) -> None:
 
 
 if __name__ == "__main__":
-    os.nice(_NICENESS)
+    if URGENT not in sys.argv[3:]:
+        os.nice(max(0, _NICENESS - os.nice(0)))  # A daemon has this niceness already, and twice as much would starve.
     try:
         copy(Path(sys.argv[1]), Path(sys.argv[2]), PACED in sys.argv[3:])
     except _Disturbed:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -36,12 +37,13 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.drive_health import DRIVES
 from objstore.runtime.disk.guarded_devices import GuardedDevices
 from objstore.runtime.process.combined import combined
-from objstore.runtime.process.priority import lower_priority
+from objstore.runtime.process.priority import Priority, like_servers, lower_priority
 from objstore.runtime.process.supervisor import CannotStart
 from objstore.runtime.process.worker import Program, Worker
 from objstore.runtime.telemetry import logs
 
 ROLE = "daemons"
+_REPAIRING = ("account-replicator", "container-replicator", "object-replicator", "object-reconstructor")
 _log = logging.getLogger("objstore.daemons")
 
 
@@ -112,12 +114,21 @@ def one_process(guests: Sequence[Program], servers: Sequence[ServerFile], log_di
 
 def _host(wanted: Sequence[DaemonPlan], log_directory: Path, worker: Worker) -> None:
     """Sets the priority and the logs of the shared process. What no guest has logged goes to daemons.log."""
-    refused = lower_priority([priority_of(plan.settings) for plan in wanted])
+    refused = lower_priority([_priority(plan) for plan in wanted])
     logs.log_by_name(log_directory, lambda: green.label() or ROLE, wanted[0].server.settings.log_level)
     for problem in refused:
         _log.warning("%s", problem)
     worker.ready()
     worker.wait_for_stop()
+
+
+def _priority(plan: DaemonPlan) -> Priority:
+    """Returns a daemon's configured priority. With prefer = repair, those that restore redundancy do not yield."""
+    configured = priority_of(plan.settings)
+    with suppress(ConfigError):  # runner() reports it.
+        if plan.name in _REPAIRING and load_cluster(Path(_section_server_settings(plan).swift_dir)).prefers_repair:
+            return like_servers(configured)
+    return configured
 
 
 def _run_labelled(run: Callable[[Worker], None], worker: Worker) -> None:
@@ -155,7 +166,7 @@ def serve(
     share: This process's part of the work, if the daemon has several workers.
     """
     if not worker.is_guest:
-        refused = lower_priority([priority_of(plan.settings) for plan in wanted])
+        refused = lower_priority([_priority(plan) for plan in wanted])
         open_log(wanted[0].server, log_directory, worker.program.role)
         for problem in refused:
             _log.warning("%s", problem)

@@ -55,7 +55,7 @@ def program(directory: ClusterDirectory, servers: Sequence[ServerFile]) -> Progr
             return None
         raise CannotStart([f"{path}: cannot be written ({error.strerror})"]) from None
     log_file = Path("/dev/stdout") if logs.is_streamed() else directory.log_file(ROLE, "-")
-    run = partial(_run, rsync, path, log_file, (where.ip, where.port))
+    run = partial(_run, rsync, path, log_file, (where.ip, where.port), load_cluster(directory.etc).prefers_repair)
     return Program(ROLE, "-", run, device=f"port {where.port}")
 
 
@@ -79,13 +79,16 @@ def write(
     Fs().update_file(str(directory.etc / rsyncd.FILE_NAME), text.encode())
 
 
-def _run(rsync: str, configuration: Path, log_file: Path, address: Address, worker: Worker) -> None:
-    """Replaces the child process with rsync, at the same background priority as the replicators.
+def _run(
+    rsync: str, configuration: Path, log_file: Path, address: Address, prefers_repair: bool, worker: Worker
+) -> None:
+    """Replaces the child process with rsync, at the same priority as the replicators.
 
     Like every supervised process, it exits on SIGTERM and when its parent exits.
     """
     arguments = ["rsync", "--daemon", "--no-detach", f"--config={configuration}", f"--log-file={log_file}"]
-    lower_priority()
+    if not prefers_repair:
+        lower_priority()
     worker.ready()
     # During a reload, the old rsync exits once this one is ready. If it does not, this one fails and is restarted.
     deadline = time.monotonic() + PREDECESSOR_S

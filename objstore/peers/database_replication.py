@@ -17,6 +17,7 @@ from typing import Any
 
 from objstore.core.change_tokens import UNSTABLE
 from objstore.core.errors import BadRequest
+from objstore.core.http.headers import title
 from objstore.core.names import quoted
 from objstore.db import metadata as meta
 from objstore.http.client.api import ConnectionPool
@@ -197,12 +198,13 @@ class DatabasePeers:
         """Makes the peer merge its rows into the file in its tmp/, which then replaces its database."""
         return self._execute(place, ["rsync_then_merge", temporary, final_name], FILE_TIMEOUT_S)
 
-    def turn(self, place: DatabaseLocation) -> AbstractContextManager[bool]:
+    def turn(self, place: DatabaseLocation, size_bytes: int = 0) -> AbstractContextManager[bool]:
         """Returns a context manager that holds the turn for sending a large file to the peer's drive.
 
         It gives False if other senders have kept the drive busy for TURN_WAIT_S. Only objstore's servers have turns.
         """
         headers = [("Content-Type", wire.TURN_TYPE)]
+        headers += [(title(wire.TURN_BYTES), str(size_bytes))] if size_bytes else []
         return self._client.held_open(place.node, "REPLICATE", place.path, headers, TURN_WAIT_S)
 
     def upload(

@@ -42,7 +42,7 @@ def make_replicator(
     logger = logging.getLogger(f"objstore.{surroundings.name}")
     peers = DatabasePeers(ConnectionPool(), conn_timeout_s=settings.conn_timeout, node_timeout_s=settings.node_timeout)
     ip, port = surroundings.address
-    databases, clock = Databases(kind, logger), surroundings.clock
+    databases, clock = Databases(kind, logger, prefers_repair=cluster.prefers_repair), surroundings.clock
     sync_states = SyncStateStore(
         surroundings.devices.root, settings.recon_directory, kind.datadir, clock, settings.reclaim_age
     )

@@ -19,7 +19,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from objstore.db.connection import Busy
-from objstore.db.database import Database
+from objstore.db.database import Database, Databases
 from objstore.db.file_copy import snapshot
 from objstore.db.live_copy import is_large
 from objstore.peers.database_replication import CallSucceeded, DatabaseLocation, DatabaseMissing, DatabasePeers
@@ -27,7 +27,6 @@ from objstore.peers.failure import NodeFailure
 from objstore.replication.databases.rsync import DatabaseRsync
 from objstore.replication.rsync_login import may_use_rsync
 from objstore.replication.rsync_process import watching_peer
-from objstore.runtime.disk.fs import Fs
 
 PIECE_BYTES = 4 * 1024 * 1024
 COPY_SUFFIX = ".tmp"
@@ -69,7 +68,7 @@ class DatabaseFileSender:
         finish = self.peers.rsync_then_merge if is_merge else self.peers.complete_rsync
         held = ExitStack()
         try:
-            copy, slot = threads.run(device, _snapshot_for, place.node.id, path, database.shared.fs, held)
+            copy, slot = threads.run(device, _snapshot_for, place.node.id, path, database.shared, held)
             response = self._transfer(database, copy, sender_id + slot, place, is_far)
             return (
                 finish(place, sender_id + slot, os.path.basename(path))
@@ -130,7 +129,7 @@ class DatabaseFileSender:
         return CallSucceeded()
 
 
-def _snapshot_for(peer_id: int, path: str, fs: Fs, held: ExitStack) -> tuple[str, str]:
+def _snapshot_for(peer_id: int, path: str, databases: Databases, held: ExitStack) -> tuple[str, str]:
     """Returns the path of a new snapshot, which closing `held` removes, and the suffix that names its slot.
 
     It runs in a native thread. Raises TransferInProgress.
@@ -141,13 +140,13 @@ def _snapshot_for(peer_id: int, path: str, fs: Fs, held: ExitStack) -> tuple[str
         with ExitStack() as opened:
             fd = os.open(copy, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
             opened.callback(os.close, fd)
-            if not fs.hold(fd) or not os.fstat(fd).st_nlink:
+            if not databases.fs.hold(fd) or not os.fstat(fd).st_nlink:
                 continue
             held.push(opened.pop_all())
         held.callback(_remove, copy)
         if os.fstat(fd).st_size:
             os.ftruncate(fd, 0)
-        snapshot(path, copy)
+        snapshot(path, copy, databases.prefers_repair)
         return copy, slot
     raise TransferInProgress
 

@@ -76,7 +76,7 @@ def replicate(
     if (piece := FilePiece.of(request.header)) is not None:
         return upload.receive(databases, device_path, reserve, piece, request)
     if request.header("content-type") == wire.TURN_TYPE:
-        with databases.large_arrivals.step(device_path):
+        with databases.large_arrivals.step(device_path, wire.turn_bytes(request.header)):
             request.body.read(1)
         return plain(HTTPStatus.NO_CONTENT)
     name, arguments = _call(request)

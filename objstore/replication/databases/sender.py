@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import os
 import sqlite3
-from contextlib import nullcontext, suppress
+from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
@@ -73,6 +73,9 @@ _QUEUED_S = 3600.0
 
 class _NeedsTurn(Exception):
     """The exchange has to send a large file."""
+
+    def __init__(self, size_bytes: int) -> None:
+        self.size_bytes = size_bytes
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,10 +148,12 @@ class DatabaseSender:
         """
         exchange = _Exchange(self, database, state, place, is_handoff, is_far, is_urgent, reclaimed_before)
         try:
-            with suppress(_NeedsTurn):
+            try:
                 return exchange.run(may_create)
+            except _NeedsTurn as needed:
+                size_bytes = needed.size_bytes
             # The peer's turn comes first, so that waiting for it holds up no other file of this drive.
-            with nullcontext(True) if is_awaited else self.peers.turn(place) as has_turn:
+            with nullcontext(True) if is_awaited else self.peers.turn(place, size_bytes) as has_turn:
                 if not has_turn:
                     return SendResult(PeerStatus.POSTPONED)
                 with self._turns.held(database.location.device_path, _QUEUED_S):
@@ -431,7 +436,7 @@ class _Exchange:
 
     def _send_file(self, path: str, sender_id: str, *, is_merge: bool) -> CallSucceeded | DatabaseMissing | NodeFailure:
         if not self.has_turn and self.database.read_in_thread(is_large, path):
-            raise _NeedsTurn
+            raise _NeedsTurn(self.database.read_in_thread(_size_of, path))
         response = self.sender.files.send(
             self.database, path, sender_id, self.place, is_merge=is_merge, is_far=self.is_far
         )
@@ -443,3 +448,11 @@ class _Exchange:
                 "peer=%s file=%r problem=%r: whole database not sent", self.place, os.path.basename(path), reason
             )
         return response
+
+
+def _size_of(path: str) -> int:
+    """Returns 0 for a file that has just been removed, which the transfer reports."""
+    try:
+        return os.stat(path).st_size
+    except OSError:
+        return 0

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -11,6 +12,8 @@ from objstore.runtime.host.procfs import processor_ticks
 
 WORKING_SHARE = 0.25
 """The share of the time in which the work runs on a busy machine."""
+REPAIR_FLOOR = 8 << 20
+"""The bytes per second below which pauses never bring the repair of a drive."""
 _IDLE_SHARE_MIN = 0.25
 _GROWTH = 0.1
 """The share grows by this much with each measurement, so that a short lull does not lead to a saturated machine."""
@@ -21,14 +24,18 @@ _MEASURED_S = 0.1
 
 
 class BackgroundSteps:
-    """The steps of one drive run one at a time, and without a pause for as long as the processors have time left."""
+    """The steps of one drive run one at a time, and without a pause for as long as the processors have time left.
 
-    def __init__(self) -> None:
+    floor: The bytes per second below which a pause never brings a step of a known size. With math.inf, no step pauses.
+    """
+
+    def __init__(self, floor: float = 0.0) -> None:
+        self._floor = floor
         self._turns = KeyedLock()
         self._resume_s: dict[str, float] = {}
 
     @contextmanager
-    def step(self, device: str) -> Iterator[None]:
+    def step(self, device: str, size_bytes: int | None = None) -> Iterator[None]:
         """Raises LockTimeout."""
         with self._turns.held(device, _QUEUED_S):
             if (pause_s := self._resume_s.pop(device, 0.0) - green.monotonic()) > 0:
@@ -37,6 +44,8 @@ class BackgroundSteps:
             yield
             ended_s = green.monotonic()
             pause_s = (ended_s - started_s) * (1 / load.working_share() - 1)
+            if self._floor == math.inf or (self._floor and size_bytes is not None):
+                pause_s = min(pause_s, (size_bytes or 0) / self._floor - (ended_s - started_s))
             self._resume_s[device] = ended_s + min(pause_s, _PAUSE_MAX_S)
 
 

@@ -57,6 +57,16 @@ def background(configured: Sequence[Priority], niceness: int) -> Priority:
     return Priority(niceness, *min(ios, default=(io_class, io_level)))
 
 
+def like_servers(configured: Priority) -> Priority:
+    """Returns the priority for a daemon that does not yield to the servers, except as far as it is configured to."""
+    niceness, io_class, io_level = configured.niceness, configured.io_class, configured.io_level
+    return Priority(
+        os.getpriority(os.PRIO_PROCESS, 0) if niceness is None else niceness,
+        io_class,
+        NORMAL_LEVEL if io_level is None else io_level,
+    )
+
+
 def lower_priority(configured: Sequence[Priority] = ()) -> list[str]:
     """Lowers this process's priority below the servers', unless configured otherwise.
 

@@ -59,6 +59,8 @@ policies."""
 
 TURN_TYPE = "application/x-objstore-turn"
 """The type of a request that holds a drive's turn for a large file, from 100 Continue until its body has arrived."""
+TURN_BYTES = "x-backend-db-bytes"
+"""The optional header of that request with the size of the file, which bounds the pause after the turn."""
 FILE_TYPE = "application/octet-stream"
 _FILE, _OFFSET = "x-backend-db-file", "x-backend-db-offset"
 _TEMPORARY = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9_.-]{0,199}\Z")
@@ -77,6 +79,12 @@ class DatabaseState(NamedTuple):
     status_changed_at: str | None = None
     object_count: int | None = None
     policy_index: int | None = None
+
+
+def turn_bytes(header: Header) -> int | None:
+    """Returns the size that the request for a turn states, or None. It is only a hint, so no value is an error."""
+    text = header(TURN_BYTES) or ""
+    return int(text) if re.fullmatch(r"[0-9]{1,18}", text) else None
 
 
 def encode(operation: str, *arguments: Any) -> bytes:
