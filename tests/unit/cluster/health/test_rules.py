@@ -67,6 +67,8 @@ def copies(**short):
         (ClusterSnapshot(processes=(process(state="starting"),)), DEGRADED, ["process"]),
         (ClusterSnapshot(processes=(process(), process(state="starting"))), DEGRADED, ["process"]),
         (ClusterSnapshot(processes=(process("-", "starting", "proxy-server"),)), DEGRADED, ["process"]),
+        (ClusterSnapshot(processes=(process(), process("-", "starting", "steps"))), OK, []),
+        (ClusterSnapshot(processes=(process(), process("-", "waiting", "steps"))), DEGRADED, ["process"]),
         (ClusterSnapshot(processes=(process(), process(state="draining"))), OK, []),
         (ClusterSnapshot(processes=(process(state="held"), process(state="held", role="daemons"))), DEGRADED, ["node"]),
         (ClusterSnapshot(copies=(copies(left2=5),)), DEGRADED, ["copies"]),
