@@ -83,3 +83,12 @@ def test_reloads_keep_a_stopped_node_out_and_can_separate_the_processes(cluster)
     cluster.configure("DEFAULT", "combine_daemons", "no")
     reload_n1()
     until(lambda: [len(cluster.pids(node)) for node in cluster.nodes] == [4, 4], "every program has its own process")
+
+
+def test_with_prefer_repair_the_daemons_have_the_priority_of_the_servers(cluster):
+    def niceness(role):
+        return {os.getpriority(os.PRIO_PROCESS, pid) for pid in cluster.pids(role=role)}
+
+    code, _, error = cluster.objstore("config", "set", cluster.directory.root, "prefer", "repair")
+    assert code == 0, error
+    until(lambda: niceness("daemons") | niceness("rsync") == niceness("object-server"), "the daemons do not yield")

@@ -156,3 +156,17 @@ def test_totals_cover_all_responding_nodes_and_count_a_shared_file_system_once(d
     totals = merge_reports(directory, with_drives("n1", {"sharing": 2}, {"sharing": 2}), responses)["totals"]
     assert (totals["size_bytes"], totals["free_bytes"]) == (200, 80)
     assert [totals[key] for key in ("nodes_running", "nodes", "drives_available", "drives")] == [2, 3, 3, 4]
+
+
+def verified(name, age_s):
+    return {**report(name), "verification": {"known_age_s": age_s, "drives": 1, "unverified": [], "unknown": []}}
+
+
+def test_the_oldest_verification_is_unknown_while_a_node_is_silent_or_runs_an_earlier_release(directory):
+    whole = others(n2=verified("n2", 900), n3=verified("n3", 70))
+    assert merge_reports(directory, verified("n1", 5), whole)["verification"]["age_s"] == 900
+    partial = NodeResponses(others(n2=report("n2")).good, {"n3": "Connection refused"})
+    found = merge_reports(directory, verified("n1", 5), partial)["verification"]
+    assert (found["age_s"], found["known_age_s"], found["unknown"]) == (None, 5, ["n2", "n3"])
+    with pytest.raises(BadFields):
+        others(n2=verified("n2", "5"))

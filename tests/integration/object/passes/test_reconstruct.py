@@ -1,6 +1,7 @@
 """The reconstructor against real object servers, on both engines."""
 
 import random
+from collections import Counter
 from contextlib import closing
 from dataclasses import replace
 
@@ -196,6 +197,32 @@ def test_a_replaced_drive_is_in_sync_only_after_its_fragments_are_rebuilt(drives
     assert drives.run(1, 2, 3, 4)["rebuilt"] == len(own) and not asked(drives, fragments.INVENTORY)[len(own) * 3 :]
     assert not drives.run(0)["without_vote"] and all(drives.is_in_sync(name, 0) for name in own)
     for name in NAMES:
+        drives.assert_whole(name, SMALL + name.encode())
+
+
+def test_each_partition_of_a_replaced_drive_is_surveyed_only_by_the_member_that_rebuilds_it(drives):
+    for name in NAMES:
+        drives.put(name, SMALL + name.encode())
+    own = [name for name in NAMES if 0 in drives.primaries(name)]
+    drives.replace_drive(0)
+    drives.run(0)
+    assert not asked(drives, fragments.INVENTORY), "an empty partition that awaits its rebuild needs no survey"
+    surveyed = Counter()
+    for reconstructor in drives.reconstructors[1:]:
+        jobs = list(reconstructor.jobs(EVERYTHING))
+        while jobs and not any(hasattr(job, "urgency") for job in jobs):
+            surveyed.update(job.partition for job in jobs if reconstructor.run(job).get("surveyed"))
+            jobs = list(reconstructor.further_jobs())
+    assert surveyed == Counter({drives.partition(name) for name in own})
+
+
+def test_one_member_takes_over_the_shares_of_reconstructors_that_do_not_run(drives):
+    for name in NAMES:
+        drives.put(name, SMALL + name.encode())
+    shared = [name for name in NAMES if {0, 1} <= set(drives.primaries(name))]
+    drives.replace_drive(0)
+    assert drives.run(1)["rebuilt"] == len(shared)
+    for name in shared:
         drives.assert_whole(name, SMALL + name.encode())
 
 

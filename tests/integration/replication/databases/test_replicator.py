@@ -19,6 +19,7 @@ from objstore.peers.database_replication import DatabaseLocation
 from objstore.replication.databases.file_transfer import DatabaseFileSender
 from objstore.replication.databases.plan import PeerStatus
 from objstore.ring.model import Ring
+from objstore.runtime.concurrency.background_steps import BackgroundSteps
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.runtime.disk.devices import Devices
 from tests.support.clock import SimClock
@@ -101,6 +102,19 @@ def test_a_large_file_waits_while_the_drive_receives_another(containers, monkeyp
         elif way_out == "the holder fails":
             raise ZeroDivisionError
     assert send().fate is not PeerStatus.POSTPONED and containers.broker(1).exists
+
+
+def test_the_receiver_learns_the_size_of_a_large_file_for_the_floor_of_its_pauses(containers, monkeypatch):
+    monkeypatch.setattr(live_copy, "LARGE_BYTES", 0)
+    sizes, step = [], BackgroundSteps.step
+    monkeypatch.setattr(
+        BackgroundSteps, "step", lambda self, drive, size: sizes.append(size) or step(self, drive, size)
+    )
+    (own, peer, *_), partition = containers.order()
+    database = containers.make(0).database
+    place = DatabaseLocation(peer, partition, database.location.hash)
+    assert containers.replicator(own.id).sender.send(database, containers.state(0), place).files == 1
+    assert sizes == [os.stat(database.location.current()).st_size]
 
 
 @pytest.mark.parametrize("position", [0, 1], ids=["its original", "a third replica"])

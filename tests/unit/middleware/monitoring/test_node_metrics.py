@@ -8,6 +8,7 @@ import time
 import pytest
 
 from objstore import __version__
+from objstore.daemon.audit_record import DAY_S, FILE_NAME, AuditRecord
 from objstore.daemon.sharding_reports import ShardingReport
 from objstore.middleware.monitoring.node_metrics import DEFINITIONS, NodeMetrics, StorageMetricSources
 from objstore.middleware.monitoring.recon_drives import ReconDrives
@@ -155,3 +156,21 @@ def test_a_node_without_anything_says_what_it_can(tmp_path):
         "objstore_node_seen_timestamp_seconds", "objstore_build_info"
     }  # fmt: skip
     assert set(found) == {definition.name for definition in DEFINITIONS}
+
+
+def test_the_age_of_verification_is_infinite_without_an_audit_and_becomes_overdue_even_then(node):
+    now_s = time.time()
+    for name in ("sdb1/objects", "sdb1/objects-1", "sdb1/containers", "sdb2/objects"):
+        (node / "devices" / name).mkdir()
+    for name, days in (("sdb1/objects", 2), ("sdb1/objects-1", 9)):
+        record = AuditRecord(now_s - 50 * DAY_S, 30 * DAY_S, now_s - days * DAY_S)
+        (node / "devices" / name / FILE_NAME).write_bytes(record.encode())
+    os.utime(node / "devices" / "sdb2/objects", (now_s - 31 * DAY_S,) * 2)
+
+    def days(kind, name):
+        found = storage(node, kind)[f"objstore_verification_{name}_seconds"]
+        return {device: round(value / DAY_S, 0) for (device, _), value in found.items()}
+
+    assert days("object", "age") == {"sdb1": 9, "sdb2": float("inf")}
+    assert days("object", "remaining") == {"sdb1": 21, "sdb2": -1}
+    assert days("container", "remaining") == {"sdb1": 30} and days("account", "age") == {}

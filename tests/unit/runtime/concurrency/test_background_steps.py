@@ -1,3 +1,5 @@
+import math
+
 import pytest
 
 from objstore.runtime import green
@@ -39,3 +41,19 @@ def test_the_share_drops_at_once_and_recovers_gradually(monkeypatch):
 def test_the_ticks_of_this_machine_are_known():
     ticks = processor_ticks()
     assert 0 <= ticks.idle < sum(ticks)
+
+
+@pytest.mark.parametrize(
+    ("floor", "size", "pauses"),
+    [(10, 1000, [6]), (10, 50, [3]), (10, 5, []), (10, None, [6]), (math.inf, 1000, []), (math.inf, None, [])],
+    ids=["fast", "near the floor", "below it", "unknown size", "repair first", "repair first, unknown size"],
+)
+def test_a_pause_never_brings_the_rate_below_the_floor(monkeypatch, floor, size, pauses):
+    now, slept, steps = [100.0], [], BackgroundSteps(floor)
+    monkeypatch.setattr(background_steps, "processor_ticks", ProcessorTicks)
+    monkeypatch.setattr(green, "monotonic", lambda: now[0])
+    monkeypatch.setattr(green, "sleep", slept.append)
+    with steps.step("d1", size):
+        now[0] += 2
+    with steps.step("d1"):
+        assert slept == pytest.approx(pauses)
