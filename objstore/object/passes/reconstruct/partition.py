@@ -16,7 +16,7 @@ from objstore.object.passes.reconstruct.transfers import CONFIRMING, FragmentTra
 from objstore.object.passes.replicate.handoff import LOCK_TIMEOUT_S
 from objstore.replication.fragments.local import LocalFragments
 from objstore.replication.fragments.plan import ObjectState, index_of, is_accountable, repairs, surplus, tolerance
-from objstore.replication.fragments.push import Delivery, PushOutcome
+from objstore.replication.fragments.push import REBUILT, Delivery, PushOutcome
 from objstore.replication.fragments.survey import Survey
 from objstore.replication.objects.ssync_sender import SsyncPartition
 from objstore.ring.model import ReplicaLocation
@@ -43,12 +43,14 @@ class Assessment:
     needs: For each urgency with any work, the number of fragments to send.
     has_prepared: Whether this drive has prepared a version that some member lacks.
     tokens: If all members are equal, each other member with its change token.
+    missing: The number of fragments that exist on no member that has responded.
     """
 
     health: PartitionHealth
     needs: Counter[Urgency] = field(default_factory=Counter)
     has_prepared: bool = False
     tokens: list[tuple[ReplicaLocation, bytes]] | None = None
+    missing: int = 0
 
 
 def tolerance_among(scheme: ErasureScheme, responding: Iterable[ReplicaLocation]) -> int:
@@ -86,7 +88,7 @@ class MemberPartition:
 
     def repair(self, urgency: Urgency, on_batch: Callable[[], None]) -> Assessment:
         """Makes the repairs that are at least this urgent, and returns the state after them."""
-        before = self.counts["sessions"]
+        before = self.counts.copy()
 
         def repair_batch(states: Sequence[ObjectState]) -> None:
             self._push(states, urgency)
@@ -95,7 +97,12 @@ class MemberPartition:
             on_batch()
 
         found = self._survey((), repair_batch)
-        return found if self.counts["sessions"] == before else self.assess()
+        done = self.counts - before
+        if not done["sessions"]:
+            return found
+        if 0 < found.missing == done[REBUILT] == found.needs.total() and not done[FAILURES]:
+            return Assessment(PartitionHealth(self.scheme.parity_fragments), has_prepared=found.has_prepared)
+        return self.assess()
 
     def deliver(self, node: ReplicaLocation, some: Sequence[Delivery], purpose: Purpose | None = None) -> PushOutcome:
         outcome = self.transfers.deliver(node, self.local.device, self.subject, some, purpose)
@@ -128,6 +135,7 @@ class MemberPartition:
         scheme, health, left = self.scheme, found.health, tolerance(self.scheme, state)
         for repair in repairs(scheme, state, self.own, self.number):
             found.needs[Urgency(left, not repair.is_own_share)] += repair.lacks_fragment
+        found.missing += max(0, scheme.parity_fragments - left)
         found.has_prepared |= bool(state.of(self.own).versions.prepared)
         if surplus(state, self.own):
             found.needs[Urgency(scheme.parity_fragments, False)] += 0
