@@ -126,7 +126,7 @@ class DatabaseAuditor:
 
     def _jobs_of(self, device: str, scope: PassScope) -> Iterator[DatabaseAuditJob]:
         datadir, scan = self.databases.kind.datadir, self._scans.get(device)
-        window, start = self._cycles.window(scan and scan.cycle), scan.cycle.position if scan else ""
+        window, start = self._cycles.window(scan.cycle if scan else None), scan.cycle.position if scan else ""
         try:
             path = self.devices.path(device)
             partitions = [each for each in on_disk.partitions(path, datadir) if scope.has_partition(each)]
