@@ -35,13 +35,15 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
     )
     parser.add_argument("--policy", default="2+2", help="a scheme, or a number of replicas")
     parser.add_argument("--objects", type=int, default=6000)
+    parser.add_argument("--part-power", type=int, default=10)
     parser.add_argument("--prefer", choices=("clients", "repair"), default="clients")
     parser.add_argument("--seconds", type=float, default=150.0)
     parser.add_argument("--program", help="the objstore command of another release")
     options = parser.parse_args(argv)
     with tempfile.TemporaryDirectory(prefix="busy-rebuild-") as folder:
         program = [options.program] if options.program else TODAY
-        cluster = like_a_newcomers(Path(folder) / "cluster", "--policy", f"main:{options.policy}", program=program)
+        flags = "--policy", f"main:{options.policy}", "--part-power", str(options.part_power)
+        cluster = like_a_newcomers(Path(folder) / "cluster", *flags, program=program)
         if options.prefer == "repair":
             cluster.configure_cluster("objstore", "prefer", "repair")
         try:

@@ -1,11 +1,14 @@
 """The CPU limit that earlier releases wrote for the auditors yields to verify_days, and an operator's own does not."""
 
+import time
+
 import pytest
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import scan_servers
+from objstore.daemon.audit_record import verification_of
 from objstore.node.daemons import plans
-from tests.promises import directories
+from tests.promises import directories, everything, features
 from tests.support.cluster import Cluster, objstore, until
 
 AUDITORS = ("account-auditor", "container-auditor", "object-auditor")
@@ -34,6 +37,10 @@ def test_the_generated_limit_yields_and_one_from_config_set_is_strict_until_it_i
 @pytest.mark.cluster
 def test_a_directory_of_the_last_release_gets_verified_and_its_files_stay_fit_for_a_rollback(tmp_path):
     cluster = Cluster(directories.unpack(NAMES[-1], tmp_path))
+    # With a pass every second, the other daemons would leave the auditors little time on a busy machine.
+    for kind, section, key, _ in (*everything.SETTINGS, *features.SETTINGS):
+        if key.endswith("interval"):
+            cluster.configure(section, key, 60, kind=kind)
     files = {path: path.read_text() for path in cluster.directory.etc.glob("n*/*-server.conf")}
     with cluster:
         assert {path: path.read_text() for path in files} == files
@@ -41,4 +48,6 @@ def test_a_directory_of_the_last_release_gets_verified_and_its_files_stay_fit_fo
         cluster.configure(f"{kind}-auditor", "verify_days", 60 / 86_400, kind=kind)
         cluster.configure(f"{kind}-auditor", "interval", 5, kind=kind)
     with cluster:
-        until(lambda: "Verified: all data" in objstore("status", cluster.directory.root)[1], "all data is verified")
+        drives = [cluster.device_path(node) for node in cluster.nodes]
+        until(lambda: all(verification_of(each, time.time()).age_s for each in drives), "all data is verified", 300)
+        until(lambda: "Verified: all data" in objstore("status", cluster.directory.root)[1], "status says so")
