@@ -69,6 +69,7 @@ def test_the_overview_shows_health_totals_drives_and_traffic(operator, cluster):
     for text in ("1 of 1 node and 1 of 1 drive online", " used of ", "requests/s"):
         operator.sees(text)
     until(lambda: re.search(r" in [1-9][0-9]* bucket", operator.page()), "the buckets are counted", patience_s=120)
+    until(lambda: re.search(r"Not verified yet: n1/d1|All data was verified", operator.page()), "verification is shown")
     operator.presses("Drive n1/d1")
     operator.sees("Partitions with data")
     assigned = re.search(r"([0-9]+) in the object ring", operator.page())[1]
