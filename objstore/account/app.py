@@ -14,9 +14,11 @@ from objstore.config.settings import reads
 from objstore.db.account.broker import KIND
 from objstore.dbserver.server import DatabaseServer
 from objstore.http.wsgi.dispatch import BackendApp, Handler
+from objstore.inventory.databases import database_check_handler
 from objstore.replication.databases.read_repair import DatabaseRepairHandlers
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.wire import account_update
+from objstore.wire.check import CHECK
 
 logger = logging.getLogger("objstore.account")
 
@@ -32,9 +34,11 @@ def make_app(settings: AccountServerSettings, cluster: Cluster, clock: Clock) ->
     }
     repair = DatabaseRepairHandlers.of(service.node)
     replicating = repair.replicating(partial(replicate.replicate, service))
-    return service.node.app(
-        handlers, replicating, {**repair.handlers, account_update.MANY: partial(put.update, service)}
-    )
+    own: dict[str, Handler] = {
+        account_update.MANY: partial(put.update, service),
+        CHECK: database_check_handler(service.node),
+    }
+    return service.node.app(handlers, replicating, {**repair.handlers, **own})
 
 
 @reads(AccountServerSettings)

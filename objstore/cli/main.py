@@ -33,6 +33,7 @@ COMMANDS = {
     "status": "show the health, the capacity, the nodes and the drives of a running cluster",
     "ready": "exit with 0 if the local proxy can store data, for health checks and scripts",
     "doctor": "check a node, its drives and its configuration, and suggest fixes",
+    "check": "verify that all data is there, and show what uses the space on the drives",
     "trace": "follow the requests of all nodes live, or search the recent ones",
     "metrics": "print the scrape configuration for Prometheus, with all servers and the token",
     "usage": "show the requests, traffic and stored bytes of each bucket and user",

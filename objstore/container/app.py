@@ -26,6 +26,7 @@ from objstore.http.client.api import ConnectionPool, request
 from objstore.http.wsgi.dispatch import BackendApp, Handler, write_channel_handler
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
+from objstore.inventory.databases import database_check_handler
 from objstore.peers.account_rows import AccountRows
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.unresponsive import UnresponsiveServers
@@ -37,6 +38,7 @@ from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import format_address
 from objstore.wire import shard_range
+from objstore.wire.check import CHECK
 from objstore.wire.name_claim import CLAIM
 from objstore.wire.row_feed import FEED
 from objstore.wire.sharding import SHARD
@@ -113,6 +115,7 @@ def make_app(
         WRITES: writes,
         CLAIM: partial(rows.claim, service),
         FEED: partial(feed.follow_rows, service),
+        CHECK: database_check_handler(service.node),
     }
     if shards is not None:
         own[SHARD] = ShardingHandler(service, shards, ShardCopier(service.node, shards.peers, repair.sender.files))

@@ -14,6 +14,7 @@ from objstore.core.policy import PACKED_BYTES_MAX, policy_directory
 from objstore.http.client.api import ConnectionPool
 from objstore.http.wsgi.dispatch import BackendApp, Handler, write_channel_handler
 from objstore.http.wsgi.drive_probe import DriveProbeHandler
+from objstore.object.check import object_check_handler
 from objstore.object.consistency.aborted_writes import AbortedWrites
 from objstore.object.consistency.late_writes import LateWrites
 from objstore.object.context import ObjectContext
@@ -59,6 +60,7 @@ from objstore.storage.engine import Engine, WriteSettings
 from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.outbox.store import Outbox
 from objstore.wire.batch import METHOD as BATCH
+from objstore.wire.check import CHECK
 from objstore.wire.collect import METHOD as COLLECT
 from objstore.wire.consistency.backfill import TIME_BUDGET_S
 from objstore.wire.consistency.promise import PROMISE
@@ -144,6 +146,7 @@ def build(
             **dict.fromkeys((ABORT, DISCARD), commits),
             PROBE: DriveProbeHandler(devices, settings.fallocate_reserve),
             TIMES: TimesHandler(context),
+            CHECK: object_check_handler(replication, devices),
             WRITES: write_channel_handler(RecordCommits(context, held, late).commit, context.logger),
             STAGE: StageHandler(context),
             PROMISE: PromiseHandler(context, aborted),

@@ -8,7 +8,7 @@ call may block on the drive, and raises OSError or DeviceUnavailable if the driv
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Protocol
+from typing import NamedTuple, Protocol, runtime_checkable
 
 from objstore.runtime.checksum import crc32c
 from objstore.storage.replicas import ObjectReplica, OpenReplica, ScrubResult
@@ -76,6 +76,25 @@ class PackedObjects(Protocol):
 
     def scan_files(self, partition: str) -> tuple[list[str], list[OSError]]:
         """Works like StoredPartition.scan(), but omits objects that have only records."""
+
+
+class RecordSize(NamedTuple):
+    """A live record. `name` is the one that its file would have, and written_s is the wall-clock time of its write."""
+
+    name: str
+    size_bytes: int
+    body_bytes: int
+    written_s: float
+
+
+@runtime_checkable
+class RecordIndex(Protocol):
+    """An optional capability of PackedObjects: the live records by the hash of their object, without reading them."""
+
+    def records_from(self, first: str, limit: int) -> tuple[dict[str, list[RecordSize]], str | None]:
+        """Returns those of about `limit` objects from a hash on, and the hash at which more follow, if any do."""
+
+    def records_of(self, hashes: Sequence[str]) -> dict[str, list[RecordSize]]: ...
 
 
 def packing(packed: PackedObjects | None) -> PackedObjects | None:

@@ -17,7 +17,7 @@ LAYERS = (
     ("authz", "consistency"),
     ("peers", "daemon", "dbserver", "client"),
     ("copying",),
-    ("replication", "object_layer"),
+    ("replication", "object_layer", "inventory"),
     ("account", "container", "object", "cluster", "proxy"),
     ("middleware", "s3"),
     ("admin",),

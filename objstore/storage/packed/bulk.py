@@ -18,10 +18,10 @@ from objstore.storage.packed import extents
 from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.hashes import expired_keys
 from objstore.storage.packed.objects import ObjectParts
-from objstore.storage.packed.rows import ENTRY, ENTRY_BYTES, committed_index, names_of
+from objstore.storage.packed.rows import ENTRY, ENTRY_BYTES, committed_index, entries_of, names_of
 from objstore.storage.packed.sums import EMPTY
 from objstore.storage.packed.view import LogView
-from objstore.storage.packing import DIGEST_BYTES, records_of, without_indexes
+from objstore.storage.packing import DIGEST_BYTES, RecordSize, records_of, without_indexes
 from objstore.storage.reclaim import CleaningRules
 from objstore.storage.replicas import DamagedObject, ObjectReplica, ScrubResult, replica_of
 from objstore.storage.resolve import DATA, resolve
@@ -166,6 +166,15 @@ class BulkAccess:
     def scan_files(self, partition: str) -> tuple[list[str], list[OSError]]:
         return self.drive.files.partition(self.drive.device, self.drive.policy_index, partition).scan()
 
+    def records_from(self, first: str, limit: int) -> tuple[dict[str, list[RecordSize]], str | None]:
+        view = self.drive.log.checked_view()
+        rows, end = ({}, None) if view is None else view.rows_from(bytes.fromhex(first), limit)
+        return _record_sizes(rows), None if end is None else end.hex()
+
+    def records_of(self, hashes: Sequence[str]) -> dict[str, list[RecordSize]]:
+        view = self.drive.log.checked_view()
+        return {} if view is None else _record_sizes(view.rows_of(list(map(bytes.fromhex, hashes))))
+
     def _records(self, view: LogView, partition: int, key: bytes, row: bytes) -> list[ReplicatedRecord] | None:
         position, size, _, _, name_size = ENTRY.unpack_from(row)
         try:
@@ -221,6 +230,17 @@ class BulkAccess:
     def _file_suffixes(self, partition: str) -> set[str]:
         self.drive.places.gather(partition)
         return set(filter(is_suffix, file_names(f"{self.drive.top}/{partition}")))
+
+
+def _record_sizes(rows: dict[bytes, bytes]) -> dict[str, list[RecordSize]]:
+    return {
+        key.hex(): [
+            RecordSize(name, entry.size, entry.body_size, entry.written_ticks / TICKS_PER_SECOND)
+            for name, entry in entries_of(row).items()
+        ]
+        for key, row in rows.items()
+        if row
+    }
 
 
 def is_written_since(row: bytes, since_ns: int) -> bool:

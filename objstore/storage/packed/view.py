@@ -178,6 +178,14 @@ class LogView:
                     rows.pop(key, None)
             return rows
 
+    def rows_from(self, first: bytes, limit: int) -> tuple[dict[bytes, bytes], bytes | None]:
+        """Returns about `limit` rows from a key on, in any order, and the key at which more follow, if any do."""
+        with self.mutex:
+            rows = self.index.rows(first, key_range(0, 0)[1], limit + 1)
+            end = max(rows) if len(rows) > limit else None
+            rows.update({key: row for key, row in self.tail.rows.items() if key >= first})
+            return {key: row for key, row in rows.items() if row and (end is None or key < end)}, end
+
     def sums(self, partition: int, power: int) -> Sums:
         """Returns the number of a partition's objects, and the sum of their fingerprints."""
         return self.sums_of([partition], power).get(partition, EMPTY)

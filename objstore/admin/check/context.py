@@ -1,0 +1,68 @@
+"""What the steps of one check share."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from functools import lru_cache
+from typing import NamedTuple
+
+from objstore.admin.check.drives import ClusterDrives, RingDrive
+from objstore.admin.check.listings import ListingReader, ListingState
+from objstore.admin.check.options import CheckOptions
+from objstore.admin.check.references import BucketContext
+from objstore.admin.check.spool import CheckSpool, CheckState
+from objstore.core.timestamp import Timestamp
+from objstore.runtime.clock import Clock
+from objstore.wire.check import DatabaseDescription
+from objstore.wire.expiry_queue import ExpiryQueue
+
+_SAMPLE_SPACE = 1 << 32
+_DATABASES_REMEMBERED = 1024
+
+
+class StepProgress(NamedTuple):
+    """What a step yields when its results so far can be committed. `share` is the finished part, if that is known."""
+
+    cursor: object = None
+    share: float | None = None
+
+
+@dataclass
+class CheckContext:
+    options: CheckOptions
+    state: CheckState
+    spool: CheckSpool
+    drives: ClusterDrives
+    clock: Clock
+
+    def __post_init__(self) -> None:
+        self.listings = ListingReader(self.drives)
+        self.scanned = lru_cache(_DATABASES_REMEMBERED)(self._scanned)
+
+    @property
+    def expiry_queue(self) -> ExpiryQueue:
+        return ExpiryQueue(self.drives.cluster.secrets, *self.state.expiry_queue)
+
+    def digest(self, path: str) -> bytes:
+        return self.drives.cluster.secrets.digest(path)
+
+    def is_sampled(self, hash_hex: str) -> bool:
+        """Returns whether the bytes of an object are read. Each check draws another sample."""
+        share = self.options.read_share
+        return share > 0 and (int(hash_hex[-8:], 16) + self.state.sample) % _SAMPLE_SPACE < share * _SAMPLE_SPACE
+
+    def is_settled(self, timestamp: str) -> bool:
+        """Returns whether the daemons have had the time to pass on a change with this timestamp."""
+        grace_s = self.options.grace_s
+        return not grace_s or Timestamp.parse(timestamp).seconds + grace_s <= self.clock.now().seconds
+
+    def bucket_context(self, account: ListingState, bucket: ListingState) -> BucketContext:
+        return BucketContext(bucket.sysmeta, account.is_deleted, self.clock.now().seconds)
+
+    def _scanned(self, path: str) -> ListingState:
+        """Returns a database as the scan has found it."""
+        found = self.spool.rows("SELECT drive, json FROM replicas WHERE path = ?", path)
+        return ListingState(
+            path, {RingDrive(*json.loads(drive)): DatabaseDescription(*json.loads(text)) for drive, text in found}
+        )

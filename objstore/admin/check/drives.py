@@ -1,0 +1,169 @@
+"""The drives of a cluster's rings, and the CHECK requests to their servers (wire/check.py).
+
+A drive whose server fails to respond is *silent* from then on. It gets no further requests, and what it does not show
+proves nothing.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any, NamedTuple, TypeVar
+
+from objstore.config.cluster import Cluster
+from objstore.core.part_power import partition_at
+from objstore.core.policy import policy_directory
+from objstore.http.status import HTTPStatus
+from objstore.peers.failure import NodeFailure
+from objstore.peers.node_client import NodeClient, Timeouts
+from objstore.ring.model import Device, ReplicaLocation, Ring
+from objstore.ring.reload import ReloadingRing
+from objstore.runtime import green
+from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.runtime.net.listen import format_address
+from objstore.wire.check import CHECK, CheckOperation, encode_request
+from objstore.wire.request import OF_A_DAEMON
+
+ACCOUNT_RING, CONTAINER_RING = "account", "container"
+RESPONSE_S = 60.0
+_PING_S, _CONNECT_S = 10.0, 5.0
+_RETRY_PAUSES_S = (0.5, 2.0, 5.0)
+"""They cover the restart of a server."""
+_CALLS_AT_ONCE = 32
+_RESPONSE_BYTES_MAX = 256 << 20
+
+T = TypeVar("T")
+
+
+class RingDrive(NamedTuple):
+    """A drive as one ring names it. `label` is the address of its server, and its name."""
+
+    ring: str
+    id: int
+    label: str
+
+
+class ClusterDrives:
+    """`silent` has the reason for each silent drive, by its label."""
+
+    def __init__(self, cluster: Cluster, silent: dict[str, str]) -> None:
+        self.cluster = cluster
+        self.silent = silent
+        timeouts = Timeouts(_CONNECT_S, RESPONSE_S)
+        self.client = NodeClient("objstore-check", timeouts, headers=OF_A_DAEMON, use_replication=False)
+        names = (ACCOUNT_RING, CONTAINER_RING, *(policy.ring_name for policy in cluster.policies))
+        self._rings = {name: ReloadingRing(cluster.swift_dir / f"{name}.ring.gz") for name in names}
+        self._devices: dict[RingDrive, Device] = {}
+        self._drives: dict[tuple[str, Device], RingDrive] = {}
+
+    # The rings
+
+    def ring(self, name: str) -> Ring:
+        """Raises RingFileError."""
+        return self._rings[name].current
+
+    def of_ring(self, name: str) -> list[RingDrive]:
+        return [self._drive(name, each) for each in self.ring(name).devices if each is not None]
+
+    def all(self) -> list[RingDrive]:
+        return [drive for name in self._rings for drive in self.of_ring(name)]
+
+    def partition(self, name: str, hash_hex: str) -> int:
+        return partition_at(hash_hex, self.ring(name).part_power)
+
+    def members(self, name: str, hash_hex: str) -> list[RingDrive]:
+        """Returns the primaries of a hash, followed by the source of a moving replica."""
+        return [self._drive(name, each.device) for each in self.ring(name).members(self.partition(name, hash_hex))]
+
+    def replica_count(self, name: str, hash_hex: str) -> int:
+        return len(self.ring(name).primaries(self.partition(name, hash_hex)))
+
+    def location(self, drive: RingDrive) -> ReplicaLocation:
+        return ReplicaLocation(self._devices[drive])
+
+    def hash_of(self, path: str) -> str:
+        """Returns the hash of account[/container[/object]]."""
+        return self.cluster.secrets.hash_path(path)
+
+    def count_silent(self, drives: Iterable[RingDrive]) -> int:
+        return sum(drive.label in self.silent for drive in drives) if self.silent else 0
+
+    # Requests
+
+    def call(
+        self, drive: RingDrive, operation: CheckOperation, *, response_s: float = RESPONSE_S, **arguments: object
+    ) -> Any:
+        """Returns the result of an operation as JSON values, or None if the drive is silent."""
+        body, is_ping = encode_request(operation, arguments), operation is CheckOperation.PING
+        pauses_s = iter(_RETRY_PAUSES_S[:1] if is_ping else _RETRY_PAUSES_S)
+        while drive.label not in self.silent:
+            reply = self.client.request(
+                self.location(drive), CHECK, "/0", (), body,
+                answer_s=_PING_S if is_ping else response_s, answer_bytes_max=_RESPONSE_BYTES_MAX,
+            )  # fmt: skip
+            if isinstance(reply, NodeFailure):
+                reason, may_pass = reply.reason.partition(": ")[2], not reply.is_timeout
+            elif reply.status == HTTPStatus.OK:
+                try:
+                    return json.loads(reply.body)
+                except ValueError:
+                    reason, may_pass = "its server's response is not JSON", False
+            else:
+                reason, may_pass = _reason_of(reply.status), reply.status >= HTTPStatus.INTERNAL_SERVER_ERROR
+            pause_s = next(pauses_s, None)
+            if may_pass and pause_s is not None:
+                green.sleep(pause_s)
+            else:
+                self.silent.setdefault(drive.label, reason)
+        return None
+
+    def each(self, drives: Iterable[RingDrive], function: Callable[[RingDrive], T | None]) -> dict[RingDrive, T]:
+        """Calls a function for the drives that are not silent, concurrently. Returns the results other than None."""
+        asked = [drive for drive in drives if drive.label not in self.silent]
+        results = bounded_map(_CALLS_AT_ONCE, function, asked)
+        return {drive: result for drive, result in zip(asked, results, strict=True) if result is not None}
+
+    def scatter(
+        self, operation: CheckOperation, argument: str, items: Mapping[T, Iterable[RingDrive]]
+    ) -> dict[T, dict[RingDrive, Any]]:
+        """Sends each drive its items in one request. Returns the result of each item from each drive that responds."""
+        by_drive = defaultdict[RingDrive, list[T]](list)
+        for item, drives in items.items():
+            for drive in drives:
+                by_drive[drive].append(item)
+
+        def call(drive: RingDrive) -> Sequence[Any] | None:
+            arguments: dict[str, Any] = {argument: by_drive[drive]}
+            results: Sequence[Any] | None = self.call(drive, operation, **arguments)
+            return results
+
+        found: dict[T, dict[RingDrive, Any]] = {item: {} for item in items}
+        for drive, results in self.each(by_drive, call).items():
+            for item, result in zip(by_drive[drive], results, strict=True):
+                found[item][drive] = result
+        return found
+
+    def _drive(self, ring: str, device: Device) -> RingDrive:
+        drive = self._drives.get((ring, device))
+        if drive is None:
+            label = f"{format_address((device.ip, device.port))}/{device.device}"
+            drive = self._drives[ring, device] = RingDrive(ring, device.id, label)
+            self._devices[drive] = device
+        return drive
+
+
+def object_ring(policy_index: int) -> str:
+    return policy_directory("object", policy_index)
+
+
+def database_ring(path: str) -> str:
+    return CONTAINER_RING if "/" in path else ACCOUNT_RING
+
+
+def _reason_of(status: int) -> str:
+    if status == HTTPStatus.METHOD_NOT_ALLOWED:
+        return "its server does not support the check; upgrade the node"
+    if status == HTTPStatus.INSUFFICIENT_STORAGE:
+        return "the drive is not mounted, or cannot be read; see objstore status"
+    return f"its server responded with status {status}; see the server's log"

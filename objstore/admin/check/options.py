@@ -1,0 +1,28 @@
+"""The options of a check."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class CheckOptions:
+    """What to check, and how long to allow for work in progress.
+
+    bucket: Limits the check to NAME in any account, or to ACCOUNT/NAME.
+    read_share: The share of the objects whose bytes are read, from 0 to 1.
+    repairs: Whether to repair what can be repaired.
+    settle_s: The time between two examinations of a suspect. A write reaches its last replica within it.
+    grace_s: The age below which unused data counts as work in progress, and a daemon's report as still on its way.
+    removal_age_s: The age below which unused data is never removed. An upload may take that long.
+    """
+
+    bucket: str = ""
+    read_share: float = 0.0
+    repairs: bool = False
+    settle_s: float = 10.0
+    grace_s: float = 3600.0
+    removal_age_s: float = 86_400.0
+
+    def covers(self, account: str, bucket: str) -> bool:
+        return not self.bucket or self.bucket in (bucket, f"{account}/{bucket}")

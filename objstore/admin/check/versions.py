@@ -1,0 +1,89 @@
+"""All that the check knows about how versions are stored. Pure. See doc/formats/objects.md.
+
+Paths have the form account/container/object.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
+from urllib.parse import unquote
+
+from objstore.core.names import RESERVED, VERSIONS_PREFIX
+from objstore.core.snapshots import ABSENT, UNDECIDED, is_plain_state, plain_state
+from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import (
+    LINK_TARGET,
+    NULL_WRITTEN,
+    VERSION_LINK,
+    legacy_prefix,
+    parse_version_name,
+    version_name,
+    versions_container,
+)
+from objstore.object_layer.legacy import container_named
+from objstore.object_layer.shared_bodies import BODY_OF
+
+HEADERS = (LINK_TARGET, VERSION_LINK, NULL_WRITTEN, BODY_OF)
+
+
+class VersionOfKey(NamedTuple):
+    bucket: str
+    key: str
+    version_id: str
+
+
+def bucket_of_container(container: str) -> str | None:
+    """Returns the bucket whose versions a container holds, or None for any other container."""
+    return container.removeprefix(VERSIONS_PREFIX) if container.startswith(VERSIONS_PREFIX) else None
+
+
+def version_at(container: str, name: str) -> VersionOfKey | None:
+    """Returns the version that is stored under a name, or None for any other object."""
+    bucket = bucket_of_container(container)
+    parsed = None if bucket is None else parse_version_name(name)
+    return None if bucket is None or parsed is None else VersionOfKey(bucket, *parsed)
+
+
+def version_path(account: str, bucket: str, key: str, version_id: str) -> str:
+    """Raises InvalidTimestamp."""
+    return f"{account}/{versions_container(bucket)}/{version_name(key, Timestamp.parse(version_id))}"
+
+
+def needed_versions(path: str, headers: Mapping[str, str]) -> Iterator[str]:
+    """Yields the version that a link makes current, or whose body a version shares. Raises ValueError."""
+    account, container, name = path.split("/", 2)
+    if VERSION_LINK in headers and LINK_TARGET in headers:
+        target = unquote(headers[LINK_TARGET].encode("latin-1").decode())
+        if bucket_of_container(target.partition("/")[0]) == container:
+            yield f"{account}/{target}"
+    if BODY_OF in headers and (version := version_at(container, name)) is not None:
+        yield version_path(account, version.bucket, version.key, headers[BODY_OF])
+
+
+def alias_of(path: str, headers: Mapping[str, str], timestamp: str) -> str | None:
+    """Returns the path by which a snapshot's pin names an object that was written without versioning.
+
+    That is the path of a version whose id is the time of the PUT. The object is still under its key, or it has become a
+    version, whose id is the time of its last POST. Raises ValueError.
+    """
+    account, container, name = path.split("/", 2)
+    if (version := version_at(container, name)) is not None:
+        written = headers.get(NULL_WRITTEN)
+        return version_path(account, version.bucket, version.key, written) if written else None
+    is_plain = VERSION_LINK not in headers and RESERVED not in container
+    return version_path(account, container, name, Timestamp.parse(timestamp).normal) if is_plain else None
+
+
+def pinned_version(account: str, bucket: str, key: str, state: str) -> str | None:
+    """Returns the path or the alias of the version in a pin's state, if it has one. Raises ValueError."""
+    if state in (ABSENT, UNDECIDED):
+        return None
+    return version_path(account, bucket, key, state.removeprefix(plain_state("")) if is_plain_state(state) else state)
+
+
+def version_listings(account: str, bucket: str, key: str, sysmeta: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    """Yields each container that may have versions of a key, and the prefix of their names."""
+    yield f"{account}/{versions_container(bucket)}", f"{RESERVED}{key}{RESERVED}"
+    if archive := container_named(sysmeta.get("versions-location", "")):
+        yield f"{account}/{archive}", legacy_prefix(key)

@@ -1,0 +1,200 @@
+"""objstore check DIR: verifies that all data is there, and shows what uses the space on the drives."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import sqlite3
+import time
+from collections.abc import Iterable, Mapping
+from contextlib import closing, suppress
+from dataclasses import dataclass
+from itertools import islice
+from pathlib import Path
+from typing import Any
+
+from objstore.admin.check.directory import FINDINGS_KEPT, CheckDirectory
+from objstore.admin.check.findings import CheckVerdict
+from objstore.admin.check.options import CheckOptions
+from objstore.admin.check.report import findings_in
+from objstore.admin.check.run import STEPS, CheckProgress, UnknownBucket, can_resume, run_check
+from objstore.admin.check.spool import CheckSpool
+from objstore.cli.cluster.arguments import add_directory, existing_directory
+from objstore.cli.cluster.check_report import progress_line, report_lines
+from objstore.cli.objects.remote import printable
+from objstore.cli.terminal import FAILED, INTERRUPTED, OK, USAGE, CommandError, Terminal, stop_writing
+from objstore.cluster.local.identity import identity_of
+from objstore.config.cluster import Cluster, load_cluster
+from objstore.core.errors import DomainError
+from objstore.http.client.peer_identity import calling_as
+
+EXAMPLE = """\
+example:
+  objstore check ~/cluster                              verify all references and copies, and account for the space
+  objstore check ~/cluster --read-data                  also read every byte of every copy
+  objstore check ~/cluster --read-data-subset 10%       read a random tenth of the objects
+  objstore check ~/cluster --bucket photos --json
+  objstore check ~/cluster --repair
+
+The command checks all nodes of a running cluster. After an interruption, the same command continues the check.
+Exit codes: 0 OK; 3 DEGRADED: all data can be read, but copies or rows are missing; 1 DAMAGED, or the check failed;
+4 INCOMPLETE: a drive did not respond.
+"""
+EXIT_CODES = {CheckVerdict.OK: OK, CheckVerdict.DAMAGED: FAILED, CheckVerdict.DEGRADED: 3, CheckVerdict.INCOMPLETE: 4}
+_SCREEN_S, _FILE_S, _LOG_S = 0.2, 1.0, 30.0
+"""The intervals of progress on a terminal, for the console, and on any other standard error."""
+_ERASE_LINE = "\r\x1b[K"
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    add_directory(parser)
+    parser.add_argument("--bucket", metavar="NAME", type=_bucket, help="check only this bucket, or ACCOUNT/NAME")
+    reading = parser.add_mutually_exclusive_group()
+    reading.add_argument("--read-data", action="store_true", help="also read and verify every byte of every copy")
+    reading.add_argument(
+        "--read-data-subset", metavar="PERCENT", type=_share, help="read a random share of the objects, such as 10%%"
+    )
+    parser.add_argument(
+        "--repair", action="store_true", help="restore copies and rows, and remove what is proven to be unused"
+    )
+    parser.add_argument("--restart", action="store_true", help="start again instead of continuing an interrupted check")
+    parser.add_argument(
+        "--work-dir",
+        metavar="DIR",
+        type=Path,
+        help="keep the working file here, which needs about 400 bytes for each object (default: DIR/cache/check)",
+    )
+    parser.add_argument("-v", "--verbose", action="store_true", help="list all findings, not only the first of a kind")
+    parser.add_argument("--json", action="store_true", help="print one JSON object, with all findings")
+
+
+def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
+    directory = existing_directory(arguments)
+    cluster, files = load_cluster(directory.etc), CheckDirectory.of(directory)
+    share = 1.0 if arguments.read_data else arguments.read_data_subset or 0.0
+    options = CheckOptions(arguments.bucket or "", share, arguments.repair)
+    path = files.spool
+    if arguments.work_dir is not None:
+        if not arguments.work_dir.is_dir():
+            raise CommandError(f"--work-dir {arguments.work_dir}: expected an existing directory", code=USAGE)
+        path = arguments.work_dir.resolve() / f"objstore-check-{cluster.secrets.hash_path('check')[:8]}.db"
+    progress = _ProgressPrinter(terminal, files, options)
+    try:
+        with files.running(), calling_as(identity_of(cluster)):
+            return _check(cluster, path, progress, arguments)
+    except KeyboardInterrupt:
+        progress.clear()
+        terminal.report_problem("interrupted; the same command continues the check")
+        return INTERRUPTED
+    except UnknownBucket as error:
+        raise CommandError(printable(str(error)), code=USAGE) from None
+    except sqlite3.Error as error:
+        advice = "free some space there, choose another place with --work-dir, or start again with --restart"
+        raise CommandError(f"{path}: {error}; {advice}", code=FAILED) from None
+    except (DomainError, OSError) as error:
+        raise CommandError(printable(str(error)), code=FAILED) from None
+
+
+def _check(cluster: Cluster, path: Path, progress: _ProgressPrinter, arguments: argparse.Namespace) -> int:
+    terminal, options = progress.terminal, progress.options
+    if arguments.restart or not _is_resumable(cluster, options, path):
+        CheckSpool.remove(path)
+        path.touch(0o600)
+    else:
+        terminal.report_problem("continuing the interrupted check; --restart starts again")
+    with closing(CheckSpool.open(path, sorts_beside=True)) as spool:
+        try:
+            summary = run_check(cluster, options, spool, progress)
+        except (DomainError, OSError, sqlite3.Error) as error:
+            progress.note_failure(error)
+            raise
+        finally:
+            progress.clear()
+        progress.files.note_report(summary | {"findings": list(islice(findings_in(spool), FINDINGS_KEPT))})
+        try:
+            if arguments.json:
+                _print_json(summary, findings_in(spool), terminal)
+            else:
+                for line in report_lines(summary, findings_in(spool), is_verbose=arguments.verbose):
+                    terminal.say(printable(line))
+        except BrokenPipeError:
+            stop_writing()  # The exit code is the verdict's, also if the reader has left.
+    CheckSpool.remove(path)
+    return EXIT_CODES[CheckVerdict(summary["verdict"])]
+
+
+def _is_resumable(cluster: Cluster, options: CheckOptions, path: Path) -> bool:
+    if not path.exists():
+        return False
+    # A file that is damaged, or from another release, is replaced.
+    with suppress(sqlite3.DatabaseError, TypeError, ValueError), closing(CheckSpool.open(path)) as spool:
+        state = spool.state()
+        return state is not None and can_resume(cluster, options, state, time.time())
+    return False
+
+
+def _print_json(summary: Mapping[str, Any], findings: Iterable[Mapping[str, Any]], terminal: Terminal) -> None:
+    """Prints one finding in each line, so that they need not fit into memory."""
+    terminal.stdout.write(json.dumps(summary, indent=2).removesuffix("\n}") + ',\n  "findings": [')
+    for number, finding in enumerate(findings):
+        terminal.stdout.write(f"{',' if number else ''}\n    {json.dumps(finding)}")
+    terminal.say("\n  ]\n}")
+
+
+@dataclass(slots=True)
+class _ProgressPrinter:
+    """Shows the progress on standard error, and stores it for the console."""
+
+    terminal: Terminal
+    files: CheckDirectory
+    options: CheckOptions
+    _shown_s: float = 0.0
+    _stored_s: float = 0.0
+    _is_on_screen: bool = False
+
+    def __call__(self, progress: CheckProgress) -> None:
+        now_s, stderr = time.monotonic(), self.terminal.stderr
+        if not self._stored_s or now_s - self._stored_s >= _FILE_S:
+            self._stored_s = now_s
+            self._store(progress._asdict() | {"steps": len(STEPS), "text": progress_line(progress)})
+        if stderr.isatty():
+            if progress.share is None or now_s - self._shown_s >= _SCREEN_S:
+                self._shown_s, self._is_on_screen = now_s, True
+                print(_ERASE_LINE + progress_line(progress), end="", file=stderr, flush=True)
+        elif not self._shown_s:
+            self._shown_s = now_s
+        elif now_s - self._shown_s >= _LOG_S:
+            self._shown_s = now_s
+            print(progress_line(progress), file=stderr, flush=True)
+
+    def note_failure(self, error: Exception) -> None:
+        with suppress(OSError):
+            self._store({"error": str(error)})
+
+    def clear(self) -> None:
+        if self._is_on_screen:
+            self._is_on_screen = False
+            print(_ERASE_LINE, end="", file=self.terminal.stderr, flush=True)
+
+    def _store(self, values: Mapping[str, object]) -> None:
+        options = self.options
+        chosen = {"bucket": options.bucket, "read_percent": options.read_share * 100, "repair": options.repairs}
+        self.files.note_progress({"pid": os.getpid(), **chosen, **values})
+
+
+def _share(text: str) -> float:
+    try:
+        percent = float(text.removesuffix("%"))
+    except ValueError:
+        percent = 0.0
+    if not 0 < percent <= 100:
+        raise argparse.ArgumentTypeError(f"{text!r}: expected a percentage above 0 and up to 100, such as 10%")
+    return percent / 100
+
+
+def _bucket(text: str) -> str:
+    name = text.removeprefix("s3://").removesuffix("/")
+    if name.count("/") > 1 or not all(name.split("/")):
+        raise argparse.ArgumentTypeError(f"{text!r}: expected NAME or ACCOUNT/NAME")
+    return name

@@ -1,0 +1,119 @@
+"""The text of `objstore check`: its progress and its report. The module is pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
+
+from objstore.admin.check.findings import CheckVerdict, FindingSeverity
+from objstore.admin.check.run import STEPS, CheckProgress
+from objstore.core.sizes import describe_size
+
+_FINDINGS_SHOWN = 10
+"""The number for each kind, unless it means damage."""
+_BUCKETS_SHOWN = 10
+_HEADINGS = {
+    FindingSeverity.DAMAGED: "Cannot be read or listed:",
+    FindingSeverity.DEGRADED: "Readable, but in need of repair:",
+    FindingSeverity.UNUSED: "Unused:",
+}
+
+Json = Mapping[str, Any]
+
+
+def progress_line(progress: CheckProgress) -> str:
+    text = f"[{progress.step}/{len(STEPS)}] {progress.title}"
+    text += "" if progress.share is None else f": {progress.share:.0%}"
+    counts = progress.counts
+    if counts.get("objects"):
+        text += f", {_counted(counts['objects'], 'object')}"
+        return text + (f", {describe_size(counts['read_bytes'])} read" if counts.get("read_bytes") else "")
+    return text + (f", {_counted(counts['rows'], 'row')}" if counts.get("rows") else "")
+
+
+def report_lines(summary: Json, findings: Iterable[Json], *, is_verbose: bool) -> Iterator[str]:
+    """The verdict comes last, because the findings may be many."""
+    yield from _checked_lines(summary)
+    yield from _space_lines(summary)
+    yield from _finding_lines(summary, findings, is_verbose)
+    if summary["silent"]:
+        yield from ("", "Not checked:")
+        yield from (f"  {each['drive']}: {each['reason']}" for each in summary["silent"])
+    yield from ("", _verdict_line(summary))
+
+
+def _checked_lines(summary: Json) -> Iterator[str]:
+    checked, elapsed_s = summary["checked"], summary["finished_s"] - summary["started_s"]
+    objects, copies = _counted(checked["objects"], "stored object"), f"{checked['copies']:,}"
+    where = f"{_counted(checked['buckets'], 'bucket')} on {_counted(checked['drives'], 'drive')}"
+    yield f"Checked {objects} with {copies} replicas or fragments, in {where}, in {elapsed_s:,.0f} s."
+    if summary["read_percent"]:
+        read = _counted(checked["read_objects"], "object")
+        yield f"Read and verified {describe_size(checked['read_bytes'])}: all copies of {read}."
+    else:
+        yield "The bytes of the objects were not verified; --read-data does that."
+    if checked["opaque"]:
+        yield f"Manifests that are encrypted or unreadable, and whose segments are unknown: {checked['opaque']:,}."
+
+
+def _space_lines(summary: Json) -> Iterator[str]:
+    is_partial = summary["bucket"] is not None
+    rows = [(each["title"], each["bytes"]) for each in summary["space"] if each["bytes"] or not is_partial]
+    yield from ("", f"Space {'of the listed objects' if is_partial else 'on the drives'}, with all copies:")
+    yield from _sizes([*rows, ("total", sum(size for _, size in rows))])
+    if len(summary["buckets"]) > 1:
+        yield from ("", "Largest buckets:")
+        yield from _sizes(
+            [(f"{each['account']}/{each['bucket']}", each["bytes"]) for each in summary["buckets"][:_BUCKETS_SHOWN]]
+        )
+
+
+def _sizes(rows: Iterable[tuple[str, int]]) -> Iterator[str]:
+    return (f"  {describe_size(size):>10}  {title}" for title, size in rows)
+
+
+def _finding_lines(summary: Json, findings: Iterable[Json], is_verbose: bool) -> Iterator[str]:
+    severity, shown = "", Counter[str]()
+    for finding in findings:
+        if finding["severity"] != severity:
+            severity = finding["severity"]
+            yield from ("", _HEADINGS[FindingSeverity(severity)])
+        if is_verbose or severity == FindingSeverity.DAMAGED or shown[finding["kind"]] < _FINDINGS_SHOWN:
+            shown[finding["kind"]] += 1
+            yield f"  {_finding_line(finding)}"
+    hidden = [(each["count"] - shown[each["kind"]], each["kind"]) for each in summary["problems"]]
+    if more := ", ".join(f"{count:,} more {kind.replace('_', ' ')}" for count, kind in hidden if count):
+        yield from ("", f"Not shown: {more}. --verbose and --json list all findings.")
+
+
+def _finding_line(finding: Json) -> str:
+    name = "/".join(filter(None, (finding["account"], finding["bucket"], finding["key"])))
+    version = f"version {finding['version_id']}" if finding["version_id"] else ""
+    text = f"{finding['kind'].replace('_', ' ')}: {', '.join(filter(None, (name, version, finding['item'])))}"
+    text += f": {finding['detail']}" + (f"; see {', '.join(finding['drives'])}" if finding["drives"] else "")
+    done = "queued for deletion" if finding["severity"] == FindingSeverity.UNUSED else "repaired"
+    return text + (f" ({done})" if finding["is_repaired"] else "")
+
+
+def _verdict_line(summary: Json) -> str:
+    left, repaired = Counter[str](), sum(each["repaired"] for each in summary["problems"])
+    for each in summary["problems"]:
+        left[each["severity"]] += each["count"] - each["repaired"]
+    damaged, degraded = left[FindingSeverity.DAMAGED], left[FindingSeverity.DEGRADED]
+    verdict = CheckVerdict(summary["verdict"])
+    text = {
+        CheckVerdict.OK: "All data is there, with all its copies.",
+        CheckVerdict.DEGRADED: f"All data can be read, but the check found {_counted(degraded, 'problem')}.",
+        CheckVerdict.DAMAGED: f"Data cannot be read or listed, in {_counted(damaged, 'case')}.",
+        CheckVerdict.INCOMPLETE: "Some drives were not checked. Run the check again when they respond.",
+    }[verdict]
+    if repaired:
+        text += f" Repaired: {repaired:,}."
+    if not summary["repair"] and summary["repairable"]:
+        text += f" --repair can fix {summary['repairable']:,} of the findings."
+    return f"{verdict.name}: {text}"
+
+
+def _counted(count: int, noun: str) -> str:
+    return f"{count:,} {noun}{'' if count == 1 else 's'}"
