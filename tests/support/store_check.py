@@ -3,7 +3,7 @@
     report = check_store(cluster.directory.etc)                     real processes, or `within` a network namespace
     report = process.run(check_simulated, node.swift_dir)           in a Process of tests/sim/host.py
     assert problems_in(report) == []                                nothing is damaged, degraded, unused or silent
-    assert data_left(report) == {}                                  after everything was deleted and the daemons have run
+    assert data_left(report) == {}                                  after the deletion of everything
 
 The report is that of `objstore check --json`. Nothing is given time to settle, so the writes must have ended, and the
 daemons must have delivered them.
