@@ -33,7 +33,7 @@ from objstore.cluster.strict_json import Fields
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.errors import ConfigError
 from objstore.config.settings import reads
-from objstore.console.api import cluster, drives, event_targets, nodes, records, site, usage, users
+from objstore.console.api import check, cluster, drives, event_targets, nodes, records, site, usage, users
 from objstore.console.api import settings as settings_api
 from objstore.console.api.request import AdminRequest, ConsoleRefused
 from objstore.console.callers import ConsoleAuthenticator
@@ -229,6 +229,9 @@ ADMINISTRATION: Mapping[tuple[str, str], Callable[[AdminRequest], object]] = {
     ("GET", "/api/v1/totals"): cluster.totals,
     ("GET", "/api/v1/usage"): usage.usage,
     ("GET", "/api/v1/usage/PERIOD"): usage.usage,
+    ("GET", "/api/v1/check"): check.status,
+    ("POST", "/api/v1/check"): check.start,
+    ("DELETE", "/api/v1/check"): check.stop,
     ("GET", "/api/v1/limits"): usage.list_limits,
     ("POST", "/api/v1/limits"): usage.change_limit,
     ("GET", "/api/v1/site"): site.status,

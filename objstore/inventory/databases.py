@@ -21,7 +21,7 @@ from objstore.db import on_disk
 from objstore.db.account import broker as accounts
 from objstore.db.connection import read_transaction
 from objstore.db.container import shards
-from objstore.db.container.broker import SHARDED, ContainerBroker
+from objstore.db.container.broker import SHARDED, SHARDING, ContainerBroker
 from objstore.db.database import Database
 from objstore.db.location import ACCOUNTS, Location
 from objstore.dbserver.server import DatabaseServer
@@ -129,7 +129,7 @@ def _account(database: Database) -> DatabaseDescription:
 def _container(database: Database) -> DatabaseDescription:
     broker = ContainerBroker(database)
     state = broker.state()
-    info, ranges = state.info, broker.shard_ranges()[0]
+    info, ranges = state.info, broker.shard_ranges()[0] if state.layout or state.generation else []
     return DatabaseDescription(
         info.path,
         shards.root_of(info),
@@ -137,7 +137,7 @@ def _container(database: Database) -> DatabaseDescription:
         info.delete_timestamp,
         state.is_gone,
         # The digest of a container that Swift is sharding covers only one of its files.
-        info.hash if len(database.files()) == 1 else info.id,
+        info.id if state.sharding == SHARDING else info.hash,
         _items(info.metadata),
         info.storage_policy_index,
         state.generation,

@@ -27,6 +27,7 @@ _BOOKKEEPING = re.compile(
     r"|\.(objstore.*|lock.*|relink.*|ismount|probe.*)"
 )
 _BESIDE_OBJECTS = re.compile(r"\.lock.*|\.?hashes\..*|\.?auditor_status.*|\.?relink\..*")
+_OF_WRITE_ORDER = re.compile(r"promise-|abort-")
 _DATABASES = ("accounts", "containers")
 _HASH_DEPTH = 4
 """The length of the path of a hash directory: the top directory, the partition, the suffix and the hash."""
@@ -40,6 +41,7 @@ class FileUse(StrEnum):
     LISTINGS = "listings"
     TEMPORARY = "temporary"
     SUPERSEDED = "superseded"
+    """Files that a daemon will remove."""
     QUARANTINE = "quarantine"
     BOOKKEEPING = "bookkeeping"
     STRAY = "stray"
@@ -60,7 +62,7 @@ def space_page(drive: str, policies: Collection[int], first: Sequence[str], limi
     """Measures up to `limit` files and directories, from the path `first` on. Raises OSError.
 
     policies: The policies whose rings have this drive. The objects of any other are strays.
-    old_s: The wall-clock time before which a stray or temporary file must have been written to count as STRAY.
+    old_s: The wall-clock time after which a process may still be writing a temporary or stray file.
     """
     page = SpacePage()
     for count, (parts, status, is_superseded) in enumerate(_walk(drive, (), tuple(first), policies)):
@@ -71,8 +73,10 @@ def space_page(drive: str, policies: Collection[int], first: Sequence[str], limi
         size_bytes = status.st_blocks * BLOCK_BYTES
         if stat.S_ISDIR(status.st_mode):
             use = use if use in (FileUse.LISTINGS, FileUse.QUARANTINE) else FileUse.BOOKKEEPING
-        elif use in (FileUse.STRAY, FileUse.TEMPORARY):
-            use = FileUse.STRAY if status.st_mtime <= old_s else FileUse.TEMPORARY
+        elif use is FileUse.TEMPORARY and status.st_mtime <= old_s:
+            use = FileUse.SUPERSEDED
+        elif use is FileUse.STRAY and status.st_mtime > old_s:
+            use = FileUse.TEMPORARY
         page.used_bytes[use] += size_bytes
         if use is FileUse.STRAY:
             page.strays["/".join(parts[:depth])] += size_bytes
@@ -122,7 +126,7 @@ def _use_of(parts: Parts, policies: Collection[int]) -> tuple[FileUse, int]:
     if kind == "async_pending":
         return FileUse.LISTINGS, 0
     if kind == "tmp":
-        return FileUse.TEMPORARY, 2
+        return FileUse.BOOKKEEPING if _OF_WRITE_ORDER.match(parts[-1]) else FileUse.TEMPORARY, 0
     if kind == "quarantined":
         return FileUse.QUARANTINE, 0
     return (FileUse.BOOKKEEPING, 0) if _BOOKKEEPING.fullmatch(top) else (FileUse.STRAY, 1)
@@ -135,6 +139,8 @@ def _use_among_objects(parts: Parts, *, is_in_ring: bool) -> tuple[FileUse, int]
         return (FileUse.LOG, 0) if is_in_ring else (FileUse.STRAY, 1)
     if len(parts) < _HASH_DEPTH and _BESIDE_OBJECTS.fullmatch(parts[-1]):
         return FileUse.BOOKKEEPING, 0
+    if len(parts) == _HASH_DEPTH + 1 and parts[-1].startswith(".") and is_in_ring:
+        return FileUse.TEMPORARY, 0  # The daemons remove what an interrupted write or transfer has left.
     return FileUse.STRAY, _placed_depth(parts) + 1 if is_in_ring else 1
 
 

@@ -38,6 +38,8 @@ class CheckContext:
 
     def __post_init__(self) -> None:
         self.listings = ListingReader(self.drives)
+        # The scan has read the expiry queue since the start. deletions.py reads what was added later.
+        self.queue_read_s, self.is_queue_current = self.state.started_s, False
         self.scanned = lru_cache(_DATABASES_REMEMBERED)(self._scanned)
 
     @property

@@ -9,6 +9,7 @@ from urllib.parse import unquote
 
 from objstore.admin.check.context import CheckContext
 from objstore.admin.check.copies import ObjectCopies
+from objstore.admin.check.deletions import is_queued
 from objstore.admin.check.facts import ObjectFacts, facts_about, history_of, read_facts
 from objstore.admin.check.findings import CheckFinding, FindingKind
 from objstore.admin.check.redundancy import copy_findings
@@ -20,15 +21,22 @@ from objstore.admin.check.subjects import CheckSubject, owner_of_body, subject_o
 from objstore.core import uploads
 from objstore.wire.check import ListedRow
 
+Targets = Mapping[str, tuple[int | None, str]]
+"""The size and the ETag, as in ObjectMeaning, of each target that exists."""
+
 
 def examine_objects(context: CheckContext, suspects: Sequence[Suspect]) -> dict[str, list[CheckFinding]]:
     # Before a repair, all copies are read, so that it replaces none with a corrupt one and quarantines no intact one.
     reads = {each.key for each in suspects if each.reads or context.is_sampled(each.key) or context.options.repairs}
     found = read_facts(context, {each.key: each.path for each in suspects}, reads)
-    return {facts.hash_hex: [_with_key(context, facts, each) for each in _findings(context, facts)] for facts in found}
+    targets = _read_targets(context, found)
+    return {
+        facts.hash_hex: [_with_key(context, facts, each) for each in _findings(context, facts, targets)]
+        for facts in found
+    }
 
 
-def _findings(context: CheckContext, facts: ObjectFacts) -> Iterator[CheckFinding]:
+def _findings(context: CheckContext, facts: ObjectFacts, targets: Targets) -> Iterator[CheckFinding]:
     if facts.bucket.is_account_deleted:
         return  # The reaper is deleting it.
     policies = facts.container.policies
@@ -40,7 +48,7 @@ def _findings(context: CheckContext, facts: ObjectFacts) -> Iterator[CheckFindin
             yield CheckFinding(FindingKind.MISPLACED, subject_of(facts.path), detail, evidence=form.timestamp)
     if facts.path:
         yield from _row_findings(context, facts)
-        yield from _reference_findings(context, facts)
+        yield from _reference_findings(context, facts, targets)
 
 
 # Rows
@@ -58,7 +66,7 @@ def _row_findings(context: CheckContext, facts: ObjectFacts) -> Iterator[CheckFi
     if state.is_live and not facts.container.is_live:
         if not facts.container.is_deleted:
             yield CheckFinding(FindingKind.UNLISTED, subject, "its bucket's listing is on no drive", (), evidence)
-        elif state.age_s >= context.options.grace_s and not _is_queued(context, facts):
+        elif state.age_s >= context.options.grace_s and not is_queued(context, facts.path):
             yield CheckFinding(FindingKind.UNUSED, subject, "its bucket is deleted", (), evidence)
             context.spool.run(
                 "UPDATE objects SET use = ? WHERE hash = ?", SpaceUse.UNEXPLAINED, context.digest(facts.path)
@@ -111,28 +119,32 @@ def _outdated_replicas(context: CheckContext, facts: ObjectFacts, state: ObjectC
     return found
 
 
-def _is_queued(context: CheckContext, facts: ObjectFacts) -> bool:
-    return context.spool.value("SELECT 1 FROM queued WHERE hash = ?", bytes.fromhex(facts.hash_hex)) is not None
-
-
 # References
 
 
-def _reference_findings(context: CheckContext, facts: ObjectFacts) -> Iterator[CheckFinding]:
+def _read_targets(context: CheckContext, sources: Sequence[ObjectFacts]) -> Targets:
+    paths = {each.target for facts in sources for each in _needed(facts)}
+    return {
+        each.path: (each.meaning.size, each.meaning.etag) if each.meaning else (None, "")
+        for each in facts_about(context, sorted(paths))
+        if each.is_live
+    }
+
+
+def _needed(facts: ObjectFacts) -> list[ObjectReference]:
+    references = () if facts.meaning is None else facts.meaning.references
+    return [each for each in references if each.kind is not ReferenceKind.KEEPS]
+
+
+def _reference_findings(context: CheckContext, facts: ObjectFacts, targets: Targets) -> Iterator[CheckFinding]:
     meaning, state = facts.meaning, facts.state
-    if meaning is None or state is None or not facts.container.is_live or _is_garbage(context, facts):
+    if meaning is None or state is None or not facts.container.is_live:
         return
-    needed = [each for each in meaning.references if each.kind is not ReferenceKind.KEEPS]
-    by_path = {each.target: each for each in needed}
-    problems = [
-        problem
-        for target in facts_about(context, by_path)
-        if (problem := _target_problem(context, by_path[target.path], target))
-    ]
+    problems = [problem for each in _needed(facts) if (problem := _target_problem(context, each, targets))]
     for each in meaning.references:
         if each.kind is ReferenceKind.KEEPS and each.size and (size := _part_bytes(context, facts, each)) < each.size:
             problems.append(f"its parts have {size} of its {each.size} bytes")
-    if problems:
+    if problems and not _is_garbage(context, facts):
         is_certain = not context.drives.silent
         kind = FindingKind.BROKEN_REFERENCE if is_certain else FindingKind.UNREACHABLE
         detail = problems[0] + (f", and {len(problems) - 1} more are missing or differ" if problems[1:] else "")
@@ -144,16 +156,13 @@ def _is_garbage(context: CheckContext, facts: ObjectFacts) -> bool:
     if facts.meaning is None or facts.meaning.use is not SpaceUse.UNEXPLAINED:
         return False
     use = context.spool.value("SELECT min(use) FROM objects WHERE hash = ?", bytes.fromhex(facts.hash_hex))
-    return use is None or use >= SpaceUse.COMPACTION or _is_queued(context, facts)
+    return use is None or use >= SpaceUse.COMPACTION or is_queued(context, facts.path)
 
 
-def _target_problem(context: CheckContext, reference: ObjectReference, target: ObjectFacts) -> str:
-    subject = subject_of(target.path)
-    if target.is_live:
-        found = target.meaning
-        if found is None or found.size is None or reference.size is None:
-            return ""
-        is_same = (found.size, found.etag) == (reference.size, reference.etag)
+def _target_problem(context: CheckContext, reference: ObjectReference, targets: Targets) -> str:
+    subject = subject_of(reference.target)
+    if (found := targets.get(reference.target)) is not None:
+        is_same = found[0] is None or reference.size is None or found == (reference.size, reference.etag)
         return "" if is_same else f"{_name_of(subject)} has another size or ETag than it expects"
     if reference.kind is ReferenceKind.PINS:
         history = history_of(context, *subject[:3])

@@ -14,14 +14,17 @@ from objstore.core.http.headers import title
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
 from objstore.peers.account_rows import AccountRows
+from objstore.peers.failure import NodeFailure
 from objstore.peers.queue_rows import QueueRows
 from objstore.wire.account_update import AccountUpdate
 from objstore.wire.check import CheckOperation, DatabaseDescription
-from objstore.wire.consistency.times import SPREAD, TO
+from objstore.wire.consistency.times import SPREAD, TO, devices_in
 from objstore.wire.container_update import ContainerUpdate
 from objstore.wire.request import of_policy
 
 _PUSH_S = 10 * RESPONSE_S
+_PUSHES_MAX = 3
+"""A server gives a push the short timeout of a client's read, which a busy drive can miss."""
 
 
 def restore_copies(context: CheckContext, copies: ObjectCopies, path: str) -> None:
@@ -87,11 +90,16 @@ def _push(
     headers: list[tuple[str, str]],
 ) -> None:
     drives = context.drives
-    ids = sorted({each.id for each in targets if each != source and each.label not in drives.silent})
-    if ids:
-        target = quoted(f"/{drives.partition(source.ring, drives.hash_of(path))}/{path}")
-        lines = [*headers, (title(TO), ",".join(map(str, ids)))]
-        drives.client.request(drives.location(source), SPREAD, target, lines, answer_s=_PUSH_S)
+    ids = {each.id for each in targets if each != source and each.label not in drives.silent}
+    target = quoted(f"/{drives.partition(source.ring, drives.hash_of(path))}/{path}")
+    for _ in range(_PUSHES_MAX):
+        if not ids:
+            return
+        lines = [*headers, (title(TO), ",".join(map(str, sorted(ids))))]
+        reply = drives.client.request(drives.location(source), SPREAD, target, lines, answer_s=_PUSH_S)
+        if isinstance(reply, NodeFailure):
+            return
+        ids -= set(devices_in(reply.headers.get(TO)))
 
 
 def _queue_rows(context: CheckContext) -> QueueRows:

@@ -13,6 +13,7 @@ from typing import Any
 
 from objstore.admin.check.context import CheckContext, StepProgress
 from objstore.admin.check.copies import ObjectCopies, describe, look_up, merged_holdings
+from objstore.admin.check.deletions import note_queue_entries
 from objstore.admin.check.drives import ACCOUNT_RING, CONTAINER_RING, RingDrive
 from objstore.admin.check.listings import ListingState, ReplicaRows, merged_rows
 from objstore.admin.check.redundancy import copy_findings
@@ -20,7 +21,6 @@ from objstore.admin.check.references import has_objects, meaning_of
 from objstore.admin.check.space import OF_FILES, SpaceUse
 from objstore.admin.check.spool import SuspectKind
 from objstore.admin.check.subjects import subject_of
-from objstore.admin.check.unused import note_queued
 from objstore.core.policy import Policy
 from objstore.core.timestamp import Timestamp
 from objstore.storage.drive_space import FileUse
@@ -136,7 +136,7 @@ def _note_rows(context: CheckContext, listing: ListingState, replicas: ReplicaRo
                 spool.suspect(SuspectKind.LISTING, f"{root}/{row.name}")
         return
     if not has_objects(root):
-        note_queued(context, (row.name for row, _ in merged if not row.is_deleted))
+        note_queue_entries(context, (row.name for row, _ in merged if not row.is_deleted))
         return
     live = [(f"{root}/{row.name}", row) for row, _ in merged if not row.is_deleted]
     digest = context.drives.cluster.secrets.digest

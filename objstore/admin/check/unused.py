@@ -10,11 +10,12 @@ These are all that a repair removes, and only with this proof:
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import chain
 
 from objstore.admin.check.context import CheckContext
+from objstore.admin.check.deletions import is_queued, note_queued
 from objstore.admin.check.facts import ObjectFacts, facts_about, history_of
 from objstore.admin.check.findings import CheckFinding, FindingKind, FindingSeverity
 from objstore.admin.check.objects import key_in
@@ -25,29 +26,8 @@ from objstore.admin.check.subjects import CheckSubject, owner_of_body, subject_o
 from objstore.core import uploads
 from objstore.core.names import RESERVED
 from objstore.core.sizes import describe_size
-from objstore.wire.expiry_queue import task_of
 
-_CLOCK_ERROR_S = 600
-_QUEUES_PER_DAY = 100
 _UNUSED = f"(hash = ?1 OR alias = ?1) AND use = {SpaceUse.UNEXPLAINED:d}"
-
-
-def note_queued(context: CheckContext, entries: Iterable[str]) -> None:
-    """Notes the objects that entries of the expiry queue delete in any case. Their times have decimals."""
-    tasks = (task_of(each) for each in entries if "." in each.partition("-")[0])
-    digests = ((context.digest(f"{each.account}/{each.container}/{each.obj}"),) for each in tasks if each is not None)
-    context.spool.run_many("INSERT OR IGNORE INTO queued VALUES (?)", digests)
-
-
-def read_queue_again(context: CheckContext, since_s: float) -> None:
-    """Notes the deletions that were queued after a time."""
-    queue = context.expiry_queue
-    first_s, last_s = int(since_s - _CLOCK_ERROR_S), int(context.clock.now().seconds + _CLOCK_ERROR_S)
-    days = range(first_s // queue.divisor_s * queue.divisor_s, last_s + 1, queue.divisor_s)
-    paths = [f"{queue.account}/{day_s - spread:010d}" for day_s in days for spread in range(_QUEUES_PER_DAY)]
-    for state in context.listings.states(paths).values():
-        for each in (state, *context.listings.states(shard.path for shard in state.shards).values()):
-            note_queued(context, context.listings.live_names(each, f"{first_s:010d}", f"{last_s:010d}"))
 
 
 def examine_unused(context: CheckContext, suspects: Sequence[Suspect]) -> dict[str, list[CheckFinding]]:
@@ -57,8 +37,10 @@ def examine_unused(context: CheckContext, suspects: Sequence[Suspect]) -> dict[s
 def _examine(context: CheckContext, digest: bytes) -> Iterator[CheckFinding]:
     """Examines one body or the objects of one upload. If they are in use after all, the spool is corrected."""
     spool = context.spool
-    query = f"SELECT DISTINCT path FROM objects WHERE {_UNUSED} AND hash NOT IN (SELECT hash FROM queued)"
-    found = [each for each in facts_about(context, [path for (path,) in spool.rows(query, digest)]) if each.is_live]
+    paths = [path for (path,) in spool.rows(f"SELECT DISTINCT path FROM objects WHERE {_UNUSED}", digest)]
+    found = [
+        each for each in facts_about(context, [each for each in paths if not is_queued(context, each)]) if each.is_live
+    ]
     if context.drives.silent and found:
         return  # A silent drive may have the reference.
     use, is_certain = _use_of(context, found) if found else (SpaceUse.COMPACTION, True)
@@ -157,4 +139,4 @@ def _subject(found: Sequence[ObjectFacts]) -> CheckSubject:
 
 def _remove(context: CheckContext, paths: Sequence[str]) -> None:
     if delete_later(context, paths):
-        context.spool.run_many("INSERT OR IGNORE INTO queued VALUES (?)", ((context.digest(each),) for each in paths))
+        note_queued(context, paths)

@@ -16,7 +16,7 @@ from objstore.admin.check.findings import CheckFinding, FindingKind
 from objstore.admin.check.objects import examine_objects
 from objstore.admin.check.spool import Suspect, SuspectKind
 from objstore.admin.check.subjects import CheckSubject
-from objstore.admin.check.unused import examine_unused, read_queue_again
+from objstore.admin.check.unused import examine_unused
 from objstore.core.sizes import describe_size
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
@@ -34,12 +34,10 @@ _NEXT = "SELECT key, path, reads, seen FROM suspects WHERE kind = ? AND key > ? 
 def verify(context: CheckContext, kinds: Sequence[SuspectKind]) -> Iterator[StepProgress]:
     """Verifies the suspects of some kinds, and removes each from the spool when it is decided."""
     spool, of_kinds = context.spool, f"kind IN ({', '.join(f'{kind:d}' for kind in kinds)})"
-    queue_read_s = context.state.started_s
     while (number := spool.value(f"SELECT min(round) FROM suspects WHERE {of_kinds}")) is not None:
         if number:
             green.sleep(context.options.settle_s)
-        since_s, queue_read_s = queue_read_s, context.clock.now().seconds
-        read_queue_again(context, since_s)
+        context.is_queue_current = False
         total, done = spool.value(f"SELECT count(*) FROM suspects WHERE {of_kinds} AND round = ?", number), 0
         for kind in kinds:
             last = ""

@@ -98,7 +98,10 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 def _check(cluster: Cluster, path: Path, progress: _ProgressPrinter, arguments: argparse.Namespace) -> int:
     terminal, options = progress.terminal, progress.options
-    if arguments.restart or not _is_resumable(cluster, options, path):
+    progress(CheckProgress(1, STEPS[0][0], None, {}))
+    is_resumed = not arguments.restart and _is_resumable(cluster, options, path)
+    progress.clear()
+    if not is_resumed:
         CheckSpool.remove(path)
         path.touch(0o600)
     else:
@@ -108,6 +111,8 @@ def _check(cluster: Cluster, path: Path, progress: _ProgressPrinter, arguments: 
             summary = run_check(cluster, options, spool, progress)
         except (DomainError, OSError, sqlite3.Error) as error:
             progress.note_failure(error)
+            if isinstance(error, UnknownBucket):
+                CheckSpool.remove(path)
             raise
         finally:
             progress.clear()

@@ -9,6 +9,7 @@
 import { Account, forgetSession } from "./account.js";
 import { Administration } from "./administration.js";
 import { bucketsView } from "./buckets.js";
+import { checkView } from "./check.js";
 import { clusterView, verdictMark } from "./cluster.js";
 import { configurationView } from "./configuration.js";
 import { openDialog } from "./dialogs.js";
@@ -36,6 +37,7 @@ const PAGES = /** @type {const} */ ([
     { href: "#/cluster", text: "Status", picture: "nodes", view: clusterView },
     { href: "#/cluster/requests", text: "Requests", picture: "chart", view: historyView },
     { href: "#/cluster/usage", text: "Usage", picture: "gauge", view: usageView },
+    { href: "#/cluster/check", text: "Check", picture: "drive", view: checkView },
     { href: "#/cluster/activity", text: "Activity", picture: "search", view: recordsView },
     { href: "#/cluster/rings", text: "Rings", picture: "ring", view: ringsView },
     { href: "#/cluster/site", text: "Second site", picture: "link", view: siteView },
