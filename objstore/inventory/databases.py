@@ -28,10 +28,8 @@ from objstore.dbserver.server import DatabaseServer
 from objstore.inventory.handler import BUDGET_S, CheckHandler, page_size
 from objstore.wire.check import CheckOperation, DatabaseDescription, ListedRow
 
-_OBJECTS = "SELECT name, created_at, deleted, storage_policy_index, size FROM object"
-_CONTAINERS = (
-    "SELECT name, max(put_timestamp, delete_timestamp), deleted, storage_policy_index, bytes_used FROM container"
-)
+_OBJECTS = "SELECT name, created_at, deleted, storage_policy_index FROM object"
+_CONTAINERS = "SELECT name, max(put_timestamp, delete_timestamp), deleted, storage_policy_index FROM container"
 _PLAIN_LENGTH = 16
 """The length of a timestamp without an offset, and without those of a POST."""
 
@@ -158,11 +156,9 @@ def _read_rows(connection: sqlite3.Connection, select: str, first: str, end: str
     query = f"{select} WHERE deleted = ? AND name >= ?{'' if end is None else ' AND name < ?'} ORDER BY name LIMIT ?"
     with read_transaction(connection):
         return [
-            ListedRow(
-                name, times if len(times) == _PLAIN_LENGTH else _data_time(times), deleted, policy or 0, size or 0
-            )
+            ListedRow(name, times if len(times) == _PLAIN_LENGTH else _data_time(times), deleted, policy or 0)
             for flag in (0, 1)
-            for name, times, deleted, policy, size in connection.execute(query, (flag, *bounds, limit))
+            for name, times, deleted, policy in connection.execute(query, (flag, *bounds, limit))
         ]
 
 

@@ -103,7 +103,6 @@ class ListedRow(NamedTuple):
     timestamp: str
     is_deleted: bool
     policy_index: int
-    size: int
 
 
 def encode_request(operation: CheckOperation, arguments: Mapping[str, object]) -> bytes:

@@ -98,7 +98,7 @@ def with_a_row_that_waits(scene):
     ("harm", "kinds"),
     [
         (with_a_copy_missing, {"copies"}),
-        (with_a_flipped_byte, {"bytes"}),
+        (with_a_flipped_byte, {"check"}),
         (with_a_copy_on_a_handoff, {"handoff"}),
         (with_a_lost_object, {"lost", "listing", "totals"}),
         (with_a_lost_segment, {"lost", "listing", "totals", "read"}),

@@ -3,10 +3,10 @@
     check = FinalCheck(disks, ask_proxy, ask_place)
     assert check.problems(expected) == []
 
-Each object must have an intact replica or fragment on each primary, and none on handoffs. Its state must agree with the
-responses that clients received. It must read correctly through the proxy, and every replica of its container must list
-it. Databases must be on their primaries and nowhere else, their counts must equal their rows, and account totals must
-equal the sums. No container update may be pending.
+It ends with `objstore check --read-data`, which verifies the bytes, the number of copies and all references. The rest
+is what that command tolerates or cannot know. Each object and database must be on its primaries and nowhere else. Its
+state must agree with the responses that clients received, and it must read correctly through the proxy. Rows must have
+the sizes and ETags of their objects, and counts must equal the sums. No container update may be pending.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from urllib.parse import quote
 
 from objstore.ring.model import Ring
 from tests.support.lying_there import Body, Copies, Disks, Place
+from tests.support.store_check import check_store, problems_in
 
 ABSENT = ""
 """Used in place of an ETag when the object does not exist."""
@@ -37,7 +38,7 @@ AskPlace = Callable[[Place, str, str], Answer]
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """kind: copies, handoff, bytes, lost, unexpected, listing, totals, database, pending, read."""
+    """kind: copies, handoff, lost, unexpected, listing, totals, database, pending, read, check."""
 
     kind: str
     text: str
@@ -70,7 +71,12 @@ class FinalCheck:
     joined: Mapping[str, str] = field(default_factory=dict)
 
     def problems(self, expected: Expected) -> list[Problem]:
-        return list(self._all(expected))
+        return list(self._all(expected)) or self._checked()
+
+    def _checked(self) -> list[Problem]:
+        """Tests put files of their own on the drives, for example to fill them."""
+        report = check_store(self.disks.cluster.swift_dir, self.disks.within)
+        return [Problem("check", text) for text in problems_in(report, ignored=("stray_file",))]
 
     def _all(self, expected: Expected) -> Iterator[Problem]:
         found = _Found()
@@ -79,11 +85,8 @@ class FinalCheck:
             self._note(copies, found)
         for kind in ("container", "account"):
             for database in self.disks.databases(kind):
-                places = set(database.places)
-                if away := places - set(database.homes):
+                if away := set(database.places) - set(database.homes):
                     yield Problem("handoff", f"{database} lies on {' '.join(map(str, sorted(away)))}")
-                if missing := set(database.homes) - places:
-                    yield Problem("database", f"{database} is missing on {' '.join(map(str, sorted(missing)))}")
                 if kind == "container" and database.names[:1] == (self.account,):
                     yield from self._container(database.names[1], found)
         yield from self._account(found)
@@ -192,9 +195,6 @@ def _of_copies(copies: Copies) -> Iterator[Problem]:
         yield Problem("handoff", str(copies))
     elif not copies.is_at_home:
         yield Problem("copies", str(copies))
-    for place, body in copies.bodies.items():
-        if body.problem:
-            yield Problem("bytes", f"{copies} on {place}: {body.problem}")
 
 
 def _unlike(expected: Expected, found: _Found) -> Iterator[Problem]:

@@ -123,9 +123,15 @@ class Database:
 
 
 class Disks:
-    """The drives of a cluster. swift_dir: The directory of its rings. servers: The server files of all nodes."""
+    """The drives of a cluster.
 
-    def __init__(self, swift_dir: Path, servers: Sequence[ServerFile]) -> None:
+    swift_dir: The directory of its rings.
+    servers: The server files of all nodes.
+    within: The command prefix with which a process reaches these servers, if they are in network namespaces.
+    """
+
+    def __init__(self, swift_dir: Path, servers: Sequence[ServerFile], within: Sequence[str] = ()) -> None:
+        self.within = tuple(within)
         self.cluster: Cluster = load_cluster(swift_dir)
         self.rings = {kind: load(swift_dir / f"{kind}.ring.gz") for kind in ("account", "container")}
         self.object_rings = {

@@ -172,7 +172,7 @@ class NetworkCluster:
 
     def disks(self) -> Disks:
         servers = [server for machine in self.machines.values() for server in read_servers(machine.directory)]
-        return Disks(self.machines[self.nodes[0]].directory.etc, servers)
+        return Disks(self.machines[self.nodes[0]].directory.etc, servers, self.network.within(self.nodes[0]))
 
     def rounds(self, nodes: Iterable[str] = ()) -> Rounds:
         machines = [self.machines[node] for node in nodes or self.nodes]

@@ -125,7 +125,8 @@ def _shard_findings(context: CheckContext, listing: ListingState, root: ListingS
     if newest is None or not listing.is_live:
         return
     if root.path != listing.path:
-        if listing.path not in root.known_shards and _is_settled(context, listing) and not context.drives.silent:
+        is_unknown = root.replicas and listing.path not in root.known_shards
+        if is_unknown and _is_settled(context, listing) and not context.drives.silent:
             yield CheckFinding(FindingKind.UNUSED, _subject(listing), "its bucket does not refer to it")
         return
     if not listing.is_listed and (gap := _first_gap(listing)) is not None:

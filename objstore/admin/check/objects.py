@@ -65,7 +65,7 @@ def _row_findings(context: CheckContext, facts: ObjectFacts) -> Iterator[CheckFi
         return
     if state.is_live and not facts.container.is_live:
         if not facts.container.is_deleted:
-            yield CheckFinding(FindingKind.UNLISTED, subject, "its bucket's listing is on no drive", (), evidence)
+            yield CheckFinding(FindingKind.LOST_LISTING, subject, "its bucket's listing is on no drive", (), evidence)
         elif state.age_s >= context.options.grace_s and not is_queued(context, facts.path):
             yield CheckFinding(FindingKind.UNUSED, subject, "its bucket is deleted", (), evidence)
             context.spool.run(
@@ -76,7 +76,9 @@ def _row_findings(context: CheckContext, facts: ObjectFacts) -> Iterator[CheckFi
         detail = "its listing records a deletion that no drive has received"
         yield CheckFinding(FindingKind.UNLISTED, subject, detail, (), evidence)
         return
-    can_repair = not state.is_live or state.description is not None
+    # A row must not create a lost shard again, whose listing would then look complete.
+    has_listing = bool(facts.rows) and all(facts.rows.values())
+    can_repair = has_listing and (not state.is_live or state.description is not None)
     repair = partial(send_row, context, state, facts.name, list(facts.rows)) if can_repair else None
     if state.is_live and (row is None or row.is_deleted):
         yield CheckFinding(FindingKind.UNLISTED, subject, "it can be read, but no listing has it", (), evidence, repair)

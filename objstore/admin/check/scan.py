@@ -92,9 +92,6 @@ def _note_database(context: CheckContext, listing: ListingState) -> bool:
         # The verification of a database is cheap, and few of them are not plainly in order.
         if not _is_plainly_in_order(context, listing):
             context.spool.suspect(SuspectKind.LISTING, path)
-        for shard in listing.shards if listing.is_live else ():
-            if not context.scanned(shard.path).is_live:
-                context.spool.suspect(SuspectKind.LISTING, path)
     is_queue = listing.root.partition("/")[0] == context.expiry_queue.account
     is_wanted = is_account or is_queue or (is_covered and has_objects(listing.root))
     return is_wanted and listing.is_listed and any(each.rows_digest != _NO_ROWS for each in listing.replicas.values())

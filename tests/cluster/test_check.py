@@ -1,0 +1,214 @@
+"""The command `objstore check`: its report, its accounting of space, silent nodes, interruptions and live clusters."""
+
+import json
+import os
+import random
+import threading
+from contextlib import closing
+from itertools import count
+from pathlib import Path
+
+import pytest
+
+from objstore.admin.check import listings, scan
+from objstore.admin.check import run as check_run
+from objstore.admin.check.directory import CheckDirectory
+from objstore.cli.cluster import check as command
+from objstore.wire.check import CHECK
+from tests.support import small_shards
+from tests.support.cluster import objstore, until
+from tests.support.healing import asked
+from tests.support.planting import BODY, Bucket, Drives, prepared
+from tests.support.store_check import check_store, problems_in
+
+pytestmark = pytest.mark.cluster
+KIB = 1024
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    """A healthy cluster in which each use of space has an object of its own size."""
+    with closing(prepared(tmp_path_factory.mktemp("check") / "cluster").start("--no-daemons")) as cluster:
+        photos, bin_, files = (
+            Bucket(cluster, *each) for each in [("photos", "packed"), ("bin", "packed"), ("f", "files")]
+        )
+        photos.keep_versions()
+        photos.put("a", bytes(400 * KIB))
+        photos.snapshot()
+        photos.put("a", bytes(200 * KIB))
+        photos.put("a", bytes(100 * KIB))
+        bin_.command("bucket", "set", "bin", "--trash", "7d")
+        bin_.put("b", bytes(800 * KIB))
+        bin_.ask("DELETE", "b")
+        for number in range(12):
+            files.put(f"{number}", b"")
+        Bucket(cluster, "open", "packed").upload(completes=False, count=10)
+        yield cluster
+        cluster.assert_no_traceback()
+
+
+def check(cluster, *options):
+    code, output, error = objstore("check", cluster.directory.root, *options)
+    return code, json.loads(output) if "--json" in options else output, error
+
+
+def space_of(report):
+    return {each["use"]: each["bytes"] for each in report["space"]}
+
+
+def test_each_use_has_its_bytes_and_the_total_is_that_of_the_drives(cluster):
+    code, report, _ = check(cluster, "--json")
+    assert (code, report["verdict"], report["findings"], report["checked"]["buckets"]) == (0, "ok", [], 4)
+    space = space_of(report)
+    for use, kib in {"snapshots": 400, "old_versions": 200, "current": 100, "trash": 800, "uploads": 50}.items():
+        assert 3 * kib * KIB <= space[use] < 3 * kib * KIB + 48 * KIB, use
+    assert space["listings"] > 0 == space["unexplained"] == space["quarantine"]
+    drives = [Path(place.path) for place in Drives(cluster).places()]
+    assert sum(space.values()) == sum(path.lstat().st_blocks * 512 for top in drives for path in top.rglob("*"))
+    assert [each["bucket"] for each in report["buckets"]][:3] == ["bin", "photos", "open"]
+
+
+@pytest.mark.parametrize("name", ["photos", "AUTH_admin/photos"])
+def test_the_check_of_a_bucket_covers_its_versions_and_nothing_else(cluster, name):
+    code, output, _ = check(cluster, "--bucket", name, "--read-data")
+    assert code == 0 and "in 1 bucket on 4 drives" in output and "trash" not in output
+    assert "Read and verified 2.1 MiB" in output and output.splitlines()[-1].startswith("OK: ")
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        (("--bucket", "absent"), "no account has such a bucket"),
+        (("--bucket", "other/photos"), "no account has such a bucket"),
+        (("--work-dir", "/nonexistent"), "expected an existing directory"),
+    ],
+)
+def test_a_wrong_option_is_refused(cluster, options, message):
+    code, _, error = check(cluster, *options)
+    assert code == 2 and message in error
+
+
+@pytest.mark.parametrize("options", [("--read-data-subset", each) for each in ("0", "101%", "nan", "x")])
+def test_a_share_must_be_a_percentage(cluster, options, capsys):
+    with pytest.raises(SystemExit):
+        check(cluster, *options)
+    assert "expected a percentage" in capsys.readouterr().err
+
+
+def test_only_one_check_runs_on_a_node(cluster):
+    with CheckDirectory.of(cluster.directory).running():
+        code, _, error = check(cluster)
+    assert code == 1 and "another check" in error
+
+
+@pytest.mark.parametrize("stride", [9, pytest.param(1, marks=pytest.mark.long)])
+def test_a_check_with_tiny_pages_that_is_interrupted_again_and_again_has_the_same_result(cluster, monkeypatch, stride):
+    _, whole, _ = check(cluster, "--json", "--read-data")
+    for name, value in {"HOLDINGS_AT_ONCE": 0, "_HOLDINGS_PER_DRIVE_MIN": 10, "OBJECTS_AT_ONCE": 7}.items():
+        monkeypatch.setattr(scan, name, value)
+    monkeypatch.setattr(scan, "DATABASES_AT_ONCE", 3)
+    monkeypatch.setattr(scan, "PAGE_ITEMS_MAX", 60)
+    monkeypatch.setattr(listings, "PAGE_ROWS", 5)
+    monkeypatch.setattr(check_run, "_COMMIT_S", 0)
+    pages = count(1)
+
+    def interrupt(printer, progress):
+        is_page = progress.share is not None and progress.title != "comparing the references"
+        if is_page and next(pages) % stride == 0:
+            raise KeyboardInterrupt
+
+    monkeypatch.setattr(command._ProgressPrinter, "__call__", interrupt)
+    errors = []
+    while (result := objstore("check", cluster.directory.root, "--json", "--read-data"))[0] == 130:
+        errors.append(result[2])
+        assert len(errors) < 200
+    report = json.loads(result[1])
+    assert errors and "continuing the interrupted check" in result[2]
+    assert (report["checked"], report["space"], report["findings"]) == (whole["checked"], whole["space"], [])
+    assert not CheckDirectory.of(cluster.directory).spool.exists()
+
+
+def test_a_request_that_is_no_operation_is_refused(cluster):
+    place = Drives(cluster).places()[0]
+    assert asked(cluster.directory.etc, place.address, CHECK, f"/{place.device}/0")[0] == 400
+
+
+@pytest.mark.long
+def test_a_subset_reads_a_part_of_the_objects(cluster):
+    checked = check(cluster, "--json", "--read-data-subset", "50%")[1]["checked"]
+    assert 0 < checked["read_objects"] < checked["objects"]
+
+
+def test_a_silent_node_makes_the_check_incomplete_and_causes_no_finding(cluster):
+    with cluster.killed("n2"):
+        code, report, _ = check(cluster, "--json", "--repair")
+    assert (code, report["verdict"], report["findings"], len(report["silent"])) == (4, "incomplete", [], 3)
+
+
+@pytest.mark.long
+def test_the_text_names_a_damaged_key_safely(tmp_path):
+    with closing(prepared(tmp_path / "cluster").start("--no-daemons")) as cluster:
+        bucket, drives = Bucket(cluster, "photos", "packed"), Drives(cluster)
+        bucket.put("thin")
+        drives.lose(bucket.path("thin"), 1)
+        code, output, _ = check(cluster)
+        assert code == 3 and "--repair can fix 1 of the findings" in output
+        bucket.put("é\x1b[2J")
+        drives.lose(bucket.path("é\x1b[2J"))
+        code, output, _ = check(cluster, "--repair")
+        assert code == 1 and "lost: AUTH_admin/photos/é\\x1b[2J: it is listed, but no drive has it" in output
+        assert "(repaired)" in output and output.splitlines()[-1].startswith("DAMAGED: ")
+
+
+@pytest.mark.long
+def test_writes_splits_and_a_move_cause_no_false_alarm_and_a_lost_shard_is_found(tmp_path):
+    cluster = prepared(tmp_path / "cluster", combines_daemons=True)
+    small_shards.configure(cluster, 10)
+    cluster.configure("container-mover", "interval", 1, kind="container")
+    with closing(cluster.start()):
+        plain, versioned = Bucket(cluster, "plain", "packed"), Bucket(cluster, "versioned", "coded")
+        versioned.keep_versions()
+        for number in range(40):
+            plain.put(f"{number:02}")
+        versioned.snapshot()
+        plain.command(
+            "bucket", "move", "plain", "--to", "files", "--no-wait", "-y", "--cluster", cluster.directory.root
+        )
+        is_over, written = threading.Event(), []
+        writers = [threading.Thread(target=_write, args=(each, is_over, written)) for each in (plain, versioned)]
+        for writer in writers:
+            writer.start()
+        try:
+            # The default time to settle suits a cluster that has its machines to itself.
+            reports = [check_store(cluster.directory.etc, settle_s=20, grace_s=3600) for _ in range(3)]
+        finally:
+            is_over.set()
+            for writer in writers:
+                writer.join()
+        assert [problem for report in reports for problem in problems_in(report)] == []
+        assert len(written) > 20
+        until(lambda: list(cluster.directory.root.glob("**/containers/*/*/*/*_*.db")), "a bucket is split", 120)
+        cluster.stop()
+        cluster.start("--no-daemons")
+        drives = Drives(cluster)
+        shards = drives.sql("plain", "SELECT name FROM shard_range WHERE state = 40 AND NOT deleted AND lower = ''")
+        drives.lose_database(f"/{shards[0][0]}")
+        found = {(each["kind"], each["bucket"]) for each in check_store(cluster.directory.etc)["findings"]}
+        assert {("lost_listing", "plain"), ("unlisted", "plain")} <= found
+        assert {bucket for kind, bucket in found if kind.startswith("lost")} == {"plain"}
+
+
+def _write(bucket, is_over, written):
+    chance = random.Random(bucket.name)
+    actions = (
+        lambda key: bucket.put(key, os.urandom(100)),
+        lambda key: bucket.put(key, BODY * 300),
+        lambda key: bucket.put(key, storage_class="COLD"),
+        bucket.upload,
+        lambda key: bucket.ask("DELETE", key),
+    )
+    while not is_over.is_set():
+        try:
+            written.append(chance.choice(actions)(f"{chance.randrange(30, 50)}"))
+        except AssertionError:  # A busy machine may answer with 503.
+            continue

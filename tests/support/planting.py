@@ -1,0 +1,242 @@
+"""Stores objects of every kind in a running cluster without daemons, and damages them on its drives.
+
+Paths are container/object in the administrator's account, unless they begin with a slash and the account.
+"""
+
+from __future__ import annotations
+
+import json
+import shutil
+from contextlib import closing
+from pathlib import Path
+from urllib.parse import quote
+
+from objstore.cluster.local.servers import read_servers
+from objstore.core.stubs import BODIES_ACCOUNT
+from objstore.core.timestamp import Timestamp
+from objstore.db.connection import connect
+from objstore.ring.part_powers import part_powers
+from objstore.runtime.clock import SystemClock
+from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.address import ObjectAddress
+from objstore.storage.engines import EngineContext, engines_for
+from objstore.storage.resolve import resolve
+from tests.s3.client import Client
+from tests.s3.signing import Signer
+from tests.support.bit_rot import flip_bit
+from tests.support.cluster import Cluster, objstore
+from tests.support.drive_objects import DriveObjects
+from tests.support.healing import asked
+from tests.support.lying_there import Disks
+
+ACCOUNT = "AUTH_admin"
+POLICIES = {"packed": "3", "coded": "2+2", "files": "3:files"}
+BODY = bytes(range(256)) * 20
+_VERSIONING = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+
+
+def prepared(directory, **options):
+    """Returns an initialized Cluster with POLICIES, the storage class COLD, and multipart parts of any size."""
+    policies = [f"{name}:{scheme}" for name, scheme in POLICIES.items()]
+    cluster = Cluster(directory, part_power=4, policies=policies, **options).init()
+    cluster.configure("filter:s3api", "min_segment_size", 1)
+    cluster.configure_cluster("storage-policy:1", "storage_classes", "COLD")
+    return cluster
+
+
+class Bucket:
+    """A new bucket, and the requests that fill it."""
+
+    def __init__(self, cluster, name, policy):
+        self.cluster, self.name, self.policy = cluster, name, policy
+        self.s3 = Client(cluster.address, Signer("admin:admin", cluster.key()))
+        assert cluster.request("PUT", f"/{name}", headers={"X-Storage-Policy": policy})[0] == 201
+
+    def ask(self, method, key="", query="", body=b"", headers=None):
+        answer = self.s3.ask(method, quote(f"/{self.name}/{key}".rstrip("/")) + query, body, headers)
+        assert answer.status in (200, 204), answer
+        return answer
+
+    def put(self, key="key", body=BODY, **headers):
+        """Returns the version id, if any. headers: With underscores for hyphens, and without x-amz-."""
+        return self.ask("PUT", key, "", body, _amz(headers)).headers.get("x-amz-version-id")
+
+    def keep_versions(self):
+        self.ask("PUT", query="?versioning", body=_VERSIONING)
+
+    def snapshot(self, name="monday"):
+        self.ask("PUT", query=f"?snapshots&name={name}")
+
+    def restore(self, version_id, key="key"):
+        assert self.cluster.request("PUT", f"/{self.name}/{key}", query=f"?version-id={version_id}&restore")[0] == 201
+
+    def upload(self, key="key", *, completes=True, count=2, **headers):
+        """Returns the id of a multipart upload."""
+        (upload,) = self.ask("POST", key, "?uploads", headers=_amz(headers)).texts("UploadId")
+        parts = ""
+        for number in range(1, count + 1):
+            etag = self.ask("PUT", key, f"?uploadId={upload}&partNumber={number}", BODY).headers["etag"]
+            parts += f"<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>"
+        if completes:
+            document = f"<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>".encode()
+            assert not self.ask("POST", key, f"?uploadId={upload}", document).code
+        return upload
+
+    def large_object(self, key="key", segment="segment"):
+        self.put(segment)
+        manifest = json.dumps([{"path": f"/{self.name}/{segment}"}]).encode()
+        assert self.cluster.request("PUT", f"/{self.name}/{key}", manifest, query="?multipart-manifest=put")[0] == 201
+
+    def command(self, *words):
+        """Runs a command for objects, such as `bucket set`."""
+        environ = {"ST_AUTH": self.cluster.auth_url, "ST_USER": "admin:admin", "ST_KEY": self.cluster.key()}
+        code, output, error = objstore(*words, environ=environ)
+        assert code == 0, output + error
+
+    def path(self, key="key"):
+        return f"{self.name}/{key}"
+
+    def version(self, version_id, key="key"):
+        return f"\0versions\0{self.name}/\0{key}\0{Timestamp.parse(version_id).inverted().internal}"
+
+    def part(self, upload, number=1):
+        return f"\0uploads\0{self.name}/\0part\0{upload}\0{number:05}"
+
+
+def _amz(headers):
+    return {f"x-amz-{name.replace('_', '-')}": value for name, value in headers.items()}
+
+
+class Drives:
+    """The drives of a cluster. The servers may be running, because processes share a drive through its locks."""
+
+    def __init__(self, cluster):
+        self.etc = cluster.directory.etc
+        self.disks = Disks(self.etc, read_servers(cluster.directory))
+        self._engines = {}
+
+    # Objects
+
+    def copies(self, path):
+        """Returns the policy, the partition, the hash and the place of each copy of an object."""
+        hash_hex = self.disks.cluster.secrets.hash_path(_full(path))
+        found = []
+        for index, ring in self.disks.object_rings.items():
+            partition = ring.partition(bytes.fromhex(hash_hex))
+            homes = self.disks.homes(ring, partition)
+            for place in (*homes, *(each for each in self.disks.places(ring) if each not in homes)):
+                if self._engine(place, index).live(_address(place, index, partition, hash_hex)).names:
+                    found.append((index, partition, hash_hex, place))
+        return found
+
+    def lose(self, path, count=None):
+        """Removes all copies of an object, or the first ones, without a tombstone."""
+        copies = self.copies(path)[:count]
+        assert copies
+        for index, partition, hash_hex, place in copies:
+            handle = self._engine(place, index).partition(place.device, index, str(partition))
+            stored = [each for each in handle.inventory(hash_hex[-3:]) if each.hash_hex == hash_hex]
+            assert handle.remove_confirmed(hash_hex[-3:], stored, None) == 1
+
+    def corrupt(self, path, count=None):
+        """Flips a bit in the body of all copies, or of the first ones."""
+        for file, offset in self.bodies(path)[:count]:
+            flip_bit(file, offset + 100)
+
+    def bodies(self, path):
+        """Returns the file and the offset of the body of each copy."""
+        found = []
+        for index, partition, hash_hex, place in self.copies(path):
+            drive = DriveObjects(place.path, index)
+            found.append(drive.body_place(partition, hash_hex, resolve(drive.names(partition, hash_hex)).data.name))
+        return found
+
+    def change(self, path, method, count=None):
+        """Stores a tombstone or a POST on all drives that have an object, or on the first ones, without a row."""
+        now = SystemClock().now()
+        for index, partition, hash_hex, place in self.copies(path)[:count]:
+            address = _address(place, index, partition, hash_hex)._replace(name=f"/{_full(path)}")
+            if method == "DELETE":
+                self._engine(place, index).delete(address, now)
+            else:
+                self._engine(place, index).post(address, now, {"x-object-meta-color": "red"}, None)
+
+    def store(self, path, policy_index, places):
+        """Copies an object of a replicated policy to some drives of any replicated policy."""
+        index, partition, hash_hex, source = self.copies(path)[0]
+        address = _address(source, index, partition, hash_hex)._replace(name=f"/{_full(path)}")
+        with self._engine(source, index).open(address) as stored:
+            body = stored.body.pread(stored.size, 0)
+            for place in places:
+                target = address._replace(device=place.device, policy_index=policy_index)
+                self._engine(place, policy_index).store(target, body, stored.crc32c, stored.timestamp, stored.headers)
+
+    def places(self, policy_index=0):
+        return self.disks.places(self.disks.object_rings[policy_index])
+
+    def body_of(self, bucket):
+        """Returns the path of the only body that a bucket has in the storage class COLD."""
+        container = f"/{BODIES_ACCOUNT}/\0001\0COLD\0{ACCOUNT}\0{bucket}"
+        (name,) = self.listed(container)
+        return f"{container}/{name}"
+
+    # Databases
+
+    def databases(self, path):
+        """Returns the file of each replica of an account or a container, after its pending rows are merged."""
+        names = _full(path).split("/")
+        kind = "account" if len(names) == 1 else "container"
+        ring, hash_hex = self.disks.rings[kind], self.disks.cluster.secrets.hash_path(*names)
+        partition, found = ring.partition(bytes.fromhex(hash_hex)), []
+        for place in self.disks.homes(ring, partition):
+            asked(self.etc, place.address, "TIMES", quote(f"/{place.device}/{partition}/{_full(path)}"))
+            found += sorted(Path(place.path, f"{kind}s", str(partition), hash_hex[-3:], hash_hex).glob("*.db"))[-1:]
+        assert found
+        return found
+
+    def sql(self, path, statement, values=(), count=None):
+        """Runs a statement on all replicas of a database, or on the first ones. Returns the last one's rows."""
+        for file in self.databases(path)[:count]:
+            with closing(connect(str(file))) as connection:
+                rows = connection.execute(statement, values).fetchall()
+        return rows
+
+    def listed(self, container):
+        return [name for (name,) in self.sql(container, "SELECT name FROM object WHERE NOT deleted")]
+
+    def lose_row(self, path, count=None):
+        """Removes the row of an object or a container from all replicas of its listing, or from the first ones."""
+        *parent, name = _full(path).split("/", 2)
+        table = "object" if len(parent) == 2 else "container"
+        self.sql("/" + "/".join(parent), f"DELETE FROM {table} WHERE name = ?", (name,), count)
+
+    def lose_database(self, path, count=None):
+        for file in self.databases(path)[:count]:
+            shutil.rmtree(file.parent)
+
+    def erase(self, path):
+        """Removes every trace of an object: its copies and its rows."""
+        self.lose(path)
+        self.lose_row(path)
+
+    def _engine(self, place, index):
+        if place.path not in self._engines:
+            cluster = self.disks.cluster
+            context = EngineContext(
+                Devices(Path(place.path).parent, mount_check=False),
+                cluster.secrets,
+                SystemClock(),
+                Fs(),
+                part_power=part_powers(self.etc, cluster.policies),
+            )
+            self._engines[place.path] = engines_for(cluster.policies, context)
+        return self._engines[place.path][index]
+
+
+def _full(path):
+    return path[1:] if path.startswith("/") else f"{ACCOUNT}/{path}"
+
+
+def _address(place, index, partition, hash_hex):
+    return ObjectAddress(place.device, str(partition), index, "", hash_hex)
