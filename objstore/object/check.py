@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import base64
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from itertools import repeat
 from typing import Any
 
 from objstore.core.errors import BadRequest, DeviceUnavailable
@@ -20,11 +21,12 @@ from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress, is_hash
 from objstore.storage.census import DriveCensus
 from objstore.storage.client_checksum import has_server_checksum
-from objstore.storage.engine import Absent, StoredObject, StoredPartition
+from objstore.storage.engine import ETAG, Absent, StoredObject, StoredPartition
 from objstore.storage.integrity import body_problem, client_checksum_problem
 from objstore.storage.replicas import AuditFailure
 from objstore.wire.check import SMALL_BODY_BYTES, CheckOperation, ReplicaDescription
 from objstore.wire.fragments import OBJECT_ETAG, Fragment
+from objstore.wire.replication.records import ReplicatedRecord
 
 _OBJECTS_PER_CALL = 250
 _CHUNK_BYTES = 1 << 20
@@ -134,7 +136,14 @@ def _describe_some(census: DriveCensus, items: Sequence[Item], wanted: _Wanted) 
     found: list[Outcome] = []
     read_bytes = 0
     partitions: dict[int, StoredPartition] = {}
-    for item in items:
+    for item, record in zip(items, _plain_records(census, items, wanted), strict=False):
+        if read_bytes > READ_AT_ONCE_BYTES:
+            break
+        if record is not None and record.timestamp == item[1] and wanted.body_if not in record.headers:
+            headers = {name: value for name, value in record.headers.items() if name in (wanted.headers or ())}
+            found.append(ReplicaDescription(record.name, len(record.body), record.headers.get(ETAG, ""), headers))
+            read_bytes += len(record.body)
+            continue
         number = partition_at(item[0], census.power)
         partition = partitions.get(number) or partitions.setdefault(number, census.partition_of(item[0]))
         stored = _opened(partition, item)
@@ -153,9 +162,16 @@ def _describe_some(census: DriveCensus, items: Sequence[Item], wanted: _Wanted) 
             read_bytes += (
                 stored.size if wanted.reads or stored.body.fd is None or wanted.body_if in stored.headers else 0
             )
-        if read_bytes > READ_AT_ONCE_BYTES:
-            break
     return found
+
+
+def _plain_records(census: DriveCensus, items: Sequence[Item], wanted: _Wanted) -> Iterator[ReplicatedRecord | None]:
+    """Lazily yields the record of each packed replica without a POST, or None. That is cheaper than opening it."""
+    packed = census.engine.packed(census.device, census.policy_index)
+    if packed is None or wanted.reads or wanted.headers is None or items[0][2] is not None:
+        return repeat(None)
+    read = packed.read([(str(partition_at(item[0], census.power)), item[0]) for item in items])
+    return (each[0] if each and len(each) == 1 and each[0].method == "PUT" else None for each in read)
 
 
 def _opened(partition: StoredPartition, item: Item) -> StoredObject | Outcome:

@@ -63,9 +63,14 @@ def test_each_use_has_its_bytes_and_the_total_is_that_of_the_drives(cluster):
     for use, kib in {"snapshots": 400, "old_versions": 200, "current": 100, "trash": 800, "uploads": 50}.items():
         assert 3 * kib * KIB <= space[use] < 3 * kib * KIB + 48 * KIB, use
     assert space["listings"] > 0 == space["unexplained"] == space["quarantine"]
-    drives = [Path(place.path) for place in Drives(cluster).places()]
-    assert sum(space.values()) == sum(path.lstat().st_blocks * 512 for top in drives for path in top.rglob("*"))
     assert [each["bucket"] for each in report["buckets"]][:3] == ["bin", "photos", "open"]
+    drives = [Path(place.path) for place in Drives(cluster).places()]
+
+    def is_total():  # The cluster's configuration reaches the drives some seconds after the start.
+        total = sum(space_of(check(cluster, "--json")[1]).values())
+        return total == sum(path.lstat().st_blocks * 512 for top in drives for path in top.rglob("*"))
+
+    until(is_total, "the uses add up to the space of all files", poll_s=1)
 
 
 @pytest.mark.parametrize("name", ["photos", "AUTH_admin/photos"])
