@@ -40,6 +40,7 @@ def prepared(directory, **options):
     """Returns an initialized Cluster with POLICIES, the storage class COLD, and multipart parts of any size."""
     policies = [f"{name}:{scheme}" for name, scheme in POLICIES.items()]
     cluster = Cluster(directory, part_power=4, policies=policies, **options).init()
+    cluster.wait_for_slow_nodes()  # A copy on a handoff would make up for one that a test removes.
     cluster.configure("filter:s3api", "min_segment_size", 1)
     cluster.configure_cluster("storage-policy:1", "storage_classes", "COLD")
     return cluster
