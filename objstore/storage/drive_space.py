@@ -22,6 +22,7 @@ from objstore.storage.resolve import resolve
 
 _OF_POLICY = re.compile(r"(objects|tmp|async_pending)(?:-([0-9]+))?")
 _VOLUME = re.compile(r"[0-9a-f]{8}-[0-9a-f]{16}\.v[0-9]+")
+_BESIDE_VOLUMES = re.compile(r"\..*|(manifest|head|reserve|index-|[0-9a-f]{8}-).*")
 _BOOKKEEPING = re.compile(
     rf"{SYNC_STATES}|identity|configuration|layout|untold|(sync|moving)_containers|lost\+found"
     r"|\.(objstore.*|lock.*|relink.*|ismount|probe.*)"
@@ -135,7 +136,7 @@ def _use_of(parts: Parts, policies: Collection[int]) -> tuple[FileUse, int]:
 def _use_among_objects(parts: Parts, *, is_in_ring: bool) -> tuple[FileUse, int]:
     if parts[1:2] == (PACKED,):
         if not _VOLUME.fullmatch(parts[-1]):
-            return FileUse.BOOKKEEPING, 0
+            return (FileUse.BOOKKEEPING, 0) if _BESIDE_VOLUMES.fullmatch(parts[-1]) else (FileUse.STRAY, 3)
         return (FileUse.LOG, 0) if is_in_ring else (FileUse.STRAY, 1)
     if len(parts) < _HASH_DEPTH and _BESIDE_OBJECTS.fullmatch(parts[-1]):
         return FileUse.BOOKKEEPING, 0

@@ -144,10 +144,17 @@ def test_a_subset_reads_a_part_of_the_objects(cluster):
     assert 0 < checked["read_objects"] < checked["objects"]
 
 
+def test_a_server_that_lacks_the_method_is_silent(cluster, monkeypatch):
+    monkeypatch.setattr("objstore.admin.check.drives.CHECK", "UNKNOWN")
+    code, output, _ = check(cluster)
+    assert code == 4 and "upgrade the node" in output and output.splitlines()[-1].startswith("INCOMPLETE: ")
+
+
 def test_a_silent_node_makes_the_check_incomplete_and_causes_no_finding(cluster):
     with cluster.killed("n2"):
         code, report, _ = check(cluster, "--json", "--repair")
     assert (code, report["verdict"], report["findings"], len(report["silent"])) == (4, "incomplete", [], 3)
+    assert all(each["drive"].startswith("n2/d1 (127.0.0.1:") for each in report["silent"])
 
 
 @pytest.mark.long

@@ -294,6 +294,14 @@ def segment_replaced(bucket, drives):
     bucket.put("segment", BODY[::-1])
 
 
+@case("broken_reference broken_reference corrupt", needs_reading=True)
+def nested_segment_corrupt(bucket, drives):
+    bucket.large_object("inner")
+    manifest = f'[{{"path": "/{bucket.name}/inner"}}]'.encode()
+    assert bucket.cluster.request("PUT", f"/{bucket.name}/key", manifest, query="?multipart-manifest=put")[0] == 201
+    drives.corrupt(bucket.path("segment"))
+
+
 @case("broken_reference")
 def class_body_erased(bucket, drives):
     bucket.put(storage_class="COLD")
@@ -354,12 +362,13 @@ def body_of_lost_stub(bucket, drives):
     drives.lose(bucket.path())
 
 
-STRAYS = ("notes.txt", "objects-2/7/core", "objects-9", "containers/junk")
+STRAYS = ("notes.txt", "objects-2/7/core", "objects-9", "containers/junk", "objects/packed/x.bak")
 
 
 ESSENTIAL = (
     "every-feature-packed", "one-copy-lost-coded", "one-copy-corrupt-files", "all-copies-lost-packed",
     "row-lost-packed", "one-database-lost-packed", "old-version-lost-packed", "part-erased-coded",
+    "nested-segment-corrupt-packed",
     "parts-leaked-packed", "parts-of-unlisted-version-packed", "parts-of-lost-manifest-packed",
 )  # fmt: skip
 with_all_cases = pytest.mark.parametrize("checked", [pytest.param("all", marks=pytest.mark.long)], indirect=True)

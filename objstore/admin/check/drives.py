@@ -34,10 +34,12 @@ _CALLS_AT_ONCE = 32
 _RESPONSE_BYTES_MAX = 256 << 20
 
 T = TypeVar("T")
+NodeNames = Mapping[tuple[str, int], str]
+"""The name of the node of each server that is known, by the server's address."""
 
 
 class RingDrive(NamedTuple):
-    """A drive as one ring names it. `label` is the address of its server, and its name."""
+    """A drive as one ring names it. `label` has its name, its node if that is known, and its server's address."""
 
     ring: str
     id: int
@@ -47,7 +49,8 @@ class RingDrive(NamedTuple):
 class ClusterDrives:
     """`silent` has the reason for each silent drive, by its label."""
 
-    def __init__(self, cluster: Cluster, silent: dict[str, str]) -> None:
+    def __init__(self, cluster: Cluster, silent: dict[str, str], node_names: NodeNames) -> None:
+        self._node_names = node_names
         self.cluster = cluster
         self.silent = silent
         timeouts = Timeouts(_CONNECT_S, RESPONSE_S)
@@ -147,7 +150,8 @@ class ClusterDrives:
     def _drive(self, ring: str, device: Device) -> RingDrive:
         drive = self._drives.get((ring, device))
         if drive is None:
-            label = f"{format_address((device.ip, device.port))}/{device.device}"
+            node, address = self._node_names.get((device.ip, device.port)), format_address((device.ip, device.port))
+            label = f"{address}/{device.device}" if node is None else f"{node}/{device.device} ({address})"
             drive = self._drives[ring, device] = RingDrive(ring, device.id, label)
             self._devices[drive] = device
         return drive

@@ -14,6 +14,9 @@ from objstore.admin.check.spool import CheckSpool
 from objstore.core.names import SYSTEM_ACCOUNT
 
 BUCKETS_SHOWN = 100
+_DAMAGED_NAMES = f"""
+SELECT count(*) FROM (
+    SELECT DISTINCT account, bucket, key FROM findings WHERE severity = '{FindingSeverity.DAMAGED}')"""
 _COUNTS = ("buckets", "databases", "rows", "objects", "copies", "read_objects", "read_bytes", "opaque")
 
 
@@ -39,6 +42,7 @@ def summary_of(context: CheckContext) -> dict[str, Any]:
         "checked": {"drives": len(set(state.mounts.values()))} | {name: state.counts.get(name, 0) for name in _COUNTS},
         "silent": [{"drive": label, "reason": reason} for label, reason in sorted(state.silent.items())],
         "problems": kinds,
+        "damaged": spool.value(_DAMAGED_NAMES),
         "repairable": spool.value("SELECT count(*) FROM findings WHERE is_repairable AND NOT is_repaired"),
         **_space(context),
     }

@@ -15,14 +15,14 @@ from objstore import __version__
 from objstore.admin.check import scan
 from objstore.admin.check.comparison import compare
 from objstore.admin.check.context import CheckContext, StepProgress
-from objstore.admin.check.drives import ClusterDrives
+from objstore.admin.check.drives import ClusterDrives, NodeNames
 from objstore.admin.check.options import CheckOptions
 from objstore.admin.check.report import findings_in, summary_of
 from objstore.admin.check.spool import CheckSpool, CheckState, SuspectKind
-from objstore.admin.check.verification import record_strays, verify
+from objstore.admin.check.verification import record_the_rest, verify
 from objstore.config.cluster import Cluster
 from objstore.core.errors import DomainError
-from objstore.runtime.clock import Clock, SystemClock
+from objstore.runtime.clock import SystemClock
 from objstore.wire.check import CheckOperation
 
 _COMMIT_S = 1.0
@@ -37,7 +37,7 @@ STEPS: tuple[tuple[str, Callable[[CheckContext], Iterator[StepProgress]]], ...] 
     ("comparing the references", compare),
     ("verifying the suspects", partial(verify, kinds=(SuspectKind.LISTING, SuspectKind.OBJECT))),
     ("verifying unused data", partial(verify, kinds=(SuspectKind.UNUSED,))),
-    ("summing up", record_strays),
+    ("summing up", record_the_rest),
 )
 
 
@@ -64,7 +64,7 @@ def check_cluster(cluster: Cluster, options: CheckOptions) -> dict[str, Any]:
         return run_check(cluster, options, spool) | {"findings": list(findings_in(spool))}
 
 
-def can_resume(cluster: Cluster, options: CheckOptions, state: CheckState, now_s: float) -> bool:
+def can_resume(cluster: Cluster, options: CheckOptions, state: CheckState, now_s: float, node_names: NodeNames) -> bool:
     """Returns whether continuing an interrupted check is as good as a new one. Raises RingFileError.
 
     It is not if a drive that the check has skipped responds again.
@@ -72,7 +72,7 @@ def can_resume(cluster: Cluster, options: CheckOptions, state: CheckState, now_s
     is_recent = 0 <= now_s - state.started_s < _RESUMABLE_S
     if state.identity != _identity(cluster, options) or state.step >= len(STEPS) or not is_recent:
         return False
-    drives = ClusterDrives(cluster, {})
+    drives = ClusterDrives(cluster, {}, node_names)
     with closing(drives.client):
         skipped = [drive for drive in drives.all() if drive.label in state.silent]
         is_unchanged = state.drives == sorted({drive.label for drive in drives.all()})
@@ -84,15 +84,15 @@ def run_check(
     options: CheckOptions,
     spool: CheckSpool,
     on_progress: Callable[[CheckProgress], None] = lambda progress: None,
-    clock: Clock | None = None,
+    node_names: NodeNames | None = None,
 ) -> dict[str, Any]:
     """Runs or continues the check in a spool, and returns its summary. The findings stay in the spool.
 
     Raises UnknownBucket, RingFileError or sqlite3.Error.
     """
-    clock = clock or SystemClock()
+    clock = SystemClock()
     state = spool.state() or CheckState(_identity(cluster, options), clock.now().seconds, random.getrandbits(32))
-    drives = ClusterDrives(cluster, state.silent)
+    drives = ClusterDrives(cluster, state.silent, node_names or {})
     context = CheckContext(options, state, spool, drives, clock)
     with closing(drives.client):
         while state.step < len(STEPS):

@@ -27,11 +27,12 @@ CREATE TABLE IF NOT EXISTS queued (hash BLOB PRIMARY KEY) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS suspects (
     kind INTEGER, key TEXT, path TEXT, reads INTEGER DEFAULT 0, round INTEGER DEFAULT 0, seen TEXT DEFAULT '[]',
     PRIMARY KEY (kind, key)) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS unreadable (hash BLOB PRIMARY KEY, cause TEXT) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS strays (drive TEXT, path TEXT, used_bytes INTEGER, PRIMARY KEY (drive, path));
 CREATE TABLE IF NOT EXISTS findings (
     severity TEXT, kind TEXT, account TEXT, bucket TEXT, key TEXT, version_id TEXT,
     is_repairable INTEGER, is_repaired INTEGER, json TEXT);
-CREATE INDEX IF NOT EXISTS findings_by_bucket ON findings (account, bucket);
+CREATE INDEX IF NOT EXISTS findings_by_bucket ON findings (account, bucket, key);
 """
 
 

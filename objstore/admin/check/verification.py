@@ -11,8 +11,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from objstore.admin.check.context import CheckContext, StepProgress
 from objstore.admin.check.databases import examine_databases
+from objstore.admin.check.dependents import dependent_findings, note_unreadable
 from objstore.admin.check.facts import FACTS_AT_ONCE
-from objstore.admin.check.findings import CheckFinding, FindingKind
+from objstore.admin.check.findings import CheckFinding, FindingKind, FindingSeverity
 from objstore.admin.check.objects import examine_objects
 from objstore.admin.check.spool import Suspect, SuspectKind
 from objstore.admin.check.subjects import CheckSubject
@@ -47,8 +48,10 @@ def verify(context: CheckContext, kinds: Sequence[SuspectKind]) -> Iterator[Step
                 yield StepProgress(None, min(number + done / total, 2) / 2)
 
 
-def record_strays(context: CheckContext) -> Iterator[StepProgress]:
-    """A stray file needs no second look, because its age shows that no process is writing it."""
+def record_the_rest(context: CheckContext) -> Iterator[StepProgress]:
+    """Records what needs no second look: the consequences of verified damage, and stray files, which are old."""
+    for finding in dependent_findings(context):
+        _record(context, finding, False)
     for mount, path, size_bytes in context.spool.rows("SELECT drive, path, used_bytes FROM strays"):
         detail = f"the store does not use it ({describe_size(size_bytes)})"
         _record(context, CheckFinding(FindingKind.STRAY_FILE, CheckSubject(item=f"{mount}/{path}"), detail), False)
@@ -82,6 +85,8 @@ def _examine(context: CheckContext, kind: SuspectKind, batch: Sequence[Suspect],
         # A repair counts if the next examination finds nothing that a repair could cure.
         is_cured = suspect.key in after and all(each.repair is None and each in findings for each in after[suspect.key])
         for finding in findings:
+            if kind is SuspectKind.OBJECT and finding.kind.severity is FindingSeverity.DAMAGED:
+                note_unreadable(context, suspect.key, finding.subject)
             _record(
                 context,
                 finding,

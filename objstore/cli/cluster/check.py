@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from objstore.admin.check.directory import FINDINGS_KEPT, CheckDirectory
+from objstore.admin.check.drives import NodeNames
 from objstore.admin.check.findings import CheckVerdict
 from objstore.admin.check.options import CheckOptions
 from objstore.admin.check.report import findings_in
@@ -24,7 +25,10 @@ from objstore.cli.cluster.arguments import add_directory, existing_directory
 from objstore.cli.cluster.check_report import progress_line, report_lines
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, INTERRUPTED, OK, USAGE, CommandError, Terminal, stop_writing
+from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.identity import identity_of
+from objstore.cluster.local.servers import scan_servers
+from objstore.cluster.state import members
 from objstore.config.cluster import Cluster, load_cluster
 from objstore.core.errors import DomainError
 from objstore.http.client.peer_identity import calling_as
@@ -82,7 +86,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     progress = _ProgressPrinter(terminal, files, options)
     try:
         with files.running(), calling_as(identity_of(cluster)):
-            return _check(cluster, path, progress, arguments)
+            return _check(cluster, _node_names(directory), path, progress, arguments)
     except KeyboardInterrupt:
         progress.clear()
         terminal.report_problem("interrupted; the same command continues the check")
@@ -96,10 +100,19 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         raise CommandError(printable(str(error)), code=FAILED) from None
 
 
-def _check(cluster: Cluster, path: Path, progress: _ProgressPrinter, arguments: argparse.Namespace) -> int:
+def _node_names(directory: ClusterDirectory) -> NodeNames:
+    known = members.read(directory.etc)
+    if known is None:
+        return {server.address: server.node for server in scan_servers(directory)}
+    return {(node.ip, port): node.name for node in known.nodes for port in node.ports.values()}
+
+
+def _check(
+    cluster: Cluster, nodes: NodeNames, path: Path, progress: _ProgressPrinter, arguments: argparse.Namespace
+) -> int:
     terminal, options = progress.terminal, progress.options
     progress(CheckProgress(1, STEPS[0][0], None, {}))
-    is_resumed = not arguments.restart and _is_resumable(cluster, options, path)
+    is_resumed = not arguments.restart and _is_resumable(cluster, nodes, options, path)
     progress.clear()
     if not is_resumed:
         CheckSpool.remove(path)
@@ -108,7 +121,7 @@ def _check(cluster: Cluster, path: Path, progress: _ProgressPrinter, arguments: 
         terminal.report_problem("continuing the interrupted check; --restart starts again")
     with closing(CheckSpool.open(path, sorts_beside=True)) as spool:
         try:
-            summary = run_check(cluster, options, spool, progress)
+            summary = run_check(cluster, options, spool, progress, nodes)
         except (DomainError, OSError, sqlite3.Error) as error:
             progress.note_failure(error)
             if isinstance(error, UnknownBucket):
@@ -129,13 +142,13 @@ def _check(cluster: Cluster, path: Path, progress: _ProgressPrinter, arguments: 
     return EXIT_CODES[CheckVerdict(summary["verdict"])]
 
 
-def _is_resumable(cluster: Cluster, options: CheckOptions, path: Path) -> bool:
+def _is_resumable(cluster: Cluster, nodes: NodeNames, options: CheckOptions, path: Path) -> bool:
     if not path.exists():
         return False
     # A file that is damaged, or from another release, is replaced.
     with suppress(sqlite3.DatabaseError, TypeError, ValueError), closing(CheckSpool.open(path)) as spool:
         state = spool.state()
-        return state is not None and can_resume(cluster, options, state, time.time())
+        return state is not None and can_resume(cluster, options, state, time.time(), nodes)
     return False
 
 

@@ -100,12 +100,12 @@ def _verdict_line(summary: Json) -> str:
     left, repaired = Counter[str](), sum(each["repaired"] for each in summary["problems"])
     for each in summary["problems"]:
         left[each["severity"]] += each["count"] - each["repaired"]
-    damaged, degraded = left[FindingSeverity.DAMAGED], left[FindingSeverity.DEGRADED]
+    damaged, degraded = summary["damaged"], left[FindingSeverity.DEGRADED]
     verdict = CheckVerdict(summary["verdict"])
     text = {
         CheckVerdict.OK: "All data is there, with all its copies.",
         CheckVerdict.DEGRADED: f"All data can be read, but the check found {_counted(degraded, 'problem')}.",
-        CheckVerdict.DAMAGED: f"Data cannot be read or listed, in {_counted(damaged, 'case')}.",
+        CheckVerdict.DAMAGED: f"Keys and listings whose data cannot be read: {damaged:,}.",
         CheckVerdict.INCOMPLETE: "Some drives were not checked. Run the check again when they respond.",
     }[verdict]
     if repaired:
