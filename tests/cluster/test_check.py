@@ -73,7 +73,7 @@ def test_each_use_has_its_bytes_and_the_total_is_that_of_the_drives(cluster):
     until(is_total, "the uses add up to the space of all files", poll_s=1)
 
 
-@pytest.mark.parametrize("name", ["photos", "AUTH_admin/photos"])
+@pytest.mark.parametrize("name", ["photos", pytest.param("AUTH_admin/photos", marks=pytest.mark.long)])
 def test_the_check_of_a_bucket_covers_its_versions_and_nothing_else(cluster, name):
     code, output, _ = check(cluster, "--bucket", name, "--read-data")
     assert code == 0 and "in 1 bucket on 4 drives" in output and "trash" not in output
@@ -84,7 +84,7 @@ def test_the_check_of_a_bucket_covers_its_versions_and_nothing_else(cluster, nam
     ("options", "message"),
     [
         (("--bucket", "absent"), "no account has such a bucket"),
-        (("--bucket", "other/photos"), "no account has such a bucket"),
+        pytest.param(("--bucket", "other/photos"), "no account has such a bucket", marks=pytest.mark.long),
         (("--work-dir", "/nonexistent"), "expected an existing directory"),
     ],
 )
@@ -174,7 +174,7 @@ def test_the_text_names_a_damaged_key_safely(tmp_path):
 
 @pytest.mark.long
 def test_writes_splits_and_a_move_cause_no_false_alarm_and_a_lost_shard_is_found(tmp_path):
-    cluster = prepared(tmp_path / "cluster", combines_daemons=True)
+    cluster = prepared(tmp_path / "cluster")
     small_shards.configure(cluster, 10)
     cluster.configure("container-mover", "interval", 1, kind="container")
     with closing(cluster.start()):
