@@ -186,19 +186,22 @@ def test_writes_splits_and_a_move_cause_no_false_alarm_and_a_lost_shard_is_found
         plain.command(
             "bucket", "move", "plain", "--to", "files", "--no-wait", "-y", "--cluster", cluster.directory.root
         )
-        is_over, written = threading.Event(), []
+        is_over, written, reports = threading.Event(), [], []
         writers = [threading.Thread(target=_write, args=(each, is_over, written)) for each in (plain, versioned)]
         for writer in writers:
             writer.start()
         try:
             # The default time to settle suits a cluster that has its machines to itself.
-            reports = [check_store(cluster.directory.etc, settle_s=20, grace_s=3600) for _ in range(3)]
+            def is_enough():
+                reports.append(check_store(cluster.directory.etc, settle_s=20, grace_s=3600))
+                return len(reports) >= 3 and len(written) >= 40
+
+            until(is_enough, "several checks have run beside many writes", 600)
         finally:
             is_over.set()
             for writer in writers:
                 writer.join()
         assert [problem for report in reports for problem in problems_in(report)] == []
-        assert len(written) > 20
         until(lambda: list(cluster.directory.root.glob("**/containers/*/*/*/*_*.db")), "a bucket is split", 120)
         cluster.stop()
         cluster.start("--no-daemons")

@@ -67,7 +67,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--work-dir",
         metavar="DIR",
         type=Path,
-        help="keep the working file here, which needs about 400 bytes for each object (default: DIR/cache/check)",
+        help="keep the working file here, which needs about 300 bytes for each object (default: DIR/cache/check)",
     )
     parser.add_argument("-v", "--verbose", action="store_true", help="list all findings, not only the first of a kind")
     parser.add_argument("--json", action="store_true", help="print one JSON object, with all findings")
