@@ -111,14 +111,14 @@ class Change:
 
     def _add(self) -> None:
         node = self._chance.choice(self._world.nodes)
-        disk = f"d{node.name[1:]}n"
+        disk = f"d{node.name[1:]}n{len(node.disks)}"
         HOST.trace(f"{node.name}/{disk} is added")
         (node.root / disk).mkdir()
         SimFs.shadow.all_synced(str(node.root / disk))
         mark_stale(SimFs(), node.root / disk)
         node.disks.append(disk)
         for kind, builder in self._world.builders.items():
-            builder.add_device(NewDevice(int(node.name[1:]) + 1, node.ip, PORTS[kind], disk, 200.0))
+            builder.add_device(NewDevice(int(node.name[1:]) + 1, node.ip, PORTS[kind.partition("-")[0]], disk, 200.0))
 
     def _drain(self) -> None:
         self._weigh(0.0)

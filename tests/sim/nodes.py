@@ -60,8 +60,11 @@ REPLICATORS = ("account-replicator", "container-replicator", "object-replicator"
 _TRANSPORT = ("rsync", "rsyncd")
 """The additional processes that rsync.py uses."""
 RECONCILER, MOVER, SHARDER = "container-reconciler", "container-mover", "container-sharder"
-RECONSTRUCTOR = "object-reconstructor"
-_PASSES = {name: installed().load(DAEMON_GROUP, name) for name in (*DAEMONS, RECONCILER, MOVER, SHARDER, RECONSTRUCTOR)}
+RECONSTRUCTOR, LIFECYCLE, COPIER = "object-reconstructor", "container-lifecycle", "container-copier"
+_PASSES = {
+    name: installed().load(DAEMON_GROUP, name)
+    for name in (*DAEMONS, RECONCILER, MOVER, SHARDER, RECONSTRUCTOR, LIFECYCLE, COPIER)
+}
 """The daemons are loaded at import time, so that every run starts with the same modules in memory."""
 PROXY_SETTINGS = {"account_autocreate": "yes", "allow_account_management": "yes", "sorting_method": "shuffle"}
 
@@ -83,6 +86,7 @@ class Node:
         self.boots = 1
         self.travels_in_band = SmallTransferLimits()
         self.daemon_settings = dict(_DAEMON_SETTINGS)
+        self.pipeline: Any = lambda path, filters=(), without=(): make_proxy(self.swift_dir)
         self.processes: dict[str, Process] = {}
         self._network = network
         self._passes: dict[str, Runner[Any]] = {}
@@ -250,10 +254,10 @@ class Node:
     def _run_pass(self, name: str) -> Any:
         runner = self._passes.get(name)
         if runner is None:
-            runner = self._passes[name] = self._runner(name)
+            runner = self._passes[name] = self.runner(name)
         return runner.run_once()
 
-    def _runner(self, name: str) -> Runner[Any]:
+    def runner(self, name: str) -> Runner[Any]:
         settings_class = installed().settings_class(DAEMON_GROUP, name)
         assert settings_class is not None
         pairs = {"recon_cache_path": str(self.root.parent / "cache"), **self.daemon_settings.get(name, {})}
@@ -270,7 +274,7 @@ class Node:
                 (self.ip, PORTS[kind]),
                 clock,
                 lambda section: {},
-                lambda path, filters=(), without=(): make_proxy(self.swift_dir),
+                self.pipeline,
             )
         )
         if name == "object-replicator":

@@ -75,20 +75,25 @@ class PowerGrowth(moving.Change):
         return has_grown
 
     def _grow(self) -> bool:
-        world = self._world
         for _ in range(_ROUNDS_AT_MOST):
             self._is_settled_after_round()
-            if HOST.now_s < self._pushed_s + CHECK_INTERVAL_S or not self._has_finished_state():
-                continue
-            for kind, builder in world.builders.items():
-                builder.advance_part_power(builder.power_state.name)
-                before, ring = world.ring(kind), builder.to_ring()
-                save(ring.with_moves(moves.moves_between(before, ring, before.moves)), world.root / f"{kind}.ring.gz")
-            HOST.trace(f"new rings: {ring.power_state}")
-            self._distribute()
-            if ring.power_state == (FINAL_POWER, None):
+            if self._is_step_due() and self._advance_power() == (FINAL_POWER, None):
                 return True
         return False
+
+    def _is_step_due(self) -> bool:
+        return HOST.now_s >= self._pushed_s + CHECK_INTERVAL_S and self._has_finished_state()
+
+    def _advance_power(self) -> tuple[int, int | None]:
+        """Distributes the rings of the next state, and returns that."""
+        world = self._world
+        for kind, builder in world.builders.items():
+            builder.advance_part_power(builder.power_state.name)
+            before, ring = world.ring(kind), builder.to_ring()
+            save(ring.with_moves(moves.moves_between(before, ring, before.moves)), world.root / f"{kind}.ring.gz")
+        HOST.trace(f"new rings: {ring.power_state}")
+        self._distribute()
+        return ring.power_state
 
     def _step(self, *, has_arrived: bool = True) -> None:
         for builder in self._world.builders.values():
@@ -105,7 +110,7 @@ class PowerGrowth(moving.Change):
 
     def _has_finished_state(self) -> bool:
         return not any(
-            is_record_due(node.root / disk, f"{kind}s", builder.power_state)
+            is_record_due(node.root / disk, _directory(kind), builder.power_state)
             for node, disk in self._drives()
             for kind, builder in self._world.builders.items()
         )
@@ -123,3 +128,35 @@ class PowerGrowth(moving.Change):
             found = [(each.partition, each.hash_hex) for each in node.store.replicas(node.root / disk, 0)]
             found += [(each.parts[-4], each.parts[-2]) for each in (node.root / disk).glob("[ac]*s/*/*/*/*.db")]
             yield from (f"{disk}/{at}/{name}" for at, name in found if int(at) != partition_at(name, FINAL_POWER))
+
+
+class StepwiseGrowth(PowerGrowth):
+    """Adds a drive (with an even seed) or doubles the partitions, one round at a time, for tests/model."""
+
+    def __init__(self, world: World, seed: int) -> None:
+        super().__init__(world, seed, ())
+        self.is_complete = False
+        self._adds_drive = seed % 2 == 0
+        if self._adds_drive:
+            self._add()
+            moving.Change._step(self)
+        else:
+            self._advance_power()
+
+    def advance(self) -> None:
+        """Runs the replicators, and takes the next step if they allow it."""
+        is_settled = self._is_settled_after_round()
+        if self._adds_drive and is_settled:
+            self.is_complete = not self._is_moving()
+            if not self.is_complete:
+                moving.Change._step(self)
+        elif not self._adds_drive and self._is_step_due():
+            self.is_complete = self._world.builders["object"].power_state[1] is None
+            if not self.is_complete:
+                self._advance_power()
+
+
+def _directory(kind: str) -> str:
+    """Returns the directory on a drive for a ring such as `object-1`."""
+    name, dash, index = kind.partition("-")
+    return f"{name}s{dash}{index}"

@@ -125,12 +125,7 @@ def run_seed(
     troubles: The faults of the mix `reads`, which ignores `clients`, `requests` and `faults`.
     scheme: The erasure coding of the objects, in one of ERASURE_MIXES.
     """
-    HOST.begin(seed)
-    outcome = Outcome(seed)
-    SimFs.shadow = Shadow(holds=not is_memory(memory))
-    logging.getLogger("objstore").addHandler(_Watchful(outcome))
-    logging.getLogger("objstore").setLevel(logging.INFO)
-    logging.getLogger("objstore").propagate = False
+    outcome = begin(seed, memory)
     root = Path(tempfile.mkdtemp(dir=memory, prefix=f"sim-{seed}-"))
     place = str(root)
     HOST.trace = lambda text: outcome.trace.append(f"{HOST.now_s:.5f} {text.replace(place, '')}")
@@ -151,17 +146,17 @@ def run_seed(
             outcome.problems += scenario.play(clients, requests, faults)
             outcome.writes = scenario.acknowledged_count
         elif mix == "lost-write":
-            _start_strong(world := world_with(skews_s=(0.0,)), has_moves=False)
+            start_strong(world := world_with(skews_s=(0.0,)), has_moves=False)
             outcome.problems += lost_write.play(world)
         elif mix == "blackout":
-            _start_strong(world := world_with(skews_s=(0.0,)), has_moves=False)
+            start_strong(world := world_with(skews_s=(0.0,)), has_moves=False)
             outcome.problems += blackout.play(world)
         elif mix in SCENARIOS:
-            _start_strong(world := world_with(skews_s=(0.0,)), has_moves=False)
+            start_strong(world := world_with(skews_s=(0.0,)), has_moves=False)
             outcome.problems += SCENARIOS[mix](FragmentScenario(world))
         elif mix in ("sites", "sites-brief"):
             _report_rarely()
-            start = partial(_start_strong, has_moves=False)
+            start = partial(start_strong, has_moves=False)
             outcome.problems += SitesScenario(world_with, start, seed, is_brief=mix != "sites").run()
         elif mix == "lifecycle":
             outcome.problems += LifecycleScenario(world_with()).run(seed)
@@ -179,10 +174,21 @@ def run_seed(
     return outcome
 
 
+def begin(seed: int, memory: Path) -> Outcome:
+    """Resets the host, and returns the outcome that collects the logged tracebacks."""
+    HOST.begin(seed)
+    outcome = Outcome(seed)
+    SimFs.shadow = Shadow(holds=not is_memory(memory))
+    logging.getLogger("objstore").addHandler(_Watchful(outcome))
+    logging.getLogger("objstore").setLevel(logging.INFO)
+    logging.getLogger("objstore").propagate = False
+    return outcome
+
+
 def _play(world: World, outcome: Outcome, mix: str, client_count: int, requests: int, fault_count: int) -> None:
     history = History()
     if world.scheme is not None and outcome.seed % 2:
-        _start_strong(world, has_moves=True)
+        start_strong(world, has_moves=True)
     else:
         world.start()
     clients = Clients(world, history)
@@ -232,7 +238,7 @@ def _report_rarely() -> None:
     SERVER_SETTINGS["container"]["report_interval"] = "30"  # No check reads the account's totals.
 
 
-def _start_strong(world: World, *, has_moves: bool) -> None:
+def start_strong(world: World, *, has_moves: bool) -> None:
     if not has_moves:
         backfill.RING_KNOWN_S = 0.0  # The rings do not change, so backfill need not wait for them to propagate.
     for builder in world.builders.values():
@@ -245,7 +251,7 @@ def _start_strong(world: World, *, has_moves: bool) -> None:
 
 def _lock(world: World, outcome: Outcome, names: Sequence[str]) -> None:
     _report_rarely()
-    _start_strong(world, has_moves="moved" in names)
+    start_strong(world, has_moves="moved" in names)
     clients, troubles = LockingClients(world, outcome.seed), Troubles(world, outcome.seed)
     clients.prepare()
     troubles.begin(names)
@@ -264,7 +270,7 @@ def _write_versions(
     world: World, outcome: Outcome, names: Sequence[str], kind: type[VersioningClients] = VersioningClients
 ) -> None:
     _report_rarely()
-    _start_strong(world, has_moves="moved" in names)
+    start_strong(world, has_moves="moved" in names)
     clients, troubles = kind(world, outcome.seed), Troubles(world, outcome.seed)
     clients.prepare()
     troubles.begin(names)
@@ -279,7 +285,7 @@ def _write_versions(
 
 
 def _run_scenario(world: World, outcome: Outcome, names: Sequence[str], mix: str) -> None:
-    _start_strong(world, has_moves="moved" in names)
+    start_strong(world, has_moves="moved" in names)
     operations, problems, outcome.kinds = _SCENARIOS_WITH_HISTORY[mix](world, outcome.seed, names).run()
     for operation in operations:
         HOST.trace(f"told {operation}")
@@ -291,7 +297,7 @@ def _converse(world: World, outcome: Outcome, names: Sequence[str], script: Scri
     _report_rarely()
     if script is growing.script:
         growing.begin_small(world, outcome.seed)
-    _start_strong(world, has_moves="moved" in names or script in _CHANGES)
+    start_strong(world, has_moves="moved" in names or script in _CHANGES)
     if script in _CHANGES:
         conversation = _converse_during_change(world, outcome, names, script)
     else:

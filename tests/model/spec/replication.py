@@ -1,0 +1,93 @@
+"""What a destination and a standby have at the recovery point (doc/s3-replication.md, operations/second-site.md)."""
+
+from __future__ import annotations
+
+from copy import deepcopy
+from dataclasses import dataclass, replace
+
+from tests.model.spec.bucket import Bucket, Key
+from tests.model.spec.values import NEVER, Moment, Version
+
+
+@dataclass
+class Flow:
+    """A replication rule. since: When it was stored. sent: The recovery point."""
+
+    since: Moment
+    prefix: str
+    existing: bool
+    markers: bool
+    deletions: bool
+    sent: Moment = NEVER
+
+
+def deliver(flow: Flow, source: Bucket, target: Bucket, now: Moment) -> None:
+    """Applies the changes since the flow's recovery point. The removals of lifecycle rules are not copied."""
+    for name, key in source.keys.items():
+        if not name.startswith(flow.prefix):
+            continue
+        theirs = target.key(name)
+        before = [each.label for each in theirs.versions]
+        for version, at, is_expiry in key.removed:
+            is_replaced = version.is_null and key.null is not None and key.null.written >= at
+            if flow.deletions and at > max(flow.sent, flow.since) and not is_expiry and not is_replaced:
+                _remove(theirs, version, at)
+        for version in key.versions:
+            if _is_wanted(flow, version):
+                _merge(theirs, version)
+        if [each.label for each in theirs.versions] != before:
+            theirs.promote()
+            for each in theirs.versions:
+                each.is_plain &= each is theirs.current
+    flow.sent = now
+
+
+def _is_wanted(flow: Flow, version: Version) -> bool:
+    """A replica is not passed on, but a change of its attributes is."""
+    if version.is_replica:
+        return max(version.changed.values(), default=NEVER) > max(flow.sent, flow.since)
+    is_new = max([version.written, *version.changed.values()]) > flow.sent
+    return is_new and (flow.existing or version.written > flow.since) and (flow.markers or not version.is_marker)
+
+
+def _remove(key: Key, version: Version, at: Moment) -> None:
+    """The id null is a register in which the later write or deletion wins."""
+    found = key.null if version.is_null else key.find(version.label)
+    if found is None:
+        key.removed.append((version, at, False))
+    elif found.written < at:
+        key.remove(found, at)
+
+
+def _merge(key: Key, version: Version) -> None:
+    if (known := key.find(version.label)) is not None:
+        for name, at in version.changed.items():
+            if at > known.changed.get(name, NEVER):
+                setattr(known, name, getattr(version, name))
+                known.changed[name] = at
+        if known.is_null and not version.is_null:
+            known.is_null = known.is_plain = False
+        return
+    if version.is_null:
+        ended = max((at for each, at, _ in key.removed if each.is_null), default=NEVER)
+        if max(ended, key.null.written if key.null else NEVER) > version.written:
+            return
+        if key.null:
+            key.remove(key.null, version.written)
+    elif any(each.label == version.label for each, _, _ in key.removed):
+        return
+    is_plain = version.is_null and not version.is_marker
+    key.versions.append(replace(version, is_replica=True, is_plain=is_plain, changed=dict(version.changed)))
+    key.versions.sort(key=lambda each: each.written)
+
+
+def follow(active: dict[str, Bucket], standby: dict[str, Bucket]) -> None:
+    """The standby gets all buckets with their settings and versions, but no snapshots, uploads or transitions."""
+    before = dict(standby)
+    standby.clear()
+    for name, bucket in active.items():
+        own = before[name] if name in before and before[name].created == bucket.created else Bucket()
+        classes = {each.label: each.storage_class for _, each in own.all_versions()}
+        standby[name] = replace(deepcopy(bucket), snapshots=own.snapshots, uploads=own.uploads)
+        for _, version in standby[name].all_versions():
+            version.storage_class = classes.get(version.label, version.storage_class)
