@@ -40,6 +40,7 @@ class Client:
         self._first_day = int(driver.now_s() // DAY_S)
         self._tokens: dict[tuple[int, int], str] = {}
         self._targets: set[int] = set()
+        self.days_passed = 0
         self.hold: Hold | None = None
 
     # Requests
@@ -103,7 +104,7 @@ class Client:
         raise AssertionError("the listing does not end")
 
     def _date(self, days: int) -> str:
-        return time.strftime(_ISO, time.gmtime((self._driver.now_s() // DAY_S + days) * DAY_S + 3600)) + "Z"
+        return time.strftime(_ISO, time.gmtime((self._first_day + self.days_passed + days) * DAY_S + 3600)) + "Z"
 
     # Buckets
 

@@ -33,11 +33,9 @@ class Driver(Protocol):
     """Sites are 0 and 1. The second cluster starts when it is first used.
 
     keys: The access key and the secret key of the owner at both sites.
-    has_calendar: Days can pass. Otherwise pass_days() makes everything due that lifecycle rules will ever do.
     """
 
     keys: tuple[str, str]
-    has_calendar: bool
 
     def host(self, site: int) -> str: ...
 
@@ -53,8 +51,11 @@ class Driver(Protocol):
     def clock_error_s(self) -> float:
         """Returns the most by which any clock has been wrong."""
 
-    def pass_days(self, days: int) -> None:
-        """Lets the days pass, and then runs the lifecycle daemon until it has nothing to do."""
+    def pass_days(self, days: int | None) -> None:
+        """Lets the days pass, and then runs the lifecycle daemon until it has nothing to do.
+
+        Real days cannot pass. With None, the daemon runs with days so short that everything is due.
+        """
 
     def link(self, state: str) -> None:
         """Lets replication and the pairing work (`up`), hurry (`hurried`), or neither (`cut`)."""

@@ -26,12 +26,12 @@ FEATURES = {
 LINKS = {"": 0.58, "one way": 0.12, "both ways": 0.15, "pair": 0.15}
 _KEYS = ("a", "b", "d/e", "d/f g", "d/h/é+&", "d", "z%2F")
 _SIZES = (0, 20, 20, 20, 3000, 3000, 9000, 70_000, 140_000)
-_STEPS = (15, 30, 30, 50)
+_STEPS = (12, 20, 30, 45)
 _WEIGHTS = (0.3, 1, 1, 3)
 
 
 def generate(seed: int, *, has_calendar: bool = True) -> Program:
-    """has_calendar: See Driver. Without it, no retention can end, so none is in compliance mode."""
+    """has_calendar: The driver controls time. Without it, clocks are right, and no retention is in compliance mode."""
     return _Generator(seed, has_calendar).program()
 
 
@@ -40,6 +40,7 @@ class _Generator:
         self._seed, self._has_calendar = seed, has_calendar
         chance = self._chance = random.Random(f"program {seed}")
         self._on = {name for name, share in FEATURES.items() if chance.random() < share}
+        self._on -= set() if has_calendar else {"skew"}
         self._link = chance.choices(list(LINKS), list(LINKS.values()))[0]
         self._keys = chance.sample(_KEYS, len(_KEYS) if "split" in self._on else chance.choice((1, 1, 2, 3, 5)))
         self._buckets = BUCKETS[: chance.choice((1, 1, 1, 2))]
@@ -49,7 +50,7 @@ class _Generator:
     def program(self) -> Program:
         chance = self._chance
         setup = {"seed": self._seed, "engine": chance.choice(("packed", "packed", "files"))}
-        setup |= self._some(0.15, erasure=True) | self._some(0.2, encrypts=True)
+        setup |= self._some(0.1, erasure=True) | self._some(0.2, encrypts=True)
         setup |= self._some(0.6 * bool(self._link), eager=True)
         kinds = {make: weight * chance.choice(_WEIGHTS) for make, (weight, *needs) in self._kinds().items() if self._has(*needs)}
         length = chance.choice(_STEPS)
@@ -238,9 +239,10 @@ class _Generator:
 
     def _rule(self) -> dict:
         days = self._pick(1, 1, 2, 4)
-        actions = [{"expire": days}, {"noncurrent": days}, {"noncurrent": days, "keep": 1}, {"keep": 2}]
+        actions = [{"expire": days}, {"noncurrent": days}, {"noncurrent": days, "keep": 1}]
+        actions += [{"keep": 2}] * self._has_calendar  # A real cluster's own daemon would apply it at any moment.
         if self._has("classes"):
-            actions += [{name: self._pick(0, 1), **self._some(0.7, larger_than=10)} for name in ("transition", "noncurrent_transition")] * 2
+            actions += [{name: self._pick(1 - self._has_calendar, 1), **self._some(0.7, larger_than=10)} for name in ("transition", "noncurrent_transition")] * 2
         rule = self._pick(*actions) | self._some(0.3 * self._has("tags"), tag="x")
         if self._chance.random() < 0.25:
             rule = self._pick({"markers": True}, {"markers": True, "noncurrent": days}, {"abort": days})
@@ -253,7 +255,8 @@ class _Generator:
         return [step("undelete", **self._key())]
 
     def _days(self) -> list[Step]:
-        return [step("pass_days", days=self._pick(1, 1, 2, 2, 3, 5, 9)), step("list_versions", **self._bucket())]
+        days = self._pick(1, 1, 2, 2, 3, 5, 9) if self._has_calendar else None
+        return [step("pass_days", days=days), step("list_versions", **self._bucket())]
 
     def _create_snapshot(self) -> list[Step]:
         return [step("create_snapshot", **self._bucket(), name=f"s{next(self._numbers)}")]
@@ -312,4 +315,6 @@ class _Generator:
         names = [name for name in ("split", "move", "grow", "lose_drive", "kill", "skew") if name in self._on]
         name = self._pick(*names, *["work"] * 2 * self._has("split|move|grow") or ["work"] * (not names))
         at = self._bucket(self._pick(*self._buckets)) if name == "move" else {}
+        if name == "skew":  # The runner waits for wrong clocks, which costs CPU time while replication is polling.
+            at["error_s"] = self._pick(-1, 1) * self._pick(0.3, 3.0, 3.0 if self._link else 300.0)
         return [step(name, **at, **self._some(0.25 * bool(self._link), there=True), number=self._chance.randrange(1000))]

@@ -30,6 +30,6 @@ def play(program: Program, driver: Driver, *failures: type[BaseException], log: 
     except Mismatch as mismatch:
         outcome.kind, outcome.text = mismatch.kind, str(mismatch)
     except (Exception, *failures) as error:
-        outcome.kind, outcome.text = f"crash {type(error).__name__}", "".join(traceback.format_exception(error)[-8:])
+        outcome.kind, outcome.text = f"crash {type(error).__name__}", "".join(traceback.format_exception(error)[-4:])
     outcome.counts, outcome.log = dict(+runner.counts), runner.log
     return outcome

@@ -128,6 +128,7 @@ class Runner:
                 self._marks.append(f"{self.driver.now_s():.5f}")
             elif name == "pass_days":
                 self.driver.pass_days(**arguments)
+                self.client.days_passed += arguments["days"] or 0
             elif name == "pair":
                 self.driver.pair()
             elif name == "fail_over":

@@ -25,6 +25,7 @@ from tests.model.driver import DAY_S, Hold, Response
 from tests.model.simulated_cluster import KEYS, PORT, SimCluster
 from tests.model.simulated_pair import SimDirectory
 from tests.sim import host
+from tests.sim import world as simulated_world
 from tests.sim.host import EPOCH_S, HOST, Process, current_process
 from tests.sim.nodes import COPIER, MOVER, SERVER_SETTINGS, Node
 from tests.sim.world import SEGMENT_BYTES, World
@@ -35,8 +36,6 @@ _COPIER_SETTINGS = {"poll_interval": "5", "compare_interval": "0", "interval": "
 """No periodic comparison runs, because it would hide a change that the daemon has missed."""
 _LATER_EACH_DAY_S = 700.0
 """More than any two clocks differ, so that a period of whole days ends between two steps."""
-_LINKED_CLOCK_ERROR_S, _CLOCK_ERROR_S = 5.0, 300.0
-"""The runner waits for wrong clocks, and that costs CPU time while replication is polling."""
 _TRICKLE_S, _PATIENCE_S = 15.0, 1500.0
 _FOLLOWER_REST_S = 20.0
 
@@ -44,7 +43,7 @@ _FOLLOWER_REST_S = 20.0
 class SimulatedClusters:
     """A Driver. eager: Replication also works between the runner's waits for it. errors: Unexpected exceptions."""
 
-    keys, has_calendar = KEYS, True
+    keys = KEYS
 
     def __init__(
         self, root: Path, errors: list[str], *, engine: str = "packed", erasure: bool = False, encrypts: bool = False,
@@ -58,6 +57,7 @@ class SimulatedClusters:
         self._link_state, self._is_paired = "cut", False
         self._held: tuple[Process, list[int], Callable[[], None]] | None = None
         self._depth = 0
+        simulated_world.PART_POWER = 2  # The daemons and the check work on each partition.
         host.SECONDS_AT_MOST = 1000 * DAY_S
         SERVER_SETTINGS["container"]["report_interval"] = "30"
         copier.ReplicaPlaces.signature = lambda *_: None  # It is made of real modification times.
@@ -228,8 +228,8 @@ class SimulatedClusters:
             self.link("cut")
             self.link(state)
 
-    def skew(self, site: int, number: int) -> None:
-        self._cluster(site).skew(number, _LINKED_CLOCK_ERROR_S if self._is_eager else _CLOCK_ERROR_S)
+    def skew(self, site: int, number: int, error_s: float) -> None:
+        self._cluster(site).skew(number, error_s)
 
     def work(self, site: int, number: int) -> None:
         self._cluster(site).work(number)
@@ -243,9 +243,7 @@ class SimulatedClusters:
 
     def problems(self) -> list[str]:
         self.link("cut")
-        for cluster in self.clusters:
-            cluster.settle()
-        return self._errors
+        return [each for cluster in self.clusters for each in cluster.leftovers()] + self._errors
 
 
 class _Body:

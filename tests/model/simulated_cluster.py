@@ -21,6 +21,7 @@ from tests.sim.nodes import LIFECYCLE, MOVER, RECONCILER, REPLICATORS, SHARDER, 
 from tests.sim.power import StepwiseGrowth
 from tests.sim.run import start_strong
 from tests.sim.world import Proxy, World
+from tests.support.store_check import check_simulated, data_left, problems_in
 
 KEYS = ("admin:owner", "secret")
 PORT = 8080
@@ -49,7 +50,7 @@ encrypt = {encrypt}
 """
 _ERROR_LIMIT_S = 61.0
 """For this long, a proxy avoids a node that has failed."""
-_REPAIR_ROUNDS = 3
+_REPAIR_ROUNDS, _FINAL_ROUNDS = 3, 8
 _LIFECYCLE_ROUNDS_MAX = 12
 _SHARD_SIZE = "2"
 
@@ -136,10 +137,10 @@ class SimCluster:
             node.crash(has_power_cut=victim == "power")
             self._is_damaged = True
 
-    def skew(self, number: int, error_s_max: float) -> None:
+    def skew(self, number: int, error_s: float) -> None:
         chance = random.Random(number)
         machine = chance.choice([*self.world.proxies, *self.world.proxies, *self.world.nodes])
-        machine.skew_s = chance.choice((-1, 1)) * min(chance.choice((0.3, 5.0, 300.0)), error_s_max)
+        machine.skew_s = error_s
         for process in [machine.process] if isinstance(machine, Proxy) else machine.processes.values():
             process.skew_s = machine.skew_s
         self.clock_error_s = max(self.clock_error_s, abs(machine.skew_s))
@@ -198,12 +199,23 @@ class SimCluster:
                 return
             eventlet.sleep(1.0)
 
-    def settle(self) -> None:
-        """Lets the daemons finish what has begun."""
+    def leftovers(self) -> list[str]:
+        """Returns what `objstore check` finds after the daemons have had their time. Everything has been deleted."""
         self.finish_moves()
-        self.run(("object-updater", "container-updater", "object-expirer", *self.daemons))
-        if self.counts[f"{MOVER} containers"]:
-            self.run([RECONCILER])
+        node = self.world.nodes[0]
+        for number in range(_FINAL_ROUNDS):
+            report = Process("check", node).run(check_simulated, node.swift_dir)
+            found = problems_in(report) + [f"data left: {count} in {use}" for use, count in data_left(report).items()]
+            if not found:
+                break
+            HOST.trace(f"check: {found}")
+            eventlet.sleep(_ERROR_LIMIT_S)
+            self.run(("object-updater", "container-updater", "object-expirer", *self.daemons))
+            if self._growth is not None and not self._growth.is_complete:
+                self._growth.advance()
+            elif number:
+                self.run((*REPLICATORS, RECONCILER))
+        return found
 
     def spawn(self, name: str, function: Callable[[Node], None]) -> Process:
         """Runs a daemon that outlives the faults of its node."""

@@ -1,13 +1,14 @@
 """Lets objstore's own code pair two simulated clusters, follow the other site and fail over.
 
 That code expects the directory of `objstore up`. The stand-ins here replace the cluster's configuration register, the
-scan of the drives for accounts, the users, and the TCP connection of the messages between the sites.
+scan of the drives for accounts, the users, the cluster key, and the TCP connection of the messages between the sites.
 """
 
 from __future__ import annotations
 
 import json
 from collections.abc import Callable
+from contextlib import nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from types import SimpleNamespace
@@ -47,6 +48,7 @@ class SimDirectory:
 def install(request: Callable[[str, str, str, dict, bytes], Response]) -> None:
     """request: Sends a request to the cluster with an IP address."""
     store.read_record = lambda directory: SimpleNamespace(config=directory)
+    store.calling_as = nullcontext
     store.store_entry = SimDirectory.store
     buckets.cluster_buckets = lambda directory: SimpleNamespace(creators=[f"{ACCOUNT}/"], notes=[])
     identities.ConfigurationItem.read = lambda *_: {}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import _strptime  # noqa: F401  (every run would import it)
 import gc
 import json
 import logging
@@ -31,7 +32,7 @@ from tests.sim import run  # noqa: E402
 
 _CPU_S_MAX = 20
 _FILTERS = """catch_errors gatekeeper s3api listing_formats bulk tempauth copy container_quotas account_quotas slo dlo
-versioned_writes symlink keymaster encryption"""
+versioned_writes symlink keymaster encryption metrics"""
 
 
 def prepare() -> None:

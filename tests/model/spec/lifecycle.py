@@ -12,21 +12,21 @@ COLD = "COLD"
 _TRANSITION_BYTES_MIN = 128 * 1024
 
 
-def apply(bucket: Bucket, now: Moment, new_marker: Callable[[], Version]) -> None:
-    """Scans the bucket until nothing more is due."""
+def apply(bucket: Bucket, now: Moment, today: float, new_marker: Callable[[], Version]) -> None:
+    """Scans the bucket until nothing more is due on the day `today`."""
     for upload in list(bucket.uploads):
         rules = [each for each in bucket.rules if upload.key.startswith(each.prefix)]
-        if any(_is_due(upload.version.written, each.abort, now) for each in rules):
+        if any(_is_due(upload.version.written, each.abort, today) for each in rules):
             bucket.uploads.remove(upload)
     for name, key in sorted(bucket.keys.items()):
-        while _remove_versions(bucket, name, key, now) or _expire(bucket, name, key, now, new_marker):
+        while _remove_versions(bucket, name, key, now, today) or _expire(bucket, name, key, now, today, new_marker):
             pass
-        _transition(bucket, name, key, now)
+        _transition(bucket, name, key, today)
 
 
-def _is_due(since: Moment, days: int | None, now: Moment) -> bool:
+def _is_due(since: Moment, days: int | None, today: float) -> bool:
     """Days are rounded up to midnight. With 0 days, the next scan acts."""
-    return days is not None and (days == 0 or now.day > since.day + days)
+    return days is not None and (days == 0 or today > since.day + days)
 
 
 def _rules(bucket: Bucket, name: str, version: Version) -> list[Rule]:
@@ -52,13 +52,13 @@ def _noncurrent(key: Key) -> Iterator[tuple[Version, Moment, int]]:
         replaced = version.written
 
 
-def _remove_versions(bucket: Bucket, name: str, key: Key, now: Moment) -> bool:
+def _remove_versions(bucket: Bucket, name: str, key: Key, now: Moment, today: float) -> bool:
     due = [
         version
         for version, replaced, newer_count in _noncurrent(key)
         if not bucket.is_protected(name, version, now)
         and any(
-            newer_count >= (rule.keep or 0) and _is_due(replaced, rule.noncurrent or 0, now)
+            newer_count >= (rule.keep or 0) and _is_due(replaced, rule.noncurrent or 0, today)
             for rule in _removing_rules(bucket, name, version, replaced)
         )
     ]
@@ -86,11 +86,11 @@ def _is_in_trash(bucket: Bucket, version: Version, replaced: Moment) -> bool:
     return trash.until is None or replaced < trash.until or (trash.owns_versioning and bucket.versioning != ENABLED)
 
 
-def _expire(bucket: Bucket, name: str, key: Key, now: Moment, new_marker: Callable[[], Version]) -> bool:
+def _expire(bucket: Bucket, name: str, key: Key, now: Moment, today: float, new_marker: Callable[[], Version]) -> bool:
     """Expires the current version, or removes a delete marker that hides nothing."""
     if (current := key.current) is not None:
         since = key.restored or current.written
-        if not any(_is_due(since, each.expire, now) for each in _rules(bucket, name, current)):
+        if not any(_is_due(since, each.expire, today) for each in _rules(bucket, name, current)):
             return False
         if bucket.versioning:
             bucket.add(name, new_marker(), S3, is_expiry=True)
@@ -101,11 +101,11 @@ def _expire(bucket: Bucket, name: str, key: Key, now: Moment, new_marker: Callab
         return False
     newest = key.versions[-1]
     if not newest.is_marker:  # The trash counts the time of such a version from a marker that it adds after a day.
-        if _is_in_trash(bucket, newest, newest.written) and now.day > newest.written.day:
+        if _is_in_trash(bucket, newest, newest.written) and today > newest.written.day:
             bucket.add(name, new_marker(), S3, is_expiry=True)
             return True
     elif len(key.versions) == 1 and (
-        any(each.markers or _is_due(newest.written, each.expire, now) for each in _rules(bucket, name, newest))
+        any(each.markers or _is_due(newest.written, each.expire, today) for each in _rules(bucket, name, newest))
         or _is_in_trash(bucket, newest, newest.written)
     ):
         key.remove(newest, now, is_expiry=True)
@@ -113,11 +113,11 @@ def _expire(bucket: Bucket, name: str, key: Key, now: Moment, new_marker: Callab
     return False
 
 
-def _transition(bucket: Bucket, name: str, key: Key, now: Moment) -> None:
+def _transition(bucket: Bucket, name: str, key: Key, today: float) -> None:
     ages = [(version, replaced, "noncurrent_transition") for version, replaced, _ in _noncurrent(key)]
     ages += [(key.current, key.restored or key.current.written, "transition")] if key.current else []
     for version, since, action in ages:
         for rule in [] if version.is_marker else _rules(bucket, name, version):
             is_large = rule.larger_than is not None or version.size >= _TRANSITION_BYTES_MIN
-            if is_large and _is_due(since, getattr(rule, action), now):
+            if is_large and _is_due(since, getattr(rule, action), today):
                 version.storage_class = COLD

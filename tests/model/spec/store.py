@@ -6,6 +6,7 @@ exists, so that a step keeps a meaning when others are removed from its program.
 
 from __future__ import annotations
 
+import math
 from dataclasses import replace
 from hashlib import md5
 from typing import NamedTuple
@@ -202,8 +203,8 @@ class Store:
         attributes = {"meta": str(data), "tag": tag, "storage_class": storage_class, "hold": hold}
         version = self._new(body_of(data, size), retention=self._retention(retain), **attributes)
         bucket = self.bucket(at, writes=True)
-        if (retain or hold) and not bucket.has_lock:
-            raise Refused(400, "InvalidRequest")
+        if retain or hold:
+            _check_lock_enabled(bucket)
         return self._write(at, version, condition, size)
 
     def _write(self, at: Place, version: Version, condition: str | None, size: int | None) -> dict:
@@ -254,8 +255,8 @@ class Store:
         return self._set(found, "retention", new)
 
     def _lockable(self, at: Place, version: int | None) -> Version:
-        if not self.bucket(at, writes=True).has_lock:
-            raise Refused(400, "InvalidRequest")
+        bucket = self.bucket(at, writes=True)
+        _check_all([lambda: _check_lock_enabled(bucket), lambda: self._named(at, version)])
         return self._named(at, version)
 
     def _set(self, version: Version, name: str, value: object) -> dict:
@@ -274,7 +275,9 @@ class Store:
         was_there = key.current is not None
         if bucket.versioning == ENABLED or (bucket.versioning and at.api == S3):
             bucket.add(at.key, marker := self._new(name=at.key), at.api)
-            return {"id": marker.id(at.api), "is_marker": True} if at.api == S3 else {}
+            if at.api == SWIFT:
+                return {} if was_there else {"status": 404}  # As in Swift, the marker is added nevertheless.
+            return {"id": marker.id(S3), "is_marker": True}
         if was_there:
             self._unlink(at, bucket, key)
         elif at.api == SWIFT:
@@ -293,7 +296,7 @@ class Store:
             raise Unspecified
 
     def delete_version(self, at: Place, version: int, bypass: bool = False) -> dict:
-        """In the S3 API the previous version becomes current, and in the Swift API none does."""
+        """In the S3 API the previous version becomes current, and in the Swift API only in a replicated bucket."""
         named, bucket = self.version(at, version), self.bucket(at, writes=True)
         key = bucket.key(at.key)
         if key.find(named.label) is None:
@@ -304,10 +307,8 @@ class Store:
             raise Refused(*_DENIED)
         was_latest = named is key.current or (key.current is None and named is key.versions[-1] and named.is_marker)
         key.remove(named, self.now)
-        if was_latest and at.api == S3:
+        if was_latest and (at.api == S3 or self.is_replicated(at)):
             key.promote()
-        if self.is_replicated(at) and not key.shows_newest:
-            raise Unspecified
         return {"is_marker": named.is_marker} if at.api == S3 else {}
 
     def delete_many(self, at: Place, keys: list[str]) -> dict:
@@ -489,12 +490,12 @@ class Store:
 
     # Time
 
-    def pass_days(self, at: Place, days: int) -> dict:
-        """The lifecycle daemon runs afterwards, except at a standby."""
-        self.now = Moment(self.now.day + days, self.now.tick)
+    def pass_days(self, at: Place, days: int | None) -> dict:
+        """The lifecycle daemon runs afterwards, except at a standby. With None, its days take no time."""
+        self.now = Moment(self.now.day + (days or 0), self.now.tick)
         for site in [self.active] if self.is_paired else (0, 1):
             for bucket in self.sites[site].values():
-                lifecycle.apply(bucket, self.now, self._lifecycle_marker)
+                lifecycle.apply(bucket, self.now, self.now.day if days else math.inf, self._lifecycle_marker)
         return {}
 
     def _lifecycle_marker(self) -> Version:
@@ -561,6 +562,11 @@ def _check_condition(key: Key, api: str, condition: str | None) -> None:
         raise Unspecified
     if condition == "other" or (condition == "absent" and key.current is not None):
         raise Refused(412, "PreconditionFailed")
+
+
+def _check_lock_enabled(bucket: Bucket) -> None:
+    if not bucket.has_lock:
+        raise Refused(400, "InvalidRequest")
 
 
 def _check_all(checks: list) -> None:
