@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support.copier import CopierWorld
 from tests.support.lifecycle import LifecycleWorld, noncurrent, prefix, rule, tag
 from tests.support.object_lock import versioning
 
@@ -92,6 +93,14 @@ def test_turning_it_off_suspends_the_versioning_that_it_has_enabled_and_leaves_n
     assert (set_trash(world, bucket, 0), shown(world, bucket)) == (204, (None, "False"))
     world.s3("DELETE", bucket, "k")
     assert [count_after(world, bucket, days) for days in (3, 8)] == [2, 0]
+
+
+def test_turning_it_off_keeps_the_versioning_of_a_bucket_that_has_been_replicated_meanwhile(nodes):
+    world = CopierWorld(nodes)
+    set_trash(world, world.name, 7)
+    world.replicate(world.rule())
+
+    assert (set_trash(world, world.name, 0), shown(world, world.name)) == (204, (None, "True"))
 
 
 def test_an_object_that_has_gone_without_a_marker_gets_one_and_expires(world):

@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from objstore.authz.snapshots import dependence_refusal
+from objstore.core.bucket_replication.rules import own_replication
 from objstore.core.http.headers import environ_key, is_true
 from objstore.core.info import ContainerInfo
 from objstore.core.lifecycle.trash import DAYS_MAX, TRASH_DAYS, TRASH_SYSMETA, Trash, stored_trash
@@ -47,6 +48,7 @@ def convert_trash(environ: Environ, info: ContainerInfo, versioning: str | None,
     elif text is not None and old is not None and old.is_on:
         trash = replace(old, until_s=now_s)
         is_needed = info.has_object_lock or dependence_refusal(info, "", "") is not None
+        is_needed = is_needed or bool(own_replication(info.sysmeta).rules)
         needed = versioning or ("false" if old.owns_versioning and not is_needed else None)
     if trash is not None and trash.is_on and needed is not None and not is_true(needed):
         raise LockRefused("InvalidBucketState", _NEEDS_VERSIONING)
