@@ -19,7 +19,7 @@ if __name__ == "__main__" and os.environ.get("PYTHONHASHSEED") != "0":
 if "--processes" not in sys.argv:
     from tests.model import simulation  # It replaces the clocks, and so precedes every other import.
 
-from tests.model.generator import generate
+from tests.model.generator import FEATURES, LINKS, generate
 from tests.model.outcome import Outcome
 from tests.model.program import Program
 from tests.model.shrink import shrink
@@ -30,7 +30,8 @@ def main() -> int:
     run = _runner(arguments)
     programs = ((str(path), Program.parse(path.read_text())) for path in arguments.replay)
     if not arguments.replay:
-        programs = ((f"seed {each}", generate(each, has_calendar=not arguments.processes)) for each in arguments.seeds)
+        draw = partial(generate, has_calendar=not arguments.processes, only=arguments.only)
+        programs = ((f"seed {each}", draw(each)) for each in arguments.seeds)
     failed, passed, totals = [], 0, Counter()
     for name, program in programs:
         outcome = run(program)
@@ -74,6 +75,8 @@ def _parser() -> argparse.ArgumentParser:
     )
     add = parser.add_argument
     add("--seeds", type=_seeds, default=range(1, 21), metavar="A..B", help="a range, or a list such as 3,7..9")
+    names = [*FEATURES, *filter(None, LINKS)]
+    add("--only", nargs="+", default=[], choices=names, metavar="NAME", help=f"draw only from: {', '.join(names)}")
     add("--replay", type=Path, nargs="+", default=[], metavar="FILE", help="run these programs instead")
     add("--processes", action="store_true", help="use the clusters of `objstore up` instead of the simulator")
     add("--shrink", type=int, default=200, metavar="N", help="the most runs that shrink a failure; 0 for none")

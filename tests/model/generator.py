@@ -8,7 +8,7 @@ therefore name a missing bucket, a deleted version or a full quota, and must the
 from __future__ import annotations
 
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from itertools import count
 
 from tests.model.program import Program, Step, step
@@ -20,28 +20,33 @@ FEATURES = {
     "swift": 0.7, "versions": 0.75, "multipart": 0.4, "tags": 0.45, "copies": 0.4, "conditions": 0.3, "locks": 0.25,
     "lifecycle": 0.35, "trash": 0.35, "snapshots": 0.3, "restore": 0.45, "classes": 0.35, "quotas": 0.15,
     "recreation": 0.25, "slow": 0.3, "overlaps": 0.3,
-    "split": 0.2, "move": 0.2, "grow": 0.07, "lose_drive": 0.12, "kill": 0.25, "skew": 0.3,
+    "split": 0.2, "move": 0.2, "grow": 0.04, "lose_drive": 0.06, "kill": 0.12, "skew": 0.3,
 }  # fmt: skip
 """The probability with which a seed has each feature and each invisible change."""
-LINKS = {"": 0.58, "one way": 0.12, "both ways": 0.15, "pair": 0.15}
+LINKS = {"": 0.58, "one-way": 0.12, "two-way": 0.15, "pair": 0.15}
 _KEYS = ("a", "b", "d/e", "d/f g", "d/h/é+&", "d", "z%2F")
 _SIZES = (0, 20, 20, 20, 3000, 3000, 9000, 70_000, 140_000)
 _STEPS = (12, 20, 30, 45)
 _WEIGHTS = (0.3, 1, 1, 3)
 
 
-def generate(seed: int, *, has_calendar: bool = True) -> Program:
-    """has_calendar: The driver controls time. Without it, clocks are right, and no retention is in compliance mode."""
-    return _Generator(seed, has_calendar).program()
+def generate(seed: int, *, has_calendar: bool = True, only: Collection[str] = ()) -> Program:
+    """has_calendar: The driver controls time. Without it, clocks are right, and no retention is in compliance mode.
+    only: If given, the seed draws from these FEATURES and LINKS, and has more of them the fewer they are.
+    """
+    return _Generator(seed, has_calendar, only).program()
 
 
 class _Generator:
-    def __init__(self, seed: int, has_calendar: bool) -> None:
+    def __init__(self, seed: int, has_calendar: bool, only: Collection[str]) -> None:
         self._seed, self._has_calendar = seed, has_calendar
         chance = self._chance = random.Random(f"program {seed}")
         self._on = {name for name, share in FEATURES.items() if chance.random() < share}
-        self._on -= set() if has_calendar else {"skew"}
         self._link = chance.choices(list(LINKS), list(LINKS.values()))[0]
+        if only:
+            self._on = {name for name in FEATURES if name in only and (name in self._on or chance.random() < 3 / len(only))}
+            self._link = chance.choice([name for name in LINKS if name in only] or [""])
+        self._on -= set() if has_calendar else {"skew"}
         self._keys = chance.sample(_KEYS, len(_KEYS) if "split" in self._on else chance.choice((1, 1, 2, 3, 5)))
         self._buckets = BUCKETS[: chance.choice((1, 1, 1, 2))]
         self._swift_share = chance.choice((0.2, 0.5, 0.8)) * ("swift" in self._on)
@@ -50,7 +55,10 @@ class _Generator:
     def program(self) -> Program:
         chance = self._chance
         setup = {"seed": self._seed, "engine": chance.choice(("packed", "packed", "files"))}
-        setup |= self._some(0.1, erasure=True) | self._some(0.2, encrypts=True)
+        setup |= self._some(0.2, encrypts=True)
+        # Most faults lie above the replicas, and one node finds them in a third of the time.
+        is_small = not self._has("grow|lose_drive|kill") and chance.random() < 0.9
+        setup |= {"small": True} if is_small else self._some(0.25, erasure=True)
         setup |= self._some(0.6 * bool(self._link), eager=True)
         kinds = {make: weight * chance.choice(_WEIGHTS) for make, (weight, *needs) in self._kinds().items() if self._has(*needs)}
         length = chance.choice(_STEPS)
@@ -104,7 +112,7 @@ class _Generator:
     def _bucket(self, name: str = "") -> dict:
         if name:
             return {} if name == BUCKETS[0] else {"bucket": name}
-        share = {"": 0, "both ways": 0.4}.get(self._link, 0.04)
+        share = {"": 0, "two-way": 0.4}.get(self._link, 0.04)
         return self._bucket(self._pick(*self._buckets)) | self._some(share, there=True)
 
     def _key(self) -> dict:
@@ -297,7 +305,7 @@ class _Generator:
         if self._link == "pair":
             return [step("pair")]
         at = self._bucket(self._pick(*self._buckets))
-        if self._link == "both ways":
+        if self._link == "two-way":
             return [step("replicate", **at), step("replicate", **at, there=True)]
         options = self._some(0.3, existing=False) | self._some(0.3, markers=False) | self._some(0.4, deletions=False)
         return [step("replicate", **at, **options, **self._some(0.2, prefix="d"))]

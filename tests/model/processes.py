@@ -56,9 +56,11 @@ class RealClusters:
     keys = KEYS
 
     def __init__(
-        self, root: Path, stack: ExitStack, *, engine: str = "packed", erasure: bool = False, encrypts: bool = False
-    ) -> None:
+        self, root: Path, stack: ExitStack, *, engine: str = "packed", erasure: bool = False, encrypts: bool = False,
+        small: bool = False,
+    ) -> None:  # fmt: skip
         self._root, self._stack, self._engine, self._erasure, self._encrypts = root, stack, engine, erasure, encrypts
+        self._replicas = 1 if small else 3
         self._clusters: list[Cluster] = []
         self._frozen: list[int] = []
         self._down: dict[int, str] = {}
@@ -67,9 +69,10 @@ class RealClusters:
     def _cluster(self, site: int) -> Cluster:
         while len(self._clusters) <= site:
             erasure = self._erasure and not self._clusters
-            policies = [f"{POLICIES[0]}:{'2+2' if erasure else 3}", f"{POLICIES[1]}:3"]
+            policies = [f"{POLICIES[0]}:{'2+2' if erasure else self._replicas}", f"{POLICIES[1]}:{self._replicas}"]
             root = self._root / str(len(self._clusters))
-            options = {"nodes": 4 + erasure, "part_power": 4, "reads_drives": True, "combines_daemons": True}
+            options = {"part_power": 4, "reads_drives": True, "combines_daemons": True, "replicas": self._replicas}
+            options["nodes"] = 1 if self._replicas == 1 else 4 + erasure
             cluster = Cluster(root, policies=policies, engine=self._engine, **options).init()
             set_owner_key(cluster.directory, KeyPair.chosen(KEYS[0], OWNER, KEYS[1]), "test")
             cluster.configure_cluster("storage-policy:1", "storage_classes", "COLD")

@@ -142,9 +142,9 @@ class Runner:
             return failure.facts
         return {}
 
-    def _resolve(self, name: str, at: Place, arguments: dict) -> tuple[Place, dict]:
+    def _resolve(self, name: str, at: Place, arguments: dict, model: Store | None = None) -> tuple[Place, dict]:
         """Replaces a step's references by what the store calls them. Raises Unspecified."""
-        model, sent = self.model, dict(arguments)
+        model, sent = model or self.model, dict(arguments)
         if sent.get("version") is not None:
             origin = at._replace(bucket=sent["source"][0], key=sent["source"][1]) if name == "copy" else at
             version = model.version(origin, sent["version"]).id(at.api)
@@ -191,27 +191,29 @@ class Runner:
         self._outwait_clocks()
         self.counts["overlap"] += 1
         # A write that meets a change of its bucket may get 503, but must then change nothing (doc/s3-versions.md).
-        orders = [(before, last, late), (then, first, outcomes[0][1]), (before, only, {"status": 503})]
+        orders = [(then, first, outcomes[0][1]), (before, last, late), (before, only, {"status": 503})]
         outcomes[:] = [each[1:] for each in orders if difference(each[0], actual, self.ids.copy(), at.site) is None]
         if not outcomes:
             raise Mismatch(f"{inner.name} meanwhile", f"expected {before} or {then}, got {actual}")
         return None
 
     def _choose(self, of: Step, at: Place, outcomes: list, actual: dict) -> None:
-        """Continues with the outcome that explains the response and, if there are several, the bucket's versions."""
-        listed = self._send("list_versions", at._replace(api=S3), {}) if len(outcomes) > 1 else None
+        """Continues with the outcome that explains the response and, if there are several, the bucket's contents."""
+        place, probes = at._replace(api=S3), [("list_versions", {})] * (len(outcomes) > 1)
+        if probes and getattr(outcomes[0][0].sites[at.site].get(at.bucket), "snapshots", None):
+            probes.append(("list_objects", {"snapshot": 0}))
+        seen = [self._send(name, *self._resolve(name, place, given, outcomes[0][0])) for name, given in probes]
         found = []
         for model, expected in outcomes:
-            ids = self.ids.copy() if listed else self.ids
-            wrong = difference(expected, actual, ids, at.site)
-            if wrong is None and listed:
-                wrong = difference(_predict(model, "list_versions", at._replace(api=S3), {})[1], listed, ids, at.site)
-            if wrong is None:
+            ids = self.ids.copy() if probes else self.ids
+            wanted = [expected, *(_predict(model, name, place, given)[1] for name, given in probes)]
+            if (wrong := difference(wanted, [actual, *seen], ids, at.site)) is None:
                 self.model, self.ids = model, ids
                 return
             found.append(wrong)
-        shown = f"\n  expected {_brief(outcomes[0][1])}\n  got      {_brief(actual)}" + f"\n  listed {listed}" * bool(listed)
-        raise Mismatch(f"{of.name} {found[0][0]}", f"{of}: {'; or '.join(text for _, text in found)}{shown}")
+        lines = [f"{of}: {'; or '.join(text for _, text in found)}", f"expected {_brief(outcomes[0][1])}"]
+        lines += [f"got      {_brief(each)}" for each in (actual, *seen)]
+        raise Mismatch(f"{of.name} {found[0][0]}", "\n  ".join(lines))
 
     def _outwait_clocks(self) -> None:
         self.driver.wait(2 * self.driver.clock_error_s() + 0.01)

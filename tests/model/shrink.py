@@ -12,6 +12,7 @@ _OPTIONAL = {
     "during", "bypass", "span", "head", "prefix", "delimiter", "after", "page", "style", "skip", "lock", "default",
     "existing", "markers", "deletions", "adds",
 }  # fmt: skip
+_NEED_NODES = ("grow", "lose_drive", "kill")
 _REQUIRED = {("tag", "tag"), ("retain", "retain"), ("put_part", "size")}
 
 
@@ -48,7 +49,9 @@ def _has_run(step: Step, log: list[str]) -> bool:
 
 def _simpler(program: Program) -> Iterator[Program]:
     """Yields the program without one of its options."""
-    for name in sorted(program.setup.keys() - {"seed"}):
+    if not (program.setup.keys() & {"small", "erasure"} or any(name in str(program) for name in _NEED_NODES)):
+        yield program._replace(setup=program.setup | {"small": True})
+    for name in sorted(program.setup.keys() - {"seed", "small"}):
         yield program._replace(setup=_without(program.setup, name))
     for index, step in enumerate(program.steps):
         for name in step.arguments:

@@ -32,7 +32,7 @@ from tests.sim.world import SEGMENT_BYTES, World
 from tests.support.storage_nodes import ProxyClient
 
 SCHEME = ErasureScheme(2, 2, segment_size=SEGMENT_BYTES)
-_COPIER_SETTINGS = {"poll_interval": "5", "compare_interval": "0", "interval": "2"}
+_COPIER_SETTINGS = {"poll_interval": "5", "compare_interval": "0", "interval": "5"}
 """No periodic comparison runs, because it would hide a change that the daemon has missed."""
 _LATER_EACH_DAY_S = 700.0
 """More than any two clocks differ, so that a period of whole days ends between two steps."""
@@ -47,9 +47,9 @@ class SimulatedClusters:
 
     def __init__(
         self, root: Path, errors: list[str], *, engine: str = "packed", erasure: bool = False, encrypts: bool = False,
-        eager: bool = False,
+        eager: bool = False, small: bool = False,
     ) -> None:  # fmt: skip
-        self._world = partial(World, root, 2, (0.0,), engine)
+        self._world = partial(World, root, 2, (0.0,), engine, is_small=small)
         self._scheme, self._encrypts, self._is_eager, self._errors = SCHEME if erasure else None, encrypts, eager, errors
         self.clusters: list[SimCluster] = []
         self._directories: list[SimDirectory] = []
@@ -61,7 +61,7 @@ class SimulatedClusters:
         host.SECONDS_AT_MOST = 1000 * DAY_S
         SERVER_SETTINGS["container"]["report_interval"] = "30"
         copier.ReplicaPlaces.signature = lambda *_: None  # It is made of real modification times.
-        flow.BUSY_PAUSE_S, copier.COORDINATE_S = 1.0, 6.0  # Polling would take most of a run's time.
+        flow.BUSY_PAUSE_S, copier.COORDINATE_S = 2.0, 6.0  # Polling would take most of a run's time.
         simulated_pair.install(self._request_of_site)
         self._hold_internal_writes()
 
@@ -184,7 +184,7 @@ class SimulatedClusters:
     def _follow(self, directory: SimDirectory, node: Node) -> None:
         follower = SiteFollower(directory)
         while True:
-            eventlet.sleep(follower.tick())
+            eventlet.sleep(2 * follower.tick())
             rested_s = time.monotonic() + _FOLLOWER_REST_S
             while self._link_state == "up" and time.monotonic() < rested_s:
                 eventlet.sleep(1.0)

@@ -21,6 +21,7 @@ from tests.sim import host
 host.install()
 
 import eventlet  # noqa: E402  (objstore may be imported only now)
+from greenlet import getcurrent  # noqa: E402
 
 from objstore.config.factories import FILTER_GROUP, installed  # noqa: E402
 from objstore.erasure.library import driver_of  # noqa: E402
@@ -71,7 +72,8 @@ def simulate(program: Program, mutation: str = "", *, traces: bool = False) -> O
 
 
 def _child(program: Program, mutation: str, root: Path, traces: bool) -> Outcome:
-    signal.signal(signal.SIGPROF, host.out_of_time)
+    runner = getcurrent()  # Another thread may swallow the exception.
+    signal.signal(signal.SIGPROF, lambda *_: runner.throw(host.Stuck(f"more than {_CPU_S_MAX} CPU-seconds")))
     signal.setitimer(signal.ITIMER_PROF, _CPU_S_MAX)
     setup, log = dict(program.setup), []
     watched = run.begin(setup.pop("seed", 1), root.parent)

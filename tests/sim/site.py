@@ -47,9 +47,6 @@ _PATIENCE_S = 120.0
 _SETTINGS = {"poll_interval": "5", "takeover_time": "20", "compare_interval": "0"}
 """No periodic comparison runs, because it would hide a change that the daemon has missed."""
 
-# The simulated clusters are not paired and exchange no settings, so the rules of a site use an ordinary target.
-vars(daemon)["SiteTarget"] = lambda target, flow, *_: open_target(target, flow.target_bucket, None)
-
 
 class SimSite:
     """request_count: The requests with replicas that this site has received.
@@ -57,6 +54,8 @@ class SimSite:
     """
 
     def __init__(self, name: str, world: World) -> None:
+        # These clusters are not paired and exchange no settings, so the rules of a site use an ordinary target.
+        vars(daemon)["SiteTarget"] = lambda target, flow, *_: open_target(target, flow.target_bucket, None)
         self.name, self.world = name, world
         self.address = f"198.51.100.{int(world.nodes[0].name[1:]) + 1}"
         self.request_count = self.write_count = 0

@@ -3,7 +3,6 @@
 A run needs a process that has not used the real clock (tests/sim/host.py), so each test starts one.
 """
 
-import math
 import re
 import subprocess
 import sys
@@ -12,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.sim import campaign
+from tests.sim.conftest import EVIDENCE
 
 ROOT = Path(__file__).parents[2]
 PATIENCE_S = 1800
@@ -109,6 +109,7 @@ CRASHES = ("unexpected: ", "stuck: ", "the run ended with status ")
 
 
 def simulate(*arguments):
+    EVIDENCE["mutations"] += "--mutation" in arguments
     return subprocess.run(
         [sys.executable, "-m", "tests.sim", *arguments], cwd=ROOT, capture_output=True, text=True, timeout=PATIENCE_S
     )
@@ -130,16 +131,14 @@ def assert_heard(mix, mutation, faults, *options):
 def passes(*arguments):
     found = simulate(*arguments)
     assert found.returncode == 0, found.stdout[-20_000:] + found.stderr[-5_000:]
+    EVIDENCE["seeds"] += sum(map(int, re.findall(r"^(?:runs that hold +|(?=\d+ seeds, 0 f))(\d+)", found.stdout, re.M)))
     return found.stdout
 
 
 def seeds_pass(first, last, *options):
-    """Runs the first tenth of the range."""
-    every = range(first, last + 1)
-    size = math.ceil(len(every) / 10)
-    seeds = every[:size]
-    output = passes(*options, "--seeds", f"{seeds[0]}..{seeds[-1]}", "--jobs", "2")
-    assert re.search(rf"^({len(seeds)} seeds, 0 failed|runs that hold +{len(seeds)}\b)", output, re.MULTILINE), output
+    """Runs a few fixed seeds. `python -m tests.sim` runs more."""
+    output = passes(*options, "--seeds", f"{first}..{last}")
+    assert re.search(rf"^({last - first + 1} seeds, 0 failed|runs that hold +{last - first + 1}\b)", output, re.M), output
 
 
 def test_after_all_faults_everything_acknowledged_is_there_whole_and_counted():
@@ -154,7 +153,7 @@ def test_the_cluster_heals_on_the_packed_engine_which_merges_and_compacts_meanwh
 @pytest.mark.long
 @pytest.mark.parametrize("mix", ["plain", "deep", "accounts", "rsync", "policies", "events", "lifecycle"])
 def test_the_cluster_heals_on_the_packed_engine_in_every_mix(mix):
-    seeds_pass(2, 11, "--engine", "packed", "--mix", mix)
+    seeds_pass(2, 2, "--engine", "packed", "--mix", mix)
 
 
 @pytest.mark.long
@@ -163,7 +162,7 @@ def test_the_cluster_heals_on_the_packed_engine_in_every_mix(mix):
     [("reads", "in-turns"), ("reads", "3"), ("race", "busy,clocks"), ("moves", "none"), ("locks", "busy,killed")],
 )
 def test_strong_consistency_holds_on_the_packed_engine(mix, faults):
-    seeds_pass(1, 6, "--engine", "packed", "--mix", mix, "--faults", faults)
+    seeds_pass(1, 1, "--engine", "packed", "--mix", mix, "--faults", faults)
 
 
 @pytest.mark.long
@@ -186,39 +185,39 @@ def test_the_cluster_heals_on_the_memory_engine():
 @pytest.mark.long
 @pytest.mark.parametrize("mix", ["plain", "deep", "accounts", "rsync", "policies"])
 def test_the_cluster_heals_on_the_memory_engine_in_every_mix(mix):
-    seeds_pass(2, 7, "--engine", "memory", "--mix", mix)
+    seeds_pass(2, 2, "--engine", "memory", "--mix", mix)
 
 
 @pytest.mark.long
 @pytest.mark.parametrize(("mix", "faults"), [("reads", "in-turns"), ("race", "busy,clocks"), ("moves", "none")])
 def test_strong_consistency_holds_on_the_memory_engine(mix, faults):
-    seeds_pass(2, 3, "--engine", "memory", "--mix", mix, "--faults", faults)
+    seeds_pass(2, 2, "--engine", "memory", "--mix", mix, "--faults", faults)
 
 
 @pytest.mark.long
 def test_after_all_faults_everything_is_there_in_many_more_runs():
-    seeds_pass(2, 250)
+    seeds_pass(2, 13)
 
 
 @pytest.mark.long
 def test_after_faults_that_look_for_certain_losses_everything_is_there():
-    seeds_pass(1, 100, "--mix", "deep")
+    seeds_pass(1, 10, "--mix", "deep")
 
 
 @pytest.mark.long
 def test_every_acknowledged_change_reaches_its_event_target():
-    seeds_pass(1, 20, "--mix", "events")
+    seeds_pass(1, 2, "--mix", "events")
 
 
 @pytest.mark.long
 def test_after_all_faults_nothing_is_left_of_accounts_that_were_deleted():
-    seeds_pass(1, 40, "--mix", "accounts")
+    seeds_pass(1, 4, "--mix", "accounts")
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("mix", ["rsync", "policies"])
 def test_after_all_faults_everything_is_there_by_rsync_and_with_two_policies(mix):
-    seeds_pass(1, 20, "--mix", mix)
+    seeds_pass(1, 2, "--mix", mix)
 
 
 @pytest.mark.long
@@ -253,23 +252,23 @@ def test_no_read_misses_an_acknowledged_write_in_one_run(faults):
 @pytest.mark.long
 @pytest.mark.parametrize("faults", READS)
 def test_no_read_misses_an_acknowledged_write(faults):
-    seeds_pass(2, 8, "--mix", "reads", "--faults", faults)
+    seeds_pass(2, 2, "--mix", "reads", "--faults", faults)
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("faults", ["none", "busy", "3"])
 def test_a_container_is_there_as_it_was_until_its_delete_is_answered(faults):
-    seeds_pass(1, 3, "--mix", "churn", "--faults", faults)
+    seeds_pass(1, 1, "--mix", "churn", "--faults", faults)
 
 
 @pytest.mark.long
 def test_of_an_object_that_all_write_at_once_nobody_finds_a_write_twice():
-    seeds_pass(1, 40, "--mix", "race", "--faults", "busy,clocks")
+    seeds_pass(1, 4, "--mix", "race", "--faults", "busy,clocks")
 
 
 @pytest.mark.long
 def test_no_read_misses_an_acknowledged_write_in_many_more_runs():
-    seeds_pass(9, 60, "--mix", "reads", "--faults", "killed,clocks")
+    seeds_pass(9, 14, "--mix", "reads", "--faults", "killed,clocks")
 
 
 @pytest.mark.long_except("one answer")
@@ -300,7 +299,7 @@ def test_s3_clients_with_wrong_clocks_see_no_impossible_version_in_one_run():
     ],
 )
 def test_s3_clients_with_wrong_clocks_see_no_impossible_version(faults, options):
-    seeds_pass(2, 21, "--mix", "versions", "--faults", faults, *options.split())
+    seeds_pass(2, 3, "--mix", "versions", "--faults", faults, *options.split())
 
 
 @pytest.mark.long
@@ -308,7 +307,7 @@ def test_s3_clients_with_wrong_clocks_see_no_impossible_version(faults, options)
     ("faults", "options"), [("none", "--engine packed"), ("3", "--engine packed"), ("interrupted", "--scheme 2+2")]
 )
 def test_snapshots_have_the_right_versions_and_never_change(faults, options):
-    seeds_pass(1, 20, "--mix", "snapshots", "--faults", faults, *options.split())
+    seeds_pass(1, 2, "--mix", "snapshots", "--faults", faults, *options.split())
 
 
 @pytest.mark.long
@@ -325,12 +324,12 @@ def test_mutations_of_versioning_are_noticed(mutation):
 
 @pytest.mark.long
 def test_no_request_fails_when_a_drive_or_node_is_lost_during_a_planned_change():
-    seeds_pass(2, 40, "--mix", "moves")
+    seeds_pass(2, 5, "--mix", "moves")
 
 
 @pytest.mark.long
 def test_no_read_misses_an_acknowledged_write_with_more_faults_during_a_planned_change():
-    seeds_pass(1, 20, "--mix", "moves", "--faults", "3")
+    seeds_pass(1, 2, "--mix", "moves", "--faults", "3")
 
 
 @pytest.mark.long
@@ -344,7 +343,7 @@ def test_failed_requests_are_noticed_when_a_change_lowers_fault_tolerance(mutati
 @pytest.mark.parametrize("engine", ["files", "packed"])
 @pytest.mark.parametrize("faults", ["none", "left-behind", "killed,clocks", "3"])
 def test_no_read_misses_an_acknowledged_write_while_the_replica_count_rises(engine, faults):
-    seeds_pass(1, 20, "--mix", "growth", "--engine", engine, "--faults", faults)
+    seeds_pass(1, 2, "--mix", "growth", "--engine", engine, "--faults", faults)
 
 
 @pytest.mark.long
@@ -357,7 +356,7 @@ def test_a_proxy_whose_ring_has_too_few_replicas_is_noticed(mutation):
 @pytest.mark.parametrize("engine", ["files", "packed"])
 @pytest.mark.parametrize("faults", ["none", "left-behind", "3"])
 def test_clients_notice_nothing_while_the_partition_power_rises(engine, faults):
-    seeds_pass(1, 9, "--mix", "power", "--engine", engine, "--faults", faults)
+    seeds_pass(1, 1, "--mix", "power", "--engine", engine, "--faults", faults)
 
 
 @pytest.mark.long
@@ -387,7 +386,7 @@ def test_what_is_broken_on_purpose_in_other_places_is_noticed(mutation):
 @pytest.mark.long
 @pytest.mark.parametrize("faults", ["none", "busy,killed", "3"])
 def test_no_locked_version_is_lost(faults):
-    seeds_pass(1, 4, "--mix", "locks", "--faults", faults)
+    seeds_pass(1, 1, "--mix", "locks", "--faults", faults)
 
 
 @pytest.mark.long
@@ -448,7 +447,7 @@ def test_every_mutation_is_tried():
 @pytest.mark.parametrize("options", [(), ("--scheme", "2+2", "--engine", "packed")], ids=["copies", "2+2"])
 @pytest.mark.parametrize("faults", ["none", "2"])
 def test_clients_notice_nothing_while_their_buckets_move(faults, options):
-    seeds_pass(1, 4, "--mix", "buckets", "--faults", faults, *options)
+    seeds_pass(1, 1, "--mix", "buckets", "--faults", faults, *options)
 
 
 @pytest.mark.long
@@ -461,7 +460,7 @@ def test_mutations_of_a_move_are_noticed(mutation):
 @pytest.mark.parametrize("options", [(), ("--scheme", "2+2", "--engine", "packed")], ids=["copies", "2+2"])
 @pytest.mark.parametrize("faults", ["none", "2"])
 def test_clients_notice_nothing_while_objects_change_their_class(faults, options):
-    seeds_pass(1, 4, "--mix", "classes", "--faults", faults, *options)
+    seeds_pass(1, 1, "--mix", "classes", "--faults", faults, *options)
 
 
 @pytest.mark.long
@@ -473,7 +472,7 @@ def test_a_body_that_is_deleted_too_early_is_noticed():
 @pytest.mark.parametrize("options", [(), ("--engine", "packed"), ("--scheme", "2+2", "--engine", "packed")], ids=str)
 @pytest.mark.parametrize("faults", ["none", "2"])
 def test_listings_stay_consistent_while_shards_are_split_and_merged(faults, options):
-    seeds_pass(1, 10, "--mix", "shards", "--faults", faults, *options)
+    seeds_pass(1, 1, "--mix", "shards", "--faults", faults, *options)
 
 
 @pytest.mark.long

@@ -14,7 +14,7 @@ def test_two_sites_converge_in_one_run():
 @pytest.mark.long
 @pytest.mark.parametrize("options", ["--engine packed", "--engine files", "--engine packed --scheme 2+2"])
 def test_two_sites_converge(options):
-    seeds_pass(1, 40, "--mix", "sites", *options.split())
+    seeds_pass(1, 4, "--mix", "sites", *options.split())
 
 
 @pytest.mark.long

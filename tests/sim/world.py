@@ -69,6 +69,7 @@ class World:
     engine: The storage engine of every policy, as a key of STORES.
     scheme: The erasure coding of the first policy. The cluster then has one node more than the scheme has fragments.
     beside: Another cluster on the same network. The nodes and proxies of this one are then numbered from 10.
+    is_small: The cluster has one node and one replica, which costs a third of the CPU time.
     """
 
     def __init__(
@@ -79,6 +80,7 @@ class World:
         engine: str = "files",
         scheme: ErasureScheme | None = None,
         beside: World | None = None,
+        is_small: bool = False,
     ) -> None:
         self._first = 0 if beside is None else 10
         self.store = STORES[engine]
@@ -89,6 +91,7 @@ class World:
         self.policy_count = policy_count
         self.network: Network = Network() if beside is None else beside.network
         chance = HOST.random
+        node_count = chance.choice((4, 4, 5)) if scheme is None else scheme.fragment_count + 1
         self.nodes = [
             Node(
                 root,
@@ -97,10 +100,10 @@ class World:
                 self.network,
                 self.store,
             )
-            for number in range(chance.choice((4, 4, 5)) if scheme is None else scheme.fragment_count + 1)
+            for number in range(1 if is_small else node_count)
         ]
         kinds = [*PORTS, "object-1"] if policy_count > 1 else [*PORTS]
-        self.builders = {kind: RingBuilder.create(PART_POWER, 3, 0) for kind in kinds}
+        self.builders = {kind: RingBuilder.create(PART_POWER, 1 if is_small else 3, 0) for kind in kinds}
         if scheme is not None:
             self.builders["object"] = RingBuilder.create(PART_POWER, scheme.fragment_count, 0)
         self.proxies: list[Proxy] = []
