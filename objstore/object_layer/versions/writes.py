@@ -70,11 +70,9 @@ def put(store: ObjectStore, request: ObjectRequest) -> SubResponse:
         return _add(key, request)
     check_before_commit(request.environ, lambda: key.keep_restored(key.current()))
     response = store.forward(request.environ)
-    if not (request.is_s3 and response.is_success):
-        return response
     if response.status == HTTPStatus.CREATED:
-        key.remove_null(timestamp_in(response.headers, CHANGED))
-    return with_version(response, NULL)
+        key.remove_null(timestamp_in(response.headers, CHANGED))  # A key has one null version, whichever API writes.
+    return with_version(response, NULL) if request.is_s3 and response.is_success else response
 
 
 def _add(key: KeyVersions, request: ObjectRequest) -> SubResponse:
