@@ -21,7 +21,7 @@ from objstore.object_layer.links import (
     SymlinkTarget,
     as_stored,
 )
-from objstore.object_layer.request import ObjectRequest, at_version
+from objstore.object_layer.request import ObjectRequest, at_version, version_of
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.versions import promotion
 from objstore.object_layer.versions.key import KeyVersions, contended, with_version
@@ -38,6 +38,7 @@ _OBJECT_STATUSES = frozenset(
         HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE,
     }
 )
+_WITHOUT_CONTENT = (HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED, HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE)
 
 
 def get(store: ObjectStore, request: ObjectRequest) -> SubResponse:
@@ -88,7 +89,11 @@ def _followed(key: KeyVersions) -> tuple[SubResponse, str | None]:
 def _version(key: KeyVersions, at: Timestamp, version_id: str) -> SubResponse:
     response = key.store.forward(at_version(key.environ, key.path, at))
     content_type = response.headers.get("content-type", "")
-    if response.is_success and is_deleted(content_type):
+    is_marker = response.is_success and is_deleted(content_type)
+    if response.status in _WITHOUT_CONTENT:  # A marker has no range, and meets no condition.
+        content_type = key.store.head(key.environ, version_of(key.path, at)).headers.get("content-type", "")
+        is_marker = is_deleted(content_type)
+    if is_marker:
         response.close()
         return call(page(HTTPStatus.NOT_FOUND, "", {"content-type": content_type, VERSION_ID: version_id}), key.environ)
     is_found = response.is_success or response.status in (HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED)
