@@ -20,7 +20,7 @@ doc/decisions/0029-removal-check.md.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Protocol
@@ -141,11 +141,11 @@ def is_unavailable(info: ContainerInfo) -> bool:
     return not info.exists and info.status not in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
 
 
-def check_removal(removal: ObjectRemoval) -> RemovalRefused | None:
+def check_removal(removal: ObjectRemoval, rules: Sequence[RemovalRule] = RULES) -> RemovalRefused | None:
     """Returns the first objection of a rule, or None if the object may be removed."""
     if removal.is_replacement and KEEPS_CONTENT in (removal.environ or {}):
         return None
-    for rule in RULES:
+    for rule in rules:
         if rule.guards(*removal.names[:2], removal.container):
             try:
                 objection = rule.objection(removal)
@@ -156,9 +156,9 @@ def check_removal(removal: ObjectRemoval) -> RemovalRefused | None:
     return None
 
 
-def removal_refusal(removal: ObjectRemoval) -> Response | None:
+def removal_refusal(removal: ObjectRemoval, rules: Sequence[RemovalRule] = RULES) -> Response | None:
     """Returns a 403 if check_removal() refuses the removal, a 503 if it cannot decide, or else None."""
-    error = check_removal(removal)
+    error = check_removal(removal, rules)
     return None if error is None else removal_response(error)
 
 
@@ -170,7 +170,7 @@ def removal_response(error: RemovalRefused) -> Response:
     return response
 
 
-def expected_refusal(write: Environ) -> Response | None:
+def expected_refusal(write: Environ, rules: Sequence[RemovalRule] = RULES) -> Response | None:
     """Returns the 403 or 503 with which the check would refuse this PUT or DELETE of an object now, or None.
 
     A filter calls it before steps that would be wrong if the object stayed. The proxy still checks the write itself.
@@ -190,4 +190,5 @@ def expected_refusal(write: Environ) -> Response | None:
         return None if stored.status == HTTPStatus.NOT_FOUND else page(HTTPStatus.SERVICE_UNAVAILABLE)
     is_replacement = write["REQUEST_METHOD"] == "PUT"
     now = partial(infos.replica_time, write, *names)
-    return removal_refusal(ObjectRemoval(names, info, info.policy_index, stored.headers, is_replacement, write, now))
+    removal = ObjectRemoval(names, info, info.policy_index, stored.headers, is_replacement, write, now)
+    return removal_refusal(removal, rules)

@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from objstore.authz.check import denial
 from objstore.authz.object_lock import BYPASS_ACTION, BYPASS_HEADER, BYPASSES, LOCK_CHANGE, is_permitted
-from objstore.authz.removal import REMOVAL_HEADER, expected_refusal
+from objstore.authz.removal import REMOVAL_HEADER, ObjectLockRule, expected_refusal
 from objstore.authz.request_parser import sets_expiry
 from objstore.core.http.headers import environ_key, is_true
 from objstore.core.object_lock import (
@@ -87,8 +87,8 @@ def post(store: ObjectStore, request: ObjectRequest) -> SubResponse:
         _check_swift_headers(environ)
         # The POST changes the link first, which must not happen if the version then refuses it.
         at = key.current().version
-        refused = at and expected_refusal({**at_version(environ, key.path, at), "REQUEST_METHOD": "DELETE"})
-        if refused:
+        removal = at and {**at_version(environ, key.path, at), "REQUEST_METHOD": "DELETE"}
+        if removal and (refused := expected_refusal(removal, [ObjectLockRule()])):  # A snapshot shares the metadata.
             raise OperationRefused(refused)
     return writes.post(store, request)
 

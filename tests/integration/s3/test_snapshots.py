@@ -1,7 +1,9 @@
 """Snapshots through both APIs: their contents, what they keep, who may use them, and their schedule."""
 
 import random
+from base64 import b64encode
 from contextlib import closing
+from hashlib import md5
 from urllib.parse import quote, urlencode
 
 import pytest
@@ -229,6 +231,17 @@ def test_tags_are_shared_with_the_bucket_but_a_post_cannot_replace_the_content(b
     assert bucket.swift("POST", "k", x_object_manifest=f"{bucket.name}/other").status == 403
     assert bucket.swift("POST", "k", content_type="application/x-deleted;swift_versions_deleted=1").status in (400, 403)
     assert bucket.contents() == {"k": b"body"}
+
+
+def test_a_swift_post_changes_an_unlocked_version_of_a_snapshot_in_a_bucket_with_object_lock(bucket):
+    lock = b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>"
+    assert bucket("PUT", "?object-lock", lock, content_md5=b64encode(md5(lock).digest()).decode()).status == 200
+    bucket.put("k", b"body")
+    bucket.snapshot()
+    assert bucket.swift("POST", "k", x_object_meta_a="b").status == 202
+    assert bucket("HEAD", "/k", at="s").headers["x-amz-meta-a"] == "b"
+    assert bucket.swift("POST", "k", x_object_manifest=f"{bucket.name}/other").status == 403
+    assert (bucket.contents(), bucket("GET", "/k").body) == ({"k": b"body"}, b"body")
 
 
 # The read-only bucket
