@@ -12,9 +12,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 import eventlet
 
+from objstore.admin.check.findings import FindingKind, FindingSeverity
 from objstore.core.policy import ErasureScheme
 from objstore.replication import backfill
 from tests.sim import blackout, buckets, classes, growing, lost_write, moving, power, rsync, shards
@@ -26,8 +28,8 @@ from tests.sim.events import EventScenario
 from tests.sim.faults import Faults
 from tests.sim.fragment_scenarios import SCENARIOS, FragmentScenario
 from tests.sim.fragments import fragment_problems
-from tests.sim.history import History
-from tests.sim.host import HOST, Ended, Stuck, where_everybody_waits
+from tests.sim.history import Fate, History
+from tests.sim.host import HOST, Ended, Process, Stuck, where_everybody_waits
 from tests.sim.judge import violations
 from tests.sim.lifecycle import LifecycleScenario
 from tests.sim.locks import LockingClients
@@ -43,6 +45,7 @@ from tests.sim.versions import VersioningClients
 from tests.sim.world import World
 from tests.support.durability import Shadow
 from tests.support.memory_files import MEMORY, has_attributes
+from tests.support.store_check import check_simulated, problems_in
 
 ROUNDS_AT_LEAST, ROUNDS_AT_MOST = 2, 7
 JUDGED = {
@@ -52,7 +55,7 @@ JUDGED = {
 """The mixes that check the responses to clients, and the script that the clients follow in each."""
 MIXES = (
     "plain", "deep", "accounts", "rsync", "policies", "lifecycle", "locks", "events", "lost-write", "versions",
-    "snapshots", "blackout", "sites", "sites-brief", *JUDGED, *SCENARIOS,
+    "snapshots", "blackout", "sites", *JUDGED, *SCENARIOS,
 )  # fmt: skip
 ERASURE_MIXES = (
     "plain",
@@ -68,6 +71,11 @@ ERASURE_MIXES = (
 _SCENARIOS_WITH_HISTORY = {"buckets": buckets.BucketMoves, "classes": classes.ClassChanges, "shards": shards.Sharding}
 _CHANGES = {moving.script: moving.Change, growing.script: growing.Growth, power.script: power.PowerGrowth}
 """The change of the rings that accompanies a script."""
+_DIRECTED = ("lost-write", "blackout", *SCENARIOS)
+"""The mixes that end in a damaged state on purpose."""
+_HEALED = ("plain", "deep", "accounts", "rsync", "buckets", "shards")
+"""The mixes that run the daemons until the cluster has healed."""
+_CHECK_ROUNDS = 4
 _PAUSE_S = 61.0
 """Longer than a proxy's error limiting of a failed node, and than the interval between ring reloads."""
 _OVERLOAD = 10.0
@@ -82,7 +90,7 @@ class Outcome:
     kinds: list[str] = field(default_factory=list)
     """The kind of each violation."""
     unanswered: int = 0
-    """In the mix `reads`, the number of requests whose outcome is unknown."""
+    """The number of requests whose outcome is unknown."""
     rounds: int = 0
     writes: int = 0
 
@@ -129,7 +137,12 @@ def run_seed(
     root = Path(tempfile.mkdtemp(dir=memory, prefix=f"sim-{seed}-"))
     place = str(root)
     HOST.trace = lambda text: outcome.trace.append(f"{HOST.now_s:.5f} {text.replace(place, '')}")
-    world_with = partial(World, root, engine=engine, scheme=scheme)
+    worlds: list[World] = []
+
+    def world_with(*arguments: Any, **options: Any) -> World:
+        worlds.append(World(root, *arguments, engine=engine, scheme=scheme, **options))
+        return worlds[-1]
+
     try:
         if mix in _SCENARIOS_WITH_HISTORY:
             _run_scenario(world_with(1 if mix == "shards" else 2, skews_s=(0.0,)), outcome, troubles, mix)
@@ -154,14 +167,17 @@ def run_seed(
         elif mix in SCENARIOS:
             start_strong(world := world_with(skews_s=(0.0,)), has_moves=False)
             outcome.problems += SCENARIOS[mix](FragmentScenario(world))
-        elif mix in ("sites", "sites-brief"):
+        elif mix == "sites":
             _report_rarely()
             start = partial(start_strong, has_moves=False)
-            outcome.problems += SitesScenario(world_with, start, seed, is_brief=mix != "sites").run()
+            outcome.problems += SitesScenario(world_with, start, seed).run()
         elif mix == "lifecycle":
             outcome.problems += LifecycleScenario(world_with()).run(seed)
         else:
             _play(world_with(2 if mix == "policies" else 1), outcome, mix, clients, requests, faults)
+        if not outcome.problems and mix not in _DIRECTED:
+            outcome.problems += [each for world in worlds for each in _check(world, outcome, mix)]
+            outcome.kinds += ["a finding of objstore check"] * len(outcome.problems)
         if engine == "memory":
             outcome.problems += [f"an object file exists: {path}" for path in root.glob("*/devices/*/objects*/*/*")]
     except Stuck as error:
@@ -229,6 +245,7 @@ def _play(world: World, outcome: Outcome, mix: str, client_count: int, requests:
             if not problems:
                 break
     outcome.writes = len(history.writes)
+    outcome.unanswered = sum(each.fate is Fate.UNKNOWN for each in history.writes)
     outcome.problems += history.problems + problems
     for write in history.writes:
         HOST.trace(f"history {write}")
@@ -355,6 +372,25 @@ def _heal_fragments(world: World, outcome: Outcome, conversation: Conversation) 
     answers = {path: clients.ask(world.proxies[0], "GET", f"{ACCOUNT}/{path}", {}) for path in reads}
     bodies = {f"{ACCOUNT}/{path}": each.body for path, each in answers.items() if each and each.status == 200}
     return problems or list(fragment_problems(world, bodies))
+
+
+def _check(world: World, outcome: Outcome, mix: str) -> list[str]:
+    """Returns what `objstore check` finds although the daemons have had their time.
+
+    Only damage counts in a mix that does not wait for its repairs. A write that was in doubt may have left a row
+    whose only replica a fault has destroyed (doc/known-limits.md).
+    """
+    ignored = [kind for kind in FindingKind if mix not in _HEALED and kind.severity is not FindingSeverity.DAMAGED]
+    ignored += [FindingKind.LOST] * bool(outcome.unanswered)
+    node = world.nodes[0]
+    for number in range(_CHECK_ROUNDS):
+        world.heal()
+        if number:
+            eventlet.sleep(_PAUSE_S)
+            _round(world, number - 1)
+        if not (found := problems_in(Process("check", node).run(check_simulated, node.swift_dir), ignored)):
+            break
+    return [f"objstore check: {each}" for each in found]
 
 
 def is_memory(directory: Path) -> bool:

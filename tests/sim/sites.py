@@ -63,12 +63,9 @@ class _Change:
 
 
 class SitesScenario:
-    """One run. A brief one has few requests, no resync, and a short partition of the sites as its only fault."""
+    """One run."""
 
-    def __init__(
-        self, world_with: Callable[..., World], start: Callable[[World], None], seed: int, *, is_brief: bool
-    ) -> None:
-        self._is_brief = is_brief
+    def __init__(self, world_with: Callable[..., World], start: Callable[[World], None], seed: int) -> None:
         self._mode, self._is_site = _MODES[seed % len(_MODES)], seed % 3 == 0
         ahead_s = HOST.random.choice(_SITE_SKEWS_S)
         first = world_with()
@@ -123,9 +120,6 @@ class SitesScenario:
     # Faults
 
     def _faults(self) -> Iterator[Callable[[], None]]:
-        if self._is_brief:
-            self._network.blocked.update(product(*(site.places for site in self._sites)))  # Until the sites are healed.
-            return
         for site in self._sites:
             faults, other = Faults(site.world, lambda: None), self._other(site)
             faults.kinds = {name: fault for name, fault in faults.kinds.items() if name not in _DESTRUCTIVE}
@@ -140,8 +134,8 @@ class SitesScenario:
 
     def _talk(self, site: SimSite, number: int) -> None:
         chance = HOST.random
-        for step in range(_STEPS // 3 if self._is_brief else _STEPS):
-            eventlet.sleep(chance.choice(_PAUSES_S[:-1] if self._is_brief else _PAUSES_S))
+        for step in range(_STEPS):
+            eventlet.sleep(chance.choice(_PAUSES_S))
             key, body = chance.choice(_KEYS), f"{site.name[0]}{number}.{step} ".encode()
             action = chance.choices((self._put, self._upload, self._delete, self._remove, self._tag), (6, 1, 2, 2, 2))[
                 0
@@ -228,7 +222,7 @@ class SitesScenario:
         """Repairs both sites until their recovery points have passed the present. Yields a violation if they do not."""
         goals = {site: site.latest_clock_s() for site in self._sites}
         for number in range(_ROUNDS):
-            if number % 4 == (0 if repairs_first and not self._is_brief else 3):
+            if number % 4 == (0 if repairs_first else 3):
                 for name, site in product(("object-updater", *REPLICATORS), self._sites):
                     for node in site.world.nodes:
                         node.run_pass(name)
@@ -249,10 +243,9 @@ class SitesScenario:
 
     def _converge(self) -> Iterator[str]:
         """A write that has failed can leave a version that no row announces, so convergence needs a comparison."""
-        if not self._is_brief:
-            for site in self._sites:
-                site.replication(lambda replication: replication.resync(ACCOUNT, BUCKET, Destination("peer", BUCKET)))
-            yield from self._catch_up(repairs_first=False)
+        for site in self._sites:
+            site.replication(lambda replication: replication.resync(ACCOUNT, BUCKET, Destination("peer", BUCKET)))
+        yield from self._catch_up(repairs_first=False)
         for key in _KEYS:
             east, west = (self._state(site, key) for site in self._sites)
             if east != west:

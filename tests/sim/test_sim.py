@@ -138,7 +138,9 @@ def passes(*arguments):
 def seeds_pass(first, last, *options):
     """Runs a few fixed seeds. `python -m tests.sim` runs more."""
     output = passes(*options, "--seeds", f"{first}..{last}")
-    assert re.search(rf"^({last - first + 1} seeds, 0 failed|runs that hold +{last - first + 1}\b)", output, re.M), output
+    assert re.search(rf"^({last - first + 1} seeds, 0 failed|runs that hold +{last - first + 1}\b)", output, re.M), (
+        output
+    )
 
 
 def test_after_all_faults_everything_acknowledged_is_there_whole_and_counted():

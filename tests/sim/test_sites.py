@@ -2,13 +2,9 @@
 
 import pytest
 
-from tests.sim.test_sim import assert_noticed, passes, seeds_pass
+from tests.sim.test_sim import assert_noticed, seeds_pass
 
 MUTATIONS = ("last arrival wins", "deletions dropped", "failures skipped", "echoes written")
-
-
-def test_two_sites_converge_in_one_run():
-    assert "1 seeds, 0 failed" in passes("--mix", "sites-brief", "--engine", "packed", "--seed", "2")
 
 
 @pytest.mark.long

@@ -134,7 +134,7 @@ class World:
             self.directories[name].mkdir()
         engine = f"diskfile_module = {self.store.diskfile_module}\n"
         conf = SWIFT_CONF.replace("simulated", "simulated" + "-second" * bool(self._first))
-        conf += ("" if self.scheme is None else _ERASURE_CODING.format(self.scheme))
+        conf += "" if self.scheme is None else _ERASURE_CODING.format(self.scheme)
         conf += engine + (_SECOND_POLICY + engine) * (self.policy_count - 1)
         conf += f"[objstore]\nconsistency = {consistency}\n"
         for name, directory in self.directories.items():
