@@ -15,7 +15,9 @@ from pathlib import Path
 
 if __name__ == "__main__" and os.environ.get("PYTHONHASHSEED") != "0":
     # The order of a set depends on the hash seed.
-    os.execve(sys.executable, [sys.executable, "-m", "tests.model", *sys.argv[1:]], {**os.environ, "PYTHONHASHSEED": "0"})
+    os.execve(
+        sys.executable, [sys.executable, "-m", "tests.model", *sys.argv[1:]], {**os.environ, "PYTHONHASHSEED": "0"}
+    )
 if "--processes" not in sys.argv:
     from tests.model import simulation  # It replaces the clocks, and so precedes every other import.
 

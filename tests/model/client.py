@@ -10,8 +10,9 @@ import json
 import time
 from base64 import b64encode
 from calendar import timegm
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from hashlib import md5
+from types import MappingProxyType
 from urllib.parse import quote, unquote
 from xml.etree.ElementTree import Element, fromstring
 from xml.sax.saxutils import escape
@@ -21,6 +22,7 @@ from tests.model.spec.store import Place
 from tests.model.spec.values import S3, STANDARD, SWIFT, body_of
 from tests.s3.signing import Signer, sha256
 
+_NONE: Mapping = MappingProxyType({})
 _PAGES_MAX = 300
 _ISO = "%Y-%m-%dT%H:%M:%S"
 _CONDITIONS = {"absent": "if-none-match", "same": "if-match", "other": "if-match"}
@@ -29,7 +31,11 @@ _CONDITIONS = {"absent": "if-none-match", "same": "if-match", "other": "if-match
 class Failed(Exception):
     def __init__(self, response: Response) -> None:
         text = response.body.decode(errors="replace")
-        self.facts = {"status": response.status, "code": text.partition("<Code>")[2].partition("<")[0], "text": text[:400]}
+        self.facts = {
+            "status": response.status,
+            "code": text.partition("<Code>")[2].partition("<")[0],
+            "text": text[:400],
+        }
 
 
 class Client:
@@ -45,7 +51,9 @@ class Client:
 
     # Requests
 
-    def send(self, at: Place, method: str, query: dict = {}, headers: dict = {}, body: bytes = b"") -> Response:
+    def send(
+        self, at: Place, method: str, query: Mapping = _NONE, headers: Mapping = _NONE, body: bytes = b""
+    ) -> Response:
         path = quote("/".join(filter(None, ("", at.bucket, at.key))))
         named = "&".join(f"{name}={quote(str(value), safe='')}" for name, value in query.items() if value is not None)
         target = (f"/{path}" if at.api == S3 else f"/v1/{ACCOUNT}/{path}".removesuffix("/")) + f"?{named}" * bool(named)
@@ -74,13 +82,13 @@ class Client:
             self._tokens[hour] = response.headers["x-auth-token"]
         return self._tokens[hour]
 
-    def _xml(self, at: Place, method: str, query: dict, headers: dict = {}, body: str = "") -> Element:
+    def _xml(self, at: Place, method: str, query: dict, headers: Mapping = _NONE, body: str = "") -> Element:
         root = fromstring(self.send(at._replace(api=S3), method, query, headers, body.encode()).body or "<none/>")
         for each in root.iter():
             each.tag = each.tag.rpartition("}")[2]
         return root
 
-    def _pages(self, at: Place, query: dict, markers: dict[str, str], headers: dict = {}) -> Iterator[Element]:
+    def _pages(self, at: Place, query: dict, markers: dict[str, str], headers: Mapping = _NONE) -> Iterator[Element]:
         """markers: The parameters that continue a listing, and the elements that have their values."""
         for _ in range(_PAGES_MAX):
             yield (page := self._xml(at._replace(key=at.key if "uploadId" in query else ""), "GET", query, headers))
@@ -202,14 +210,15 @@ class Client:
         return {"upload": result.findtext("UploadId")}
 
     def put_part(self, at, upload, number, data, size):
-        return _written(self.send(at, "PUT", {"uploadId": upload, "partNumber": number}, {}, body_of(data, size)).headers)
+        return _written(
+            self.send(at, "PUT", {"uploadId": upload, "partNumber": number}, {}, body_of(data, size)).headers
+        )
 
     def complete(self, at, upload, parts, condition=None):
         content = {"Part": [{"PartNumber": number, "ETag": md5(body).hexdigest()} for number, body in parts]}
         body = _element("CompleteMultipartUpload", content).encode()
         response = self.send(at, "POST", {"uploadId": upload}, _condition(condition), body)
-        facts = _written(response.headers) | {"etag": fromstring(response.body.strip()).findtext("{*}ETag").strip('"')}
-        return facts
+        return _written(response.headers) | {"etag": fromstring(response.body.strip()).findtext("{*}ETag").strip('"')}
 
     def abort(self, at, upload):
         self.send(at, "DELETE", {"uploadId": upload})
@@ -223,13 +232,17 @@ class Client:
     def list_parts(self, at, upload, page=1000):
         pages = self._pages(at, {"uploadId": upload, "max-parts": page}, {"part-number-marker": "NextPartNumberMarker"})
         parts = [each for one in pages for each in one.iterfind("Part")]
-        return {"parts": [[int(each.findtext("PartNumber")), *map(_entry(each).get, ("size", "etag"))] for each in parts]}
+        return {
+            "parts": [[int(each.findtext("PartNumber")), *map(_entry(each).get, ("size", "etag"))] for each in parts]
+        }
 
     # Reading
 
     def get(self, at, version=None, snapshot=None, mark=None, span=None, head=False):
         query, headers = _version(at, version), {"range": span and f"bytes={span[0]}-{span[1]}"}
-        query, headers = (query, headers | {"x-amz-objstore-at": mark}) if at.api == S3 else (query | {"at": mark}, headers)
+        query, headers = (
+            (query, headers | {"x-amz-objstore-at": mark}) if at.api == S3 else (query | {"at": mark}, headers)
+        )
         response = self.send(_alias(at, snapshot), "HEAD" if head else "GET", query, headers)
         found = response.headers.get
         until = found("x-amz-object-lock-retain-until-date")
@@ -252,7 +265,10 @@ class Client:
         if at.api == SWIFT:
             query |= {"marker": after or None, "limit": page, "reverse": "true" if style else None, "at": mark}
             return {"entries": [_row(each) for each in self._rows(at, query)]}
-        query |= {"max-keys": page, **({"marker": after or None} if style else {"list-type": 2, "start-after": after or None})}
+        query |= {
+            "max-keys": page,
+            **({"marker": after or None} if style else {"list-type": 2, "start-after": after or None}),
+        }
         markers = {"marker": "NextMarker"} if style else {"continuation-token": "NextContinuationToken"}
         pages = self._pages(_alias(at, snapshot), query, markers, {"x-amz-objstore-at": mark})
         return {"entries": [each for one in pages for each in _entries(one)]}
@@ -262,7 +278,9 @@ class Client:
         if at.api == SWIFT:
             return {"entries": [_row(each) for each in self._rows(at, query | {"limit": page})]}
         markers = {"key-marker": "NextKeyMarker", "version-id-marker": "NextVersionIdMarker"}
-        return {"entries": [each for one in self._pages(at, query | {"max-keys": page}, markers) for each in _entries(one)]}
+        return {
+            "entries": [each for one in self._pages(at, query | {"max-keys": page}, markers) for each in _entries(one)]
+        }
 
     # Undo
 
@@ -340,7 +358,9 @@ def _lifecycle_rule(number: int, rule: dict) -> dict:
         ),
         "AbortIncompleteMultipartUpload": present({"DaysAfterInitiation": rule.get("abort")}),
         "Transition": present({"Days": rule.get("transition")}, StorageClass="COLD"),
-        "NoncurrentVersionTransition": present({"NoncurrentDays": rule.get("noncurrent_transition")}, StorageClass="COLD"),
+        "NoncurrentVersionTransition": present(
+            {"NoncurrentDays": rule.get("noncurrent_transition")}, StorageClass="COLD"
+        ),
     }
 
 

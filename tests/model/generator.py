@@ -44,7 +44,9 @@ class _Generator:
         self._on = {name for name, share in FEATURES.items() if chance.random() < share}
         self._link = chance.choices(list(LINKS), list(LINKS.values()))[0]
         if only:
-            self._on = {name for name in FEATURES if name in only and (name in self._on or chance.random() < 3 / len(only))}
+            self._on = {
+                name for name in FEATURES if name in only and (name in self._on or chance.random() < 3 / len(only))
+            }
             self._link = chance.choice([name for name in LINKS if name in only] or [""])
         self._on -= set() if has_calendar else {"skew"}
         self._keys = chance.sample(_KEYS, len(_KEYS) if "split" in self._on else chance.choice((1, 1, 2, 3, 5)))
@@ -60,7 +62,11 @@ class _Generator:
         is_small = not self._has("grow|lose_drive|kill") and chance.random() < 0.9
         setup |= {"small": True} if is_small else self._some(0.25, erasure=True)
         setup |= self._some(0.6 * bool(self._link), eager=True)
-        kinds = {make: weight * chance.choice(_WEIGHTS) for make, (weight, *needs) in self._kinds().items() if self._has(*needs)}
+        kinds = {
+            make: weight * chance.choice(_WEIGHTS)
+            for make, (weight, *needs) in self._kinds().items()
+            if self._has(*needs)
+        }
         length = chance.choice(_STEPS)
         groups = [make() for make in chance.choices(list(kinds), list(kinds.values()), k=length)]
         # A bucket gets its settings early, but usually after its first objects.
@@ -243,14 +249,19 @@ class _Generator:
         return [step("set_quota", **self._bucket(), **limits)]
 
     def _rules(self) -> list[Step]:
-        return [step("set_lifecycle", **self._bucket(), rules=[self._rule() for _ in range(self._pick(0, 1, 1, 1, 2, 3))])]
+        return [
+            step("set_lifecycle", **self._bucket(), rules=[self._rule() for _ in range(self._pick(0, 1, 1, 1, 2, 3))])
+        ]
 
     def _rule(self) -> dict:
         days = self._pick(1, 1, 2, 4)
         actions = [{"expire": days}, {"noncurrent": days}, {"noncurrent": days, "keep": 1}]
         actions += [{"keep": 2}] * self._has_calendar  # A real cluster's own daemon would apply it at any moment.
         if self._has("classes"):
-            actions += [{name: self._pick(1 - self._has_calendar, 1), **self._some(0.7, larger_than=10)} for name in ("transition", "noncurrent_transition")] * 2
+            actions += [
+                {name: self._pick(1 - self._has_calendar, 1), **self._some(0.7, larger_than=10)}
+                for name in ("transition", "noncurrent_transition")
+            ] * 2
         rule = self._pick(*actions) | self._some(0.3 * self._has("tags"), tag="x")
         if self._chance.random() < 0.25:
             rule = self._pick({"markers": True}, {"markers": True, "noncurrent": days}, {"abort": days})
@@ -325,4 +336,6 @@ class _Generator:
         at = self._bucket(self._pick(*self._buckets)) if name == "move" else {}
         if name == "skew":  # The runner waits for wrong clocks, which costs CPU time while replication is polling.
             at["error_s"] = self._pick(-1, 1) * self._pick(0.3, 3.0, 3.0 if self._link else 300.0)
-        return [step(name, **at, **self._some(0.25 * bool(self._link), there=True), number=self._chance.randrange(1000))]
+        return [
+            step(name, **at, **self._some(0.25 * bool(self._link), there=True), number=self._chance.randrange(1000))
+        ]

@@ -156,7 +156,9 @@ class RealClusters:
 
     def fail_over(self, site: int) -> None:
         sites.switch("failover", self._cluster(site))
-        until(lambda: self.site_status(1 - site)["role"] == "standby", "the other site has stepped down", _PATIENCE_S, 1)
+        until(
+            lambda: self.site_status(1 - site)["role"] == "standby", "the other site has stepped down", _PATIENCE_S, 1
+        )
 
     def site_status(self, site: int) -> dict:
         return sites.site_status(self._cluster(site))
@@ -213,7 +215,7 @@ class RealClusters:
 
             def leftovers(etc: Path = cluster.directory.etc) -> list[str]:
                 report = check_store(etc)
-                return problems_in(report) + [f"data left: {n} in {use}" for use, n in data_left(report).items()]
+                return problems_in(report) + [f"data left in {use}: {n}" for use, n in data_left(report).items()]
 
             with suppress(AssertionError):
                 until(lambda: not leftovers(), "no data is left", _PATIENCE_S, 3.0)

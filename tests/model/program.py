@@ -42,5 +42,7 @@ class Program(NamedTuple):
     @classmethod
     def parse(cls, text: str) -> Program:
         calls = [each.value for each in ast.parse(text).body]
-        steps = [Step(call.func.id, {each.arg: ast.literal_eval(each.value) for each in call.keywords}) for call in calls]
+        steps = [
+            Step(call.func.id, {each.arg: ast.literal_eval(each.value) for each in call.keywords}) for call in calls
+        ]
         return cls(steps[0].arguments, steps[1:]) if steps and steps[0].name == "setup" else cls({}, steps)

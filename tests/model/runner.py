@@ -90,7 +90,9 @@ class Runner:
     def _place(self, of: Step) -> Place:
         given = of.arguments.get
         site = self.model.active ^ given("there", False)
-        return Place(site, SWIFT if of.name in _OF_SWIFT else given("api", S3), given("bucket", BUCKETS[0]), given("key", ""))
+        return Place(
+            site, SWIFT if of.name in _OF_SWIFT else given("api", S3), given("bucket", BUCKETS[0]), given("key", "")
+        )
 
     def _at(self, at: Place, name: str, /, **arguments: object) -> None:
         self.run(step(name, there=at.site != self.model.active, bucket=at.bucket, **arguments))
@@ -201,7 +203,7 @@ class Runner:
         """Continues with the outcome that explains the response and, if there are several, the bucket's contents."""
         place, probes = at._replace(api=S3), [("list_versions", {})] * (len(outcomes) > 1)
         if probes and getattr(outcomes[0][0].sites[at.site].get(at.bucket), "snapshots", None):
-            probes.append(("list_objects", {"snapshot": 0}))
+            probes += [("list_objects", {"snapshot": 0})] + [("get", {"snapshot": 0})] * bool(at.key)
         seen = [self._send(name, *self._resolve(name, place, given, outcomes[0][0])) for name, given in probes]
         found = []
         for model, expected in outcomes:
@@ -273,6 +275,7 @@ class Runner:
         model.tick()
         model.sync(None)
         self.counts["sync"] += 1
+        self.counts["two-way"] += any((1 - site, name) in model.flows for site, name in model.flows)
 
     # Steps that consist of others
 
@@ -359,7 +362,9 @@ def _inner(outer: Step) -> Step | None:
     if "during" not in outer.arguments:
         return None
     name, arguments = outer.arguments["during"]
-    return Step(name, {each: outer.arguments[each] for each in ("there", "bucket") if each in outer.arguments} | arguments)
+    return Step(
+        name, {each: outer.arguments[each] for each in ("there", "bucket") if each in outer.arguments} | arguments
+    )
 
 
 def _predict(model: Store, name: str, at: Place, arguments: dict) -> tuple[Store, dict]:

@@ -16,7 +16,9 @@ _NEED_NODES = ("grow", "lose_drive", "kill")
 _REQUIRED = {("tag", "tag"), ("retain", "retain"), ("put_part", "size")}
 
 
-def shrink(program: Program, failure: Outcome, run: Callable[[Program], Outcome], runs_max: int) -> tuple[Program, Outcome]:
+def shrink(
+    program: Program, failure: Outcome, run: Callable[[Program], Outcome], runs_max: int
+) -> tuple[Program, Outcome]:
     """Returns the shortest program that was found within `runs_max` runs, and its outcome."""
     tried = {str(program)}
 

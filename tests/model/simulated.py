@@ -50,7 +50,12 @@ class SimulatedClusters:
         eager: bool = False, small: bool = False,
     ) -> None:  # fmt: skip
         self._world = partial(World, root, 2, (0.0,), engine, is_small=small)
-        self._scheme, self._encrypts, self._is_eager, self._errors = SCHEME if erasure else None, encrypts, eager, errors
+        self._scheme, self._encrypts, self._is_eager, self._errors = (
+            SCHEME if erasure else None,
+            encrypts,
+            eager,
+            errors,
+        )
         self.clusters: list[SimCluster] = []
         self._directories: list[SimDirectory] = []
         self._links: list[Process] = []
@@ -102,7 +107,9 @@ class SimulatedClusters:
             try:
                 with eventlet.Timeout(_PATIENCE_S):
                     call = ProxyClient(proxy.app).request
-                    answer = proxy.process.run(call, method, unquote(path, "latin-1"), headers, body, query, None, environ)
+                    answer = proxy.process.run(
+                        call, method, unquote(path, "latin-1"), headers, body, query, None, environ
+                    )
             finally:
                 reach()
             return Response(answer.status, {name.lower(): value for name, value in answer.headers.items()}, answer.body)
@@ -257,7 +264,10 @@ class _Body:
             half = len(self._body) // 2
             if self._place >= half:
                 self._reach()
-                with suppress(eventlet.Timeout), eventlet.Timeout(_TRICKLE_S if self._place + 1 < len(self._body) else None):
+                with (
+                    suppress(eventlet.Timeout),
+                    eventlet.Timeout(_TRICKLE_S if self._place + 1 < len(self._body) else None),
+                ):
                     self._released.wait()
             size = min(size, max(half - self._place, 1))
         piece = self._body[self._place : self._place + size]

@@ -1,4 +1,4 @@
-"""One simulated cluster for the model: the simulator's World with a real pipeline, and the changes that it undergoes."""
+"""One simulated cluster for the model: the simulator's World with a real pipeline, and its invisible changes."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ import eventlet
 from objstore.config.inifile import IniFile, read_ini
 from objstore.node.assembly import build, internal_pipeline
 from objstore.runtime.shared_memory import generations
+from tests.model.driver import DAY_S
 from tests.model.spec.store import PART_BYTES_MIN
 from tests.sim.host import HOST, Process
 from tests.sim.network import SimServer
@@ -50,7 +51,9 @@ encrypt = {encrypt}
 """
 _ERROR_LIMIT_S = 61.0
 """For this long, a proxy avoids a node that has failed."""
-_REPAIR_ROUNDS, _FINAL_ROUNDS = 3, 8
+_REPAIR_ROUNDS = 3
+_FINAL_PAUSES_S = (61.0, 61.0, 61.0, DAY_S, DAY_S)
+"""Each node has its turn with the pins of snapshots on another day."""
 _LIFECYCLE_ROUNDS_MAX = 12
 _SHARD_SIZE = "2"
 
@@ -203,18 +206,18 @@ class SimCluster:
         """Returns what `objstore check` finds after the daemons have had their time. Everything has been deleted."""
         self.finish_moves()
         node = self.world.nodes[0]
-        for number in range(_FINAL_ROUNDS):
-            report = Process("check", node).run(check_simulated, node.swift_dir)
-            found = problems_in(report) + [f"data left: {count} in {use}" for use, count in data_left(report).items()]
-            if not found:
-                break
-            HOST.trace(f"check: {found}")
-            eventlet.sleep(_ERROR_LIMIT_S)
-            self.run(("object-updater", "container-updater", "object-expirer", *self.daemons))
+        for number, pause_s in enumerate(_FINAL_PAUSES_S):
+            eventlet.sleep(pause_s)
+            self.run(("object-expirer", LIFECYCLE, LIFECYCLE, *self.daemons))
             if self._growth is not None and not self._growth.is_complete:
                 self._growth.advance()
-            elif number:
-                self.run((*REPLICATORS, RECONCILER))
+            if number:
+                self.run(("object-updater", "container-updater", *REPLICATORS, RECONCILER))
+            report = Process("check", node).run(check_simulated, node.swift_dir)
+            found = problems_in(report) + [f"data left in {use}: {count}" for use, count in data_left(report).items()]
+            HOST.trace(f"check: {found}")
+            if not found:
+                break
         return found
 
     def spawn(self, name: str, function: Callable[[Node], None]) -> Process:

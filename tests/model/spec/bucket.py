@@ -41,11 +41,10 @@ class Key:
     def null(self) -> Version | None:
         return next((each for each in self.versions if each.is_null), None)
 
-    @property
-    def latest(self) -> Version | None:
-        """If no version is current, IsLatest marks the newest delete marker, or else the newest version."""
+    def latest(self, api: str) -> Version | None:
+        """If no version is current, the newest delete marker is the latest, or else in S3 the newest version."""
         markers = [each for each in self.versions if each.is_marker]
-        return self.current or next(reversed(markers or self.versions), None)
+        return self.current or next(reversed(markers or self.versions * (api == S3)), None)
 
     @property
     def shows_newest(self) -> bool:
@@ -110,7 +109,7 @@ class Bucket:
     def add(self, name: str, version: Version, api: str, *, is_expiry: bool = False) -> None:
         """Makes a new version or delete marker the latest one."""
         key = self.key(name)
-        self.unlink(key, api)
+        self.unlink(key, api, version.written)
         if self.versioning != ENABLED:
             if key.null:
                 key.remove(key.null, version.written, is_expiry=is_expiry)
@@ -121,14 +120,15 @@ class Bucket:
         key.versions.append(version)
         key.promote()
 
-    def unlink(self, key: Key, api: str) -> None:
+    def unlink(self, key: Key, api: str, now: Moment) -> None:
         """Ends the time of the current version, which stays as a version if the bucket keeps it."""
         current = key.current
         if current and key.restored:
             copy = self.restored_copy(current, f"{current.label} at {key.restored.tick}", key.restored)
             key.versions.append(copy)
         elif current and current.is_plain and self.versioning == ENABLED:
-            current.is_plain, current.is_null = False, api != SWIFT
+            current.is_plain, current.archived = False, now
+            current.is_null = api != SWIFT or bool(self.snapshots)
         key.current = key.restored = None
 
     def restored_copy(self, source: Version, label: str, written: Moment) -> Version:

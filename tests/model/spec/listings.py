@@ -19,7 +19,12 @@ def versions(bucket: Bucket, api: str, prefix: str, delimiter: str) -> list[dict
     def entries() -> Iterator[dict]:
         for name, key in bucket.keys.items():
             for each in reversed(key.versions):
-                entry = {"key": name, "id": each.id(api), "is_latest": each is key.latest, "is_marker": each.is_marker}
+                entry = {
+                    "key": name,
+                    "id": each.id(api),
+                    "is_latest": each is key.latest(api),
+                    "is_marker": each.is_marker,
+                }
                 yield entry if each.is_marker else entry | content(each, api)
 
     return _selected(entries(), prefix, delimiter)

@@ -43,11 +43,11 @@ def deliver(flow: Flow, source: Bucket, target: Bucket, now: Moment) -> None:
 
 
 def _is_wanted(flow: Flow, version: Version) -> bool:
-    """A replica is not passed on, but a change of its attributes is."""
+    """A replica is not passed on, but a change of its attributes is. An existing object is sent once it changes."""
     if version.is_replica:
         return max(version.changed.values(), default=NEVER) > max(flow.sent, flow.since)
-    is_new = max([version.written, *version.changed.values()]) > flow.sent
-    return is_new and (flow.existing or version.written > flow.since) and (flow.markers or not version.is_marker)
+    changed = max([version.written, version.archived, *version.changed.values()])
+    return changed > flow.sent and (flow.existing or changed > flow.since) and (flow.markers or not version.is_marker)
 
 
 def _remove(key: Key, version: Version, at: Moment) -> None:

@@ -202,9 +202,6 @@ class Store:
     ) -> dict:  # fmt: skip
         attributes = {"meta": str(data), "tag": tag, "storage_class": storage_class, "hold": hold}
         version = self._new(body_of(data, size), retention=self._retention(retain), **attributes)
-        bucket = self.bucket(at, writes=True)
-        if retain or hold:
-            _check_lock_enabled(bucket)
         return self._write(at, version, condition, size)
 
     def _write(self, at: Place, version: Version, condition: str | None, size: int | None) -> dict:
@@ -212,6 +209,7 @@ class Store:
         bucket = self.bucket(at, writes=True)
         checks = [lambda: _check_condition(bucket.key(at.key), at.api, condition)]
         checks += [lambda: bucket.check_quota(at.api, at.key, size)] * (size is not None)
+        checks += [lambda: _check_lock_enabled(bucket)] * bool(version.retention or version.hold)
         _check_all(checks)
         bucket.add(at.key, version, at.api)
         shown = {"id": version.id(at.api)} if bucket.versioning == ENABLED else {}
@@ -291,7 +289,7 @@ class Store:
         elif self.is_replicated(at):
             bucket.add(at.key, self._new(), SWIFT)
         else:
-            bucket.unlink(key, SWIFT)
+            bucket.unlink(key, SWIFT, self.now)
         if self.is_replicated(at) and not key.shows_newest:
             raise Unspecified
 
@@ -446,7 +444,7 @@ class Store:
             self._add_again(at, named)
         else:
             _require_room(bucket, at.key, named.size)
-            bucket.unlink(key, SWIFT)
+            bucket.unlink(key, SWIFT, self.now)
             key.current, key.restored = named, self.now
         return {}
 

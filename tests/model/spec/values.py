@@ -55,6 +55,7 @@ class Version:
     is_null: Its id in the S3 API is null.
     is_plain: It was written without versioning and has not been replaced, so its id in the Swift API is null too.
     changed: When each attribute that replication merges was last set.
+    archived: When it ceased to be plain.
     shares_body: It was restored without a copy of its body.
     """
 
@@ -71,6 +72,7 @@ class Version:
     is_plain: bool = False
     is_replica: bool = False
     shares_body: bool = False
+    archived: Moment = NEVER
     restores: str | None = None
     changed: dict[str, Moment] = field(default_factory=dict)
 
