@@ -193,6 +193,9 @@ def put(call: S3Call) -> Response:
     elif payload.algorithm is None:
         payload.find(algorithm or checksums.DEFAULT)
     response = call.forward("PUT", headers=headers, has_body=True, condition=condition)
+    if response.status == HTTPStatus.NOT_FOUND and condition is None:  # The bucket was deleted during the upload.
+        response.discard()
+        raise S3Error("NoSuchBucket", fields={"BucketName": call.bucket})
     if not response.is_success:
         raise call.failure(response)
     response.discard()
