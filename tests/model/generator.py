@@ -69,12 +69,22 @@ class _Generator:
         }
         length = chance.choice(_STEPS)
         groups = [make() for make in chance.choices(list(kinds), list(kinds.values()), k=length)]
-        # A bucket gets its settings early, but usually after its first objects.
+        # A bucket gets its settings in the first half, in any order, and often between two writes.
         for make in self._openings():
-            groups.insert(int(chance.random() ** 2 * length / 2), make())
+            earliness = 4 if make == self._connect else chance.choice((1, 3))
+            groups.insert(int(chance.random() ** earliness * length / 2), self._between_writes(make()))
         steps = [step("create_bucket", **self._bucket(name), **self._api()) for name in self._buckets]
         steps += [each for _ in range(chance.choice((0, 1, 3))) for each in self._put()]
         return Program(setup, steps + [each for group in groups for each in group])
+
+    def _between_writes(self, steps: list[Step]) -> list[Step]:
+        if self._chance.random() < 0.4:
+            return steps
+        keys, self._keys = self._keys, [self._pick(*self._keys)]
+        before = self._pick(self._put, self._delete, self._delete, *[self._tag] * 2 * self._has("tags"))()
+        after = self._pick(self._put, self._put, self._delete)()
+        self._keys = keys
+        return before + steps + after
 
     def _has(self, *features: str) -> bool:
         """A name may have alternatives, which `|` separates."""
@@ -314,7 +324,7 @@ class _Generator:
 
     def _connect(self) -> list[Step]:
         if self._link == "pair":
-            return [step("pair")]
+            return [step("pair")] + [step("sync")] * (self._chance.random() < 0.6)
         at = self._bucket(self._pick(*self._buckets))
         if self._link == "two-way":
             return [step("replicate", **at), step("replicate", **at, there=True)]

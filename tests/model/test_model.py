@@ -15,15 +15,15 @@ ROOT = Path(__file__).parents[2]
 PROGRAMS = Path(__file__).parent / "programs"
 PATIENCE_S = 1800
 
-SEEDS = "3,23,26,63,67,80,81,207,208,283"
+SEEDS = "3,23,63,93,130,172,185,207,208,221,278"
 """Together they have every feature."""
 MORE_SEEDS = [f"{first}..{first + 19}" for first in range(1, 201, 20)]
 PROCESS_SEEDS = (1,)
 FOUND_BY = {
-    "slow write dropped": ("slow versions one-way", "83,105,111,132"),
+    "slow write dropped": ("slow versions one-way", "55,83,105"),
     "restored version keeps its age": ("restore trash", "1..40"),
-    "deletion before versioning lost": ("versions pair", "24,61,106,118"),
-    "tagged null version stays": ("tags trash pair", "116,71,109,29"),
+    "deletion before versioning lost": ("versions pair", "74,60,130"),
+    "tagged null version stays": ("tags trash pair", "98,74,65"),
     "restored replica stays a replica": ("restore two-way", "4..20"),
 }
 """For each mutation, the features and the seeds with which the generator finds it."""
