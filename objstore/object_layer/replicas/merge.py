@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum
 from functools import partial
 from typing import Protocol
@@ -111,6 +111,11 @@ class ReplicaMerge:
         self._rules, self._store, self._request, self._environ = rules, rules.store, request, request.environ
         self._key = KeyVersions(rules.store, request.environ, request.path)
         self._version, self._denial = replica.version, replica.denial
+        if request.environ.get(SITE_PEER) and request.has_versions and not replica.version.is_versioned:
+            # Paired sites share their settings, so versioning has overtaken this change. It concerns the null version.
+            is_deletion = replica.version.kind is VersionKind.MARKER
+            kind = VersionKind.REMOVAL if is_deletion else replica.version.kind
+            self._version = replace(replica.version, is_versioned=True, kind=kind)
         self._terms = replica.terms or SenderTerms(
             VersionAccess(VersionEffect.CREATE, AccessRoute.SENDER, bucket_terms(request.path, request.info)),
             replica.first_denial,

@@ -9,9 +9,11 @@ import pytest
 from objstore.copying.peer import PeerTarget
 from objstore.core.bucket_replication.rules import REPLICATION, ReplicationRule, ReplicationRules
 from objstore.core.policy import ErasureScheme
+from objstore.core.replicas import SITE_PEER
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import call
+from objstore.object_layer.replicas.merge import ReplicaMerge
 from objstore.object_layer.store import InDoubt, ObjectStore
 from objstore.object_layer.versions.key import KeyVersions
 from objstore.runtime.clock import SystemClock
@@ -402,3 +404,22 @@ def test_both_sites_serve_the_same_after_swift_has_deleted_the_latest_version(pa
     assert pair.settled() == left
     current = older[0] if left and left[0] else "null"
     assert (deleted.status, deleted.headers["x-object-current-version-id"]) == (204, current)
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_a_change_of_the_paired_site_that_versioning_has_overtaken_adds_no_version(pair, monkeypatch, is_deleted):
+    start = ReplicaMerge.__init__
+
+    def from_the_paired_site(merge, rules, request, replica):
+        request.environ[SITE_PEER] = True
+        start(merge, rules, request, replica)
+
+    monkeypatch.setattr(ReplicaMerge, "__init__", from_the_paired_site)
+    pair.put(b"first")
+    pair.replicate()
+    pair.there.set_versioning("Enabled")
+    pair.world.delete("k") if is_deleted else pair.put(b"second")
+    pair.world.copy(after_s=3)
+    pair.world.set_versioning(pair.world.name, "Enabled")
+
+    assert pair.settled() == ([] if is_deleted else [b"second"])
