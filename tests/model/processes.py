@@ -161,7 +161,9 @@ class RealClusters:
         )
 
     def site_status(self, site: int) -> dict:
-        return sites.site_status(self._cluster(site))
+        cluster = self._cluster(site)
+        _, output, error = cluster.objstore("site", "status", cluster.directory.root, "--json")
+        return json.loads(output) if output else {"role": "", "recovery_point_s": None, "error": error}
 
     # Changes that clients must not notice. Those that need the daemons are left out during a cut.
 
