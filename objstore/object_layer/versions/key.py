@@ -213,7 +213,8 @@ class KeyVersions:
             if as_written:
                 at, changed = written_time(headers), {METADATA_CHANGED: headers.get(METADATA_CHANGED, at.normal)}
             # Expiry applies only to the current object. Like a DELETE, it leaves the versions in place.
-            is_null = has_snapshots or keys.S3_REQUEST in self.environ
+            # A destination has the object as its null version, and would keep that beside a version with another id.
+            is_null = has_snapshots or keys.S3_REQUEST in self.environ or self.is_replicated()
             copy = ExactCopy(response, expires=False, is_null=is_null, keeps_write_time=True, headers=changed)
             self._store_copy(copy, at)
         except InvalidTimestamp:

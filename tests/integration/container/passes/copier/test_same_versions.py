@@ -423,3 +423,12 @@ def test_a_change_of_the_paired_site_that_versioning_has_overtaken_adds_no_versi
     pair.world.set_versioning(pair.world.name, "Enabled")
 
     assert pair.settled() == ([] if is_deleted else [b"second"])
+
+
+def test_a_tagged_object_from_before_versioning_that_swift_replaces_is_one_version_at_both_sites(pair):
+    pair.put(b"plain")
+    pair.replicate()
+    pair.tag()
+    pair.enable_versioning()
+    pair.put(b"new", "swift")
+    assert pair.settled() == [b"new", b"plain"]
