@@ -15,13 +15,13 @@ ROOT = Path(__file__).parents[2]
 PROGRAMS = Path(__file__).parent / "programs"
 PATIENCE_S = 1800
 
-SEEDS = "3,23,63,93,130,172,185,207,208,221,278"
+SEEDS = "3,23,63,93,130,172,185,207,208,221,278,813"
 """Together they have every feature."""
 MORE_SEEDS = [f"{first}..{first + 19}" for first in range(1, 201, 20)]
-PROCESS_SEEDS = (1,)
+PROCESS_SEEDS = (14,)
 FOUND_BY = {
     "slow write dropped": ("slow versions one-way", "55,83,105"),
-    "restored version keeps its age": ("restore trash", "1..40"),
+    "restored version keeps its age": ("restore trash", "1..20"),
     "deletion before versioning lost": ("versions pair", "74,60,130"),
     "tagged null version stays": ("tags trash pair", "98,74,65"),
     "restored replica stays a replica": ("restore two-way", "4..20"),

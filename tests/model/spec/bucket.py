@@ -83,6 +83,7 @@ class Bucket:
     created: Moment = NEVER
     versioning: str = ""
     has_lock: bool = False
+    is_replicated: bool = False
     default_retention: tuple[str, int] | None = None
     quota_bytes: int | None = None
     quota_count: int | None = None
@@ -128,7 +129,7 @@ class Bucket:
             key.versions.append(copy)
         elif current and current.is_plain and self.versioning == ENABLED:
             current.is_plain, current.archived = False, now
-            current.is_null = api != SWIFT or bool(self.snapshots)
+            current.is_null = api != SWIFT or bool(self.snapshots) or self.is_replicated
         key.current = key.restored = None
 
     def restored_copy(self, source: Version, label: str, written: Moment) -> Version:

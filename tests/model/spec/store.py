@@ -65,6 +65,9 @@ class Store:
 
     def tick(self) -> None:
         self.now = Moment(self.now.day, self.now.tick + 1)
+        for site, buckets in enumerate(self.sites):
+            for name, bucket in buckets.items():
+                bucket.is_replicated = self.is_replicated(Place(site, S3, name, ""))
 
     # Finding what a step refers to
 
