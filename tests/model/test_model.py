@@ -51,7 +51,8 @@ def test_the_model_is_short_and_imports_nothing_from_objstore():
     names = {node.module for node in nodes if isinstance(node, ast.ImportFrom)}
     names |= {each.name for node in nodes if isinstance(node, ast.Import) for each in node.names}
 
-    assert not {name for name in names if not name.startswith("tests.model.spec")} - sys.stdlib_module_names
+    packages = {name.partition(".")[0] for name in names if not name.startswith("tests.model.spec")}
+    assert packages <= sys.stdlib_module_names
     assert sum(source.count("\n") for source in sources) < 1500
 
 
