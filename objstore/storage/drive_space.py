@@ -27,7 +27,8 @@ _BOOKKEEPING = re.compile(
     rf"{SYNC_STATES}|identity|configuration|layout|untold|(sync|moving)_containers|lost\+found"
     r"|\.(objstore.*|lock.*|relink.*|ismount|probe.*)"
 )
-_BESIDE_OBJECTS = re.compile(r"\.lock.*|\.?hashes\..*|\.?auditor_status.*|\.?relink\..*")
+_AUDITORS_STATE = re.compile(r"\.?auditor_status.*")
+_BESIDE_OBJECTS = re.compile(rf"\.lock.*|\.?hashes\..*|{_AUDITORS_STATE.pattern}|\.?relink\..*")
 _OF_WRITE_ORDER = re.compile(r"promise-|abort-")
 _DATABASES = ("accounts", "containers")
 _HASH_DEPTH = 4
@@ -118,6 +119,8 @@ def _use_of(parts: Parts, policies: Collection[int]) -> tuple[FileUse, int]:
     """Returns the use of a path, and for a stray the length of its topmost unknown part."""
     top = parts[0]
     kind = matched[1] if (matched := _OF_POLICY.fullmatch(top)) else top
+    if kind in _DATABASES and len(parts) == 2 and _AUDITORS_STATE.fullmatch(parts[1]):
+        return FileUse.BOOKKEEPING, 0
     if kind == "objects":
         return _use_among_objects(parts, is_in_ring=_is_of_policies(top, policies))
     if kind in _DATABASES:

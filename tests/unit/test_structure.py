@@ -1,6 +1,7 @@
 """Rules that keep the source tree easy to search and its folders easy to read. They are checked on the syntax trees."""
 
 import ast
+import re
 from collections import defaultdict
 from functools import cache
 from graphlib import CycleError, TopologicalSorter
@@ -38,7 +39,6 @@ def test_each_public_class_name_is_defined_once():
     assert not {name: found for name, found in places.items() if len(found) > 1}
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize("of_folders", [False, True], ids=["modules", "sibling folders"])
 def test_imports_form_no_cycle(of_folders):
     graph = defaultdict(set)
@@ -98,3 +98,9 @@ def test_only_the_store_reads_the_status_of_a_result():
         for module, node in attributes_in("object_layer/")
         if node.attr in ("status", "is_success") and getattr(node.value, "attr", "") == "response"
     } == {"object_layer/store"}
+
+
+def test_no_query_has_a_numbered_placeholder():
+    """The sqlite3 module of Python 3.12.1 takes such a placeholder for a named one, and warns."""
+    numbered = re.compile(r"[ (]\?[1-9]\b")
+    assert not [path for path in (ROOT / "objstore").rglob("*.py") if numbered.search(path.read_text())]

@@ -16,7 +16,7 @@ JOIN refs ON target = unreadable.hash AND kind = {ReferenceKind.NEEDS:d} JOIN ob
 WHERE source NOT IN (SELECT hash FROM unreadable) GROUP BY source LIMIT 250"""
 _FORGET = "DELETE FROM refs WHERE target IN (SELECT hash FROM unreadable) AND source = ?"
 _IS_NAMED = """
-SELECT 1 FROM findings WHERE account = ?1 AND bucket = ?2 AND key = ?3 AND ?4 IN ('', version_id) AND severity = ?5"""
+SELECT 1 FROM findings WHERE account = ? AND bucket = ? AND key = ? AND ? IN ('', version_id) AND severity = ?"""
 
 
 def note_unreadable(context: CheckContext, hash_hex: str, subject: CheckSubject) -> None:

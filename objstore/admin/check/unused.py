@@ -27,7 +27,7 @@ from objstore.core import uploads
 from objstore.core.names import RESERVED
 from objstore.core.sizes import describe_size
 
-_UNUSED = f"(hash = ?1 OR alias = ?1) AND use = {SpaceUse.UNEXPLAINED:d}"
+_UNUSED = f"(hash = ? OR alias = ?) AND use = {SpaceUse.UNEXPLAINED:d}"
 
 
 def examine_unused(context: CheckContext, suspects: Sequence[Suspect]) -> dict[str, list[CheckFinding]]:
@@ -37,7 +37,7 @@ def examine_unused(context: CheckContext, suspects: Sequence[Suspect]) -> dict[s
 def _examine(context: CheckContext, digest: bytes) -> Iterator[CheckFinding]:
     """Examines one body or the objects of one upload. If they are in use after all, the spool is corrected."""
     spool = context.spool
-    paths = [path for (path,) in spool.rows(f"SELECT DISTINCT path FROM objects WHERE {_UNUSED}", digest)]
+    paths = [path for (path,) in spool.rows(f"SELECT DISTINCT path FROM objects WHERE {_UNUSED}", digest, digest)]
     found = [
         each for each in facts_about(context, [each for each in paths if not is_queued(context, each)]) if each.is_live
     ]
@@ -48,7 +48,7 @@ def _examine(context: CheckContext, digest: bytes) -> Iterator[CheckFinding]:
     if use is None and age_s < context.options.grace_s:
         use = SpaceUse.UPLOADS
     if use is not None:
-        spool.run(f"UPDATE objects SET use = ?2 WHERE {_UNUSED}", digest, use)
+        spool.run(f"UPDATE objects SET use = ? WHERE {_UNUSED}", use, digest, digest)
         return
     subject, paths = _subject(found), [each.path for each in found]
     doubt = "a write of its key is in doubt" if not is_certain else _doubt(context, subject, age_s)
