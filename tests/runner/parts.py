@@ -27,7 +27,7 @@ GROUPS = {
     "s3": "tests/s3",
     "proxy": "tests/integration/proxy",
     "unit": "tests/unit",
-    "generated": "tests/sim tests/authorization tests/crash tests/property",
+    "generated": "tests/model tests/sim tests/authorization tests/crash tests/property",
     "clients": "tests/clients tests/installation",
     "browser": "tests/browser",
 }
@@ -40,6 +40,7 @@ BY_FILE = ("cluster", "promises", "generated", "clients")
 """With their long tests, these groups would outlast the others by far, so each of their files becomes a part."""
 SLOWEST_FILES = (
     "test_sim",
+    "test_model",
     "test_environments",
     "test_upgrade",
     "test_soak",

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.sim import campaign
-from tests.sim.conftest import EVIDENCE
+from tests.support import records
 
 ROOT = Path(__file__).parents[2]
 PATIENCE_S = 1800
@@ -109,7 +109,7 @@ CRASHES = ("unexpected: ", "stuck: ", "the run ended with status ")
 
 
 def simulate(*arguments):
-    EVIDENCE["mutations"] += "--mutation" in arguments
+    records.count("mutations", "--mutation" in arguments)
     return subprocess.run(
         [sys.executable, "-m", "tests.sim", *arguments], cwd=ROOT, capture_output=True, text=True, timeout=PATIENCE_S
     )
@@ -131,7 +131,8 @@ def assert_heard(mix, mutation, faults, *options):
 def passes(*arguments):
     found = simulate(*arguments)
     assert found.returncode == 0, found.stdout[-20_000:] + found.stderr[-5_000:]
-    EVIDENCE["seeds"] += sum(map(int, re.findall(r"^(?:runs that hold +|(?=\d+ seeds, 0 f))(\d+)", found.stdout, re.M)))
+    for number in re.findall(r"^(?:runs that hold +|(?=\d+ seeds, 0 f))(\d+)", found.stdout, re.MULTILINE):
+        records.count("seeds", int(number))
     return found.stdout
 
 

@@ -98,8 +98,8 @@ class _Recorder:
         self._record |= {"s": round(time.time() - began_s, 3), "cpu_s": self._used_s()}
         for name, value in item.user_properties:
             (count if isinstance(value, int) else note)(name, value)
-        if _counts:
-            self._record["counts"] = _counts
+        if counts := +_counts:
+            self._record["counts"] = counts
         if _notes:
             self._record["notes"] = {kind: sorted(texts) for kind, texts in _notes.items()}
         append(self._path, self._record)
