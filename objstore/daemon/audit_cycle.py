@@ -6,7 +6,7 @@ over the time that is left, which gives each job a due time. The auditor's limit
 store thus finishes early within its limits, and a large one works just as fast as it must.
 
 A cycle counts from its start, because it may have read an object at once. Data is therefore known to be verified within
-two cycles, and a cycle takes less than half of verify_days. See doc/decisions/0074-audit-cycles.md.
+two cycles, and a cycle takes less than half of verify_days. See doc/decisions/0073-audit-cycles.md.
 """
 
 from __future__ import annotations
