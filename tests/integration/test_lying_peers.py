@@ -192,6 +192,7 @@ NOT_TAKEN = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("lie", NOT_TAKEN)
 def test_a_row_stays_until_a_container_server_has_taken_it_and_the_others_get_theirs(tmp_path, peers, lie):
     path, run = deferred(tmp_path)

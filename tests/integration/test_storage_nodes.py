@@ -27,6 +27,7 @@ def stay_busy(seconds):
         pass
 
 
+@pytest.mark.long
 def test_stopped_servers_close_their_files_and_end_their_threads(tmp_path):
     earlier = set(threading.enumerate())
     with StorageNodes(tmp_path, nodes=1) as nodes:

@@ -40,6 +40,7 @@ def test_wrong_usage_is_exit_code_2(capsys):
     assert "invalid choice: 'dance'" in capsys.readouterr().err
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("module", "cause"),
     [

@@ -17,7 +17,7 @@ def roots(tmp_path_factory):
     return found
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(
     "line",
     [

@@ -52,6 +52,7 @@ def test_only_a_plan_makes_nothing_there(nodes):
     assert not (home(second, 2) / "d2").exists()
 
 
+@pytest.mark.long
 def test_a_drive_of_another_node_with_data_is_refused_by_that_node(nodes):
     _, second, third, run = nodes
     (home(second, 2) / "d2" / "objects" / "7").mkdir(parents=True)
@@ -153,6 +154,7 @@ def test_weights_follow_the_way_of_the_cluster(nodes):
     assert len(weights) == 1 and weights != {0}
 
 
+@pytest.mark.long
 def test_calls_that_hang_at_a_disk_leave_the_agent_its_threads(nodes):
     _, second, third, run = nodes
     with second.agent._drive_access(), second.agent._drive_access():

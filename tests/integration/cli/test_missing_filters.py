@@ -67,6 +67,7 @@ def test_a_filter_that_must_be_there_is_put_back(ini, filter_):
     assert filter_ in map(canonical, pipeline(full)) and any(note.startswith(f"{filter_}:") for note in notes)
 
 
+@pytest.mark.long
 def test_every_filter_of_the_default_pipeline_is_in_one_of_the_tables(ini):
     known = {*OPTIONAL, *NO_MEANING, *MANDATORY, *OF_S3}
     assert set(map(canonical, pipeline(ini)[:-1])) <= known

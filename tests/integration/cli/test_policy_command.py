@@ -43,6 +43,7 @@ def root(tmp_path):
     return tmp_path / "c"
 
 
+@pytest.mark.long
 def test_init_creates_a_node_for_each_fragment_and_states_the_guarantees(tmp_path):
     code, output, _ = init(tmp_path, "--policy", "cold:4+2")
     assert code == 0 and "Writes tolerate: 1 failed drive or 1 failed node" in output and "(67%)" in output
@@ -147,7 +148,7 @@ def test_a_ring_without_a_replica_for_each_fragment_prevents_the_start(tmp_path)
     assert code and "the ring has 3 replicas, but policy cold uses erasure coding 2+2 and needs 4" in output + error
 
 
-@pytest.mark.long_except("init")
+@pytest.mark.long
 @pytest.mark.parametrize("command", ["init", "up", "doctor", "policy"])
 def test_a_missing_library_is_reported(tmp_path, command):
     if command != "init":

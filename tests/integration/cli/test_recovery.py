@@ -107,12 +107,14 @@ def test_one_drive_restores_every_file_and_reveals_none(site):
     assert files_in(site.directory.etc) == before and site.places() == ["a", "b", "c"]
 
 
+@pytest.mark.long
 def test_up_says_once_what_to_keep(site):
     assert site.key["OBJSTORE_RECOVERY_KEY"] in site.first_output
     assert site.start() == ""
     assert objstore("recovery-key", site.directory.root)[1].strip() == site.key["OBJSTORE_RECOVERY_KEY"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("environ", [{}, {"OBJSTORE_RECOVERY_KEY": "AAAA"}], ids=["none", "wrong"])
 def test_without_the_secret_nothing_is_changed(site, environ):
     site.lose()
@@ -122,6 +124,7 @@ def test_without_the_secret_nothing_is_changed(site, environ):
     assert files_in(site.root) == before and sorted(path.name for path in site.root.iterdir()) == ["a", "b", "c"]
 
 
+@pytest.mark.long
 def test_the_owners_secret_key_opens_the_copy(tmp_path):
     site = Site(tmp_path, environ=OWNER)
     assert "could guess it" in site.first_output
@@ -176,6 +179,7 @@ def test_the_newest_intact_copy_wins_even_if_the_clock_went_back(site, monkeypat
     assert len({read_copy(site.root / name / LINKED_DATA).header for name in "abc"}) == 1
 
 
+@pytest.mark.long
 def test_a_newer_copy_that_was_absent_during_the_recovery_is_kept_and_then_used(site):
     site.change("old")
     site.change("new", without="a")
@@ -227,6 +231,7 @@ def test_drives_are_found_at_other_mount_points(tmp_path, monkeypatch, options, 
     assert site.start() == "" and site.places() == places
 
 
+@pytest.mark.long
 def test_a_blank_path_takes_the_place_of_the_missing_drive_but_is_neither_written_nor_trusted(site):
     site.lose()
     shutil.rmtree(site.root / "b")
@@ -248,6 +253,7 @@ def test_ambiguous_drives_are_refused(site, tmp_path):
         site.start("a", "clone", environ=site.key)
 
 
+@pytest.mark.long
 def test_a_named_clone_is_used_although_the_original_is_still_mounted(site):
     site.lose()
     shutil.copytree(site.root / "a", site.root / "clone")
@@ -255,6 +261,7 @@ def test_a_named_clone_is_used_although_the_original_is_still_mounted(site):
     assert site.places() == ["clone", "b", "c"]
 
 
+@pytest.mark.long
 def test_a_backup_needs_no_option_and_no_secret(site):
     site.lose(site.backup())
     assert site.start() == ""
@@ -291,7 +298,7 @@ def test_a_backup_of_an_earlier_release_needs_the_drives_to_be_named(site):
     assert site.places() == ["a", "b", "c"] and read_copy(site.root / "a" / LINKED_DATA)
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(
     "name", ["swift.conf", "keymaster.conf", "proxy-server.conf", "object.ring.gz", "recovery.key", "cluster.key", "n1"]
 )
@@ -338,6 +345,7 @@ def test_one_command_takes_a_new_directory_into_use_at_the_old_place(site, words
     assert files_in(site.directory.etc) == before
 
 
+@pytest.mark.long
 def test_the_same_command_finds_a_drive_whose_link_was_lost(site):
     before = files_in(site.root / "b")
     (site.directory.nodes / "n1" / "b").unlink()

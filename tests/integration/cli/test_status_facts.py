@@ -63,12 +63,14 @@ def whats(facts):
     }  # Of the machine of the test.
 
 
+@pytest.mark.long
 def test_a_whole_cluster_has_nothing_against_it(directory):
     facts = gathered(directory)
     assert whats(facts) == set()
     assert [(disk.node, disk.device) for disk in facts.disks] == [("n1", "d1"), ("n2", "d1"), ("n3", "d1")]
 
 
+@pytest.mark.long
 def test_a_stale_drive_is_named_with_its_number_of_stale_partitions(directory):
     drive = directory.nodes / "n2" / "d1"
     mark_stale(Fs(), drive)
@@ -82,6 +84,7 @@ def test_a_stale_drive_is_named_with_its_number_of_stale_partitions(directory):
     assert [disk.stale_partitions for disk in gathered(directory).disks] == [0, 2 * 16 + 6, 0]
 
 
+@pytest.mark.long
 def test_status_searches_each_ring_once_for_each_drive(directory, monkeypatch):
     (directory.nodes / "n3" / "d2").mkdir()
     assert objstore("drive", "add", directory.root, "n3", "d2", "--yes")[0] == 0
@@ -91,6 +94,7 @@ def test_status_searches_each_ring_once_for_each_drive(directory, monkeypatch):
     assert 0 < len(searched) <= 3 * 4
 
 
+@pytest.mark.long
 def test_a_drained_disk_is_known_as_one(directory):
     (directory.nodes / "n3" / "d2").mkdir()
     for words in (["add", directory.root, "n3", "d2"], ["drain", directory.root, "n3", "d1"]):
@@ -98,6 +102,7 @@ def test_a_drained_disk_is_known_as_one(directory):
     assert {(disk.node, disk.device) for disk in gathered(directory).disks if disk.is_drained} == {("n3", "d1")}
 
 
+@pytest.mark.long
 def test_copies_of_a_node_that_is_held_down_do_not_answer(directory):
     facts = gathered(directory, "n2")
     assert {(fact.ring, tuple(fact.short.items())) for fact in facts.copies} == {
@@ -121,6 +126,7 @@ def test_a_stalling_disk_costs_only_its_own_facts():
         stop.set()
 
 
+@pytest.mark.long
 def test_copies_on_disks_that_are_slow_to_answer_are_not_counted_as_lost(directory):
     before = set(threading.enumerate())
     facts = gather(directory, processes(), (), deadline_s=0)
@@ -129,6 +135,7 @@ def test_copies_on_disks_that_are_slow_to_answer_are_not_counted_as_lost(directo
     assert (facts.copies, len(facts.disks) + len(facts.unknown)) == ((), 3)
 
 
+@pytest.mark.long
 def test_a_ring_that_one_node_lacks_is_said(directory):
     other = directory.root / "other"
     other.mkdir()
@@ -162,6 +169,7 @@ def test_a_configuration_that_is_wrong_is_a_reason_and_no_end(directory):
     assert str(conf) in gathered(directory).unknown[0][1]
 
 
+@pytest.mark.long
 def test_looking_loads_no_code_of_servers_and_no_hub(directory):
     """What made status slow: every module that the files name, and what nodes of several machines say to each other."""
     code = (
@@ -326,6 +334,7 @@ def test_only_a_process_that_has_died_is_said_to_exit(directory, role, state, ad
     assert [step.split()[0] for step in steps] == advice
 
 
+@pytest.mark.long
 def test_a_stale_replica_and_a_stopped_node_together_are_an_outage(directory):
     mark_stale(Fs(), directory.nodes / "n2" / "d1")
     states = [request_impact((), gathered(directory, *held).copies).state for held in ((), ("n2",), ("n3",))]

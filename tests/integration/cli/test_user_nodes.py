@@ -24,6 +24,7 @@ def known(node):
     return {found.identity: file.line(found.account, found.name) for found in file.users()}
 
 
+@pytest.mark.long
 def test_a_user_that_is_added_changed_and_removed_on_one_node_is_on_all(agents):
     first, second = agents.first(), agents.join("z2")
     assert user(agents, second, "add", "photos:al_ice", "--key", "one", "--group", ".admin")[0] == 0
@@ -35,6 +36,7 @@ def test_a_user_that_is_added_changed_and_removed_on_one_node_is_on_all(agents):
     assert "photos:al_ice" not in known(first)
 
 
+@pytest.mark.long
 def test_what_another_node_has_besides_stays(agents):
     first, second = agents.first(), agents.join("z2")
     UserFile.open(second.directory.proxy_conf, Fs()).put(NewUser("only", "here", "key"))
@@ -42,6 +44,7 @@ def test_what_another_node_has_besides_stays(agents):
     assert {"only:here", "photos:bob", "admin:admin", "cluster:admin"} == set(known(second))
 
 
+@pytest.mark.long
 def test_a_node_that_is_down_is_named_and_told_later(agents):
     first, second = agents.first(), agents.join("z2")
     second.stop()
@@ -55,6 +58,7 @@ def test_a_node_that_is_down_is_named_and_told_later(agents):
     assert known(second)["photos:bob"] == "k3y .admin"
 
 
+@pytest.mark.long
 def test_a_removal_that_a_node_missed_is_repeated(agents):
     first, second = agents.first(), agents.join("z2")
     user(agents, first, "add", "photos:bob", "--key", "k")

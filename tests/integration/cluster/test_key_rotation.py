@@ -66,6 +66,7 @@ def test_all_nodes_sign_with_another_key_and_the_old_one_opens_nothing(agents):
     assert phases(agents) == [RotationPhase.SETTLED] * 4
 
 
+@pytest.mark.long
 def test_with_a_node_away_no_rotation_begins(agents):
     agents.nodes[1].stop()
     before = [key_of(node) for node in agents.nodes]

@@ -37,6 +37,7 @@ def others_of(cluster):
     return len(cluster.members.nodes) - 1
 
 
+@pytest.mark.long
 def test_a_round_exchanges_less_than_two_kilobytes_with_each_node(cluster):
     with cluster.traffic() as traffic:
         cluster.coordinator.round()
@@ -44,6 +45,7 @@ def test_a_round_exchanges_less_than_two_kilobytes_with_each_node(cluster):
     assert traffic.bytes.total() < 2000 * others_of(cluster)
 
 
+@pytest.mark.long
 def test_a_node_of_an_earlier_release_still_receives_the_whole_view(cluster):
     del cluster.states[ip_of(3)]["fetches_view"]
     with cluster.traffic() as first:

@@ -7,6 +7,7 @@ from tests.integration.console.conftest import asking
 from tests.support.agents import Agents
 
 
+@pytest.mark.long
 def test_a_machine_joins_by_the_command_that_the_console_tells(tmp_path):
     with Agents(tmp_path) as agents:
         first = agents.first()
@@ -52,6 +53,7 @@ def test_what_cannot_be_done_to_nodes_is_said(ask, path, body, status, text):
     assert found == status and text in answer["error"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("minutes", "status"), [("60", 200), ("7", 400), ("0", 400), ("x", 400), ("-5", 400)])
 def test_requests_are_told_by_as_many_minutes_as_divide_a_day(ask, minutes, status):
     assert ask("GET", f"requests/{minutes}")[0] == status

@@ -160,6 +160,7 @@ def site(tmp_path):
             yield made
 
 
+@pytest.mark.long
 def test_a_split_copies_what_a_quorum_has_and_leaves_a_root_as_swift_does(site):
     site.add(ROOT, [site.row("b", deleted=1), site.row("cold", policy=2)], replicas=(1, 2))
     site.brokers(ROOT)[0].database.write(lambda connection: connection.execute("CREATE TABLE other AS SELECT 7"))
@@ -198,6 +199,7 @@ def test_the_files_of_new_shards_pass_the_audit(site, monkeypatch, large_bytes):
         assert audit(broker.database.current(), CONTAINERS) == DatabaseAuditResult()
 
 
+@pytest.mark.long
 def test_a_root_with_only_found_ranges_is_unsharded_and_exchanges_rows(site):
     site.begin([ROOT], ["d"])
     site.add(ROOT, [site.row("late")], replicas=(0,))
@@ -208,6 +210,7 @@ def test_a_root_with_only_found_ranges_is_unsharded_and_exchanges_rows(site):
     assert container_info.decode(204, headers).shard_generation == site.generation
 
 
+@pytest.mark.long
 def test_a_generation_is_monotone_and_a_quorum_read_repairs_it(site):
     found = site.begin([ROOT], ["d"])
     site.copy(ROOT, found)
@@ -225,6 +228,7 @@ def test_a_generation_is_monotone_and_a_quorum_read_repairs_it(site):
         assert generation == site.generation
 
 
+@pytest.mark.long
 def test_a_generation_survives_deletion_and_recreation(site):
     site.add(ROOT, [site.row(name, deleted=1) for name in NAMES])
     site.change([ROOT], ["d"])
@@ -241,6 +245,7 @@ def test_a_generation_survives_deletion_and_recreation(site):
     assert {broker.state().generation for broker in site.brokers(ROOT)} == {site.generation}
 
 
+@pytest.mark.long
 def test_the_ranges_of_swift_are_no_generation_and_are_not_replaced(site):
     Sharding(site.databases, ROOT, ["d"]).begin().finish()
     assert site.peers.table(ROOT).generation == ""
@@ -248,6 +253,7 @@ def test_the_ranges_of_swift_are_no_generation_and_are_not_replaced(site):
         site.begin([ROOT], ["f"])
 
 
+@pytest.mark.long
 def test_a_map_that_swift_has_changed_is_no_longer_a_generation(site):
     left, _ = site.change([ROOT], ["d"])
     root = site.brokers(ROOT)[0]
@@ -281,7 +287,7 @@ def test_no_copy_is_made_without_a_quorum_of_the_source_or_of_a_destination(site
         assert site.copy(ROOT, found).counts == {found[0].name: [5, 15], found[1].name: [5, 15]}
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("large_bytes", [0, live_copy.LARGE_BYTES], ids=["child process", "thread"])
 def test_a_replica_with_a_damaged_index_is_not_copied(site, monkeypatch, large_bytes):
     monkeypatch.setattr(live_copy, "LARGE_BYTES", large_bytes)
@@ -301,6 +307,7 @@ def test_a_replica_with_a_damaged_index_is_not_copied(site, monkeypatch, large_b
     assert site.copy(ROOT, found).counts == {left.name: [5, 15], right.name: [5, 15]}
 
 
+@pytest.mark.long
 def test_a_copy_resumes_at_the_destination_that_has_failed_and_forwards_what_it_has_missed(site):
     left, right = found = site.begin([ROOT], ["d"])
     hashes = [site.brokers(each.name)[0].database.location.hash for each in found]
@@ -342,6 +349,7 @@ def test_two_copies_at_once_and_a_late_one_change_nothing(site):
     assert [site.live(found[0].name, position) for position in ALL] == [["\x00versions", *"bcd"]] * 3
 
 
+@pytest.mark.long
 def test_late_rows_reach_their_shard_through_a_root_and_a_shard_that_are_retired(site):
     _, right = site.change([ROOT], ["d"])
     middle, last = site.change([right], ["f"])
@@ -353,6 +361,7 @@ def test_late_rows_reach_their_shard_through_a_root_and_a_shard_that_are_retired
     eventually(lambda: site.counts() == {(11, 33)}, "the counts are exact")
 
 
+@pytest.mark.long
 def test_a_merge_joins_the_rows_of_its_sources(site):
     (merged,) = site.change(site.change([ROOT], ["b", "f"]), [])
     assert [site.live(merged, position) for position in ALL] == [NAMES] * 3
@@ -387,6 +396,7 @@ def test_a_replica_that_was_away_brings_no_name_back(site, is_root):
     assert all("e" not in site.live(first, each) and "unacknowledged" in site.live(second, each) for each in ALL)
 
 
+@pytest.mark.long
 def test_a_retired_root_with_rows_is_restored_without_them(site, monkeypatch):
     monkeypatch.setattr(retired, "drop_rows", lambda database: None)
     site.change([ROOT], ["d"])
@@ -397,7 +407,7 @@ def test_a_retired_root_with_rows_is_restored_without_them(site, monkeypatch):
     assert (lost.state().generation, lost.info().object_count) == (site.generation, 10)
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("drops_rows", [True, False])
 def test_a_new_drive_is_backfilled_with_a_retired_root_and_a_handoff_is_removed(site, monkeypatch, drops_rows):
     if not drops_rows:
@@ -439,6 +449,7 @@ def test_a_retired_shard_is_reclaimed_and_a_late_creation_leaves_no_orphan(site)
     eventually(lambda: all(broker.state().is_retired for broker in site.brokers(right)), "it has retired itself")
 
 
+@pytest.mark.long
 def test_counts_become_exact_after_a_wrong_clock_a_lost_report_and_a_lagging_replica(site):
     left, _ = site.change([ROOT], ["d"])
     future = site.table[left]._replace(object_count=99, meta_timestamp="9000000000.00000")
@@ -455,7 +466,7 @@ def test_counts_become_exact_after_a_wrong_clock_a_lost_report_and_a_lagging_rep
     eventually(lambda: site.counts() == {(12, 36)}, "the replica that has caught up has reported again")
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("are_new", [False, True])
 def test_the_updater_reports_the_shards_of_a_drive_in_one_request_to_each_replica_of_the_root(site, are_new):
     names = site.change([ROOT], ["b", "d", "f", "g"])
@@ -486,6 +497,7 @@ def test_the_updater_reports_the_shards_of_a_drive_in_one_request_to_each_replic
     assert requests() - before == 3 and site.counts() == {(10 + count, 30 + 3 * count)}
 
 
+@pytest.mark.long
 def test_replication_writes_nothing_to_an_idle_sharded_container(site):
     names = [ROOT, *site.change([ROOT], ["d"])]
     eventually(lambda: site.is_empty(ROOT), "the root is empty")

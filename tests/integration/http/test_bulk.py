@@ -41,6 +41,7 @@ FRAMINGS = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("head", "wire"), FRAMINGS.values(), ids=FRAMINGS)
 def test_a_large_body_arrives_whole_and_the_connection_serves_the_next(head, wire):
     with running_server(digesting([])) as running, running.connect() as client:

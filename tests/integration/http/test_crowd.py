@@ -3,6 +3,7 @@
 import gc
 import os
 
+import pytest
 from greenlet import greenlet
 
 from objstore.http.server.listener import ServerLimits
@@ -37,6 +38,7 @@ def crowd(running, data: bytes) -> list[RawClient]:
     return clients
 
 
+@pytest.mark.long
 def test_idle_and_half_sent_connections_hold_no_green_thread_and_give_all_back():
     with running_server(app) as running:
         assert running.exchange(GET).endswith(b"ok")
@@ -105,6 +107,7 @@ def test_clients_that_stay_after_a_refusal_hold_no_green_thread():
         wait_until(lambda: running.server.connection_count == 0)
 
 
+@pytest.mark.long
 def test_one_sweep_serves_all_deadlines():
     """A timer per wait would leave a cancelled one in the hub for each."""
     hub = green.eventlet.hubs.get_hub()

@@ -66,6 +66,7 @@ def test_a_session_is_told_why_it_is_refused(site, admin, iam):
         assert answer.status == 403 and why in answer.body
 
 
+@pytest.mark.long
 def test_an_action_allows_only_its_own_routes(site, admin, victim):
     client = Admin(site, admin.user(admin.policy(allow(["admin:ListGroups", "admin:EnableUser"], "arn:aws:s3:::*"))))
     assert allowed_routes(client, victim) == {"groups"}
@@ -78,6 +79,7 @@ def test_an_owner_reaches_no_user_of_another_account(site, victim):
     assert other.attempt("POST", "update-service-account", {"newSecretKey": SECRET}, accessKey=key).status == 404
 
 
+@pytest.mark.long
 def test_a_service_account_has_what_both_its_user_and_its_policy_allow(site, admin, bucket):
     user = admin.user("readonly")
     own = Admin(site, user)
@@ -93,6 +95,7 @@ def test_a_service_account_has_what_both_its_user_and_its_policy_allow(site, adm
     assert b"InvalidAccessKeyId" in site.s3(wide, "GET", f"/{bucket}/a").body
 
 
+@pytest.mark.long
 def test_a_bucket_policy_or_a_role_does_not_widen_a_service_account(site, admin, iam):
     user, bucket = admin.user(), site.bucket()
     arn = f"arn:aws:iam::main:user/{user.access}"
@@ -116,7 +119,7 @@ def test_threat_cve_2025_62506_a_limited_key_cannot_obtain_an_unlimited_one(site
     assert limited.code("PUT", "add-user", {"secretKey": "taken over"}, accessKey=user.access) == DENIED
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("limit", [{"policy": json.loads(policy(allow(["iam:*", "sts:*"])))}, {"expiration": LATER}])
 def test_a_limited_key_and_its_sessions_get_no_key_of_their_user_from_iam(site, admin, iam, limit):
     name = admin.user(admin.policy(allow(["iam:*", "sts:*"]))).access
@@ -155,6 +158,7 @@ def test_a_user_manages_only_its_own_keys(site, admin, iam):
     assert Admin(site, iam.user(allow("s3:*"))[1]).code("PUT", "add-service-account", {}) == DENIED
 
 
+@pytest.mark.long
 def test_the_service_accounts_of_an_owner_are_for_owners_and_never_administer_the_cluster(site, admin, bucket):
     key, delegate = Admin(site, "main:root").service_account(), Admin(site, admin.user("consoleAdmin"))
     assert site.s3(key, "GET", f"/{bucket}/a").status == 200
@@ -189,6 +193,7 @@ def test_a_user_of_the_configuration_cannot_be_taken_over(admin, iam):
     iam("DeleteUser", UserName="second")
 
 
+@pytest.mark.long
 def test_a_user_without_admin_actions_cannot_fill_the_directory(site, admin, monkeypatch):
     monkeypatch.setattr("objstore.s3.minio_admin.service_accounts._OWN_MAX", 2)
     own = Admin(site, admin.user())

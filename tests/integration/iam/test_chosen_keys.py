@@ -91,6 +91,7 @@ def test_a_service_account_expires_while_it_is_cached(nodes, admin):
     assert other.s3(signer, "GET", "/").status == 403
 
 
+@pytest.mark.long
 def test_valid_keys_do_not_read_the_index_and_invented_ones_share_a_read(nodes, admin, iam):
     other, chosen, generated = OtherNode(nodes), admin.user("readwrite"), iam.user(allow("s3:*"))[1]
     seen = index_requests(nodes)

@@ -20,7 +20,7 @@ def version(site):
     return bucket, f"/{bucket}/k?versionId={stored.headers['x-amz-version-id']}"
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("holder", ["user", "service account"])
 @pytest.mark.parametrize(
     ("action", "method", "target"),
@@ -45,6 +45,7 @@ def test_a_statement_for_all_keys_covers_versions_and_the_bucket(site, version, 
     assert site.s3(signer(allow(action, keys)), method, target).status < 300
 
 
+@pytest.mark.long
 def test_the_built_in_policy_for_readers_covers_versions(site, version):
     assert site.s3(Admin(site).user("readonly"), "GET", version[1]).status == 200
 

@@ -81,6 +81,7 @@ def test_full_access_covers_the_life_of_a_bucket(site, iam):
     assert site.s3(signer, "DELETE", f"/{bucket}").status == 204
 
 
+@pytest.mark.long
 def test_an_acl_from_an_iam_user_replaces_the_containers_lists(site, iam):
     signer, bucket = iam.user(allow("s3:PutBucketAcl"))[1], site.bucket()
     site.swift("main:owner", "POST", f"/{bucket}", x_container_read=".r:*,.rlistings")
@@ -126,7 +127,7 @@ CASES = {
 }
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(("account", "own", "of_bucket", "named", "status"), CASES.values(), ids=CASES)
 def test_identity_and_bucket_policies_combine_as_on_aws(site, bucket, account, own, of_bucket, named, status):
     statements = [allow("s3:GetObject") | {"Effect": own}] if own else []
@@ -139,6 +140,7 @@ def test_identity_and_bucket_policies_combine_as_on_aws(site, bucket, account, o
     assert report(site, bucket, f"{account}:{name}")["read"][0] == (status == 200)
 
 
+@pytest.mark.long
 def test_a_boundary_limits_what_policies_allow(site, iam, bucket):
     name, signer = iam.user(allow("s3:*"), PermissionsBoundary=iam.managed(allow("s3:Get*")))
     assert site.s3(signer, "GET", f"/{bucket}/a").status == 200
@@ -149,6 +151,7 @@ def test_a_boundary_limits_what_policies_allow(site, iam, bucket):
     )
 
 
+@pytest.mark.long
 def test_a_configured_user_gains_and_loses_permissions(site, iam, bucket):
     with policies_for(iam, "member", allow("s3:GetObject", Sid="Reads")):
         assert site.s3("main:member", "GET", f"/{bucket}/a").status == 200
@@ -160,6 +163,7 @@ def test_a_configured_user_gains_and_loses_permissions(site, iam, bucket):
     assert site.swift("main:member", "GET", f"/{bucket}/a").status == 403
 
 
+@pytest.mark.long
 def test_a_deny_binds_an_owner_who_can_still_remove_it(site, iam, bucket):
     with policies_for(Iam(site, "main:second"), "second", deny("*")):
         assert site.s3("main:second", "GET", f"/{bucket}/a").status == 403
@@ -168,11 +172,13 @@ def test_a_deny_binds_an_owner_who_can_still_remove_it(site, iam, bucket):
     assert site.s3("main:second", "GET", f"/{bucket}/a").status == 200
 
 
+@pytest.mark.long
 def test_no_policy_binds_a_cluster_administrator(site, iam, bucket):
     with policies_for(iam, "root", deny("*")):
         assert site.swift("main:root", "GET", f"/{bucket}/a").status == 200
 
 
+@pytest.mark.long
 def test_only_an_external_group_includes_the_users_of_its_name(site, iam, bucket):
     iam("CreateGroup", GroupName="auditors")
     iam("AttachGroupPolicy", GroupName="auditors", PolicyArn=FULL_ACCESS)

@@ -61,6 +61,7 @@ def test_a_bucket_policy_follows_a_renamed_user_and_not_the_name(site, own_bucke
     assert reads(site, own_bucket, first, iam.user(*own, name=name)[1]) == expected
 
 
+@pytest.mark.long
 def test_a_policy_that_is_read_and_stored_again_grants_nothing_to_a_later_user(site, iam, own_bucket):
     name, signer = iam.user()
     put(site, own_bucket, "Allow", f"{IN_MAIN}user/{name}")
@@ -77,6 +78,7 @@ def test_a_policy_that_is_read_and_stored_again_grants_nothing_to_a_later_user(s
     assert reads(site, own_bucket, later) == [False]
 
 
+@pytest.mark.long
 def test_a_later_role_of_the_same_name_is_not_matched(site, iam, own_bucket):
     name, trust = new_name(), trusting({"AWS": "main"})
     arn = iam("CreateRole", RoleName=name, AssumeRolePolicyDocument=trust)["Arn"]
@@ -97,6 +99,7 @@ def test_a_trust_policy_follows_a_renamed_user_and_not_the_name(site, iam):
     assert f'"{IN_MAIN}user/{name}-b"' in unquote(trust)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("effect", ["Allow", "Deny"])
 def test_an_arn_must_have_the_path_of_its_user_or_role(site, iam, own_bucket, effect):
     name, _ = iam.user(Path="/team/")
@@ -117,12 +120,14 @@ def test_a_deny_for_a_principal_that_does_not_exist_is_refused(site, iam, own_bu
     assert "does not exist" in iam.attempt("CreateRole", RoleName="refused", AssumeRolePolicyDocument=trust)["Message"]
 
 
+@pytest.mark.long
 def test_an_allow_for_a_user_who_does_not_exist_matches_no_later_iam_user(site, iam, own_bucket):
     name = new_name()
     assert put(site, own_bucket, "Allow", f"{IN_MAIN}user/{name}").status == 204
     assert reads(site, own_bucket, iam.user(name=name)[1]) == [False]
 
 
+@pytest.mark.long
 def test_an_external_user_is_matched_by_name_with_and_without_an_entry(site, iam, own_bucket):
     arn = iam("CreateUser", UserName="member", Path="/people/")["Arn"]
     put(site, own_bucket, "Allow", arn)
@@ -133,6 +138,7 @@ def test_an_external_user_is_matched_by_name_with_and_without_an_entry(site, iam
     assert reads(site, own_bucket, "main:second", OWNER) == [False, True]
 
 
+@pytest.mark.long
 def test_a_policy_of_an_earlier_release_matches_by_name(site, iam, own_bucket):
     (other, _), name = iam.user(), new_name()
     put(site, own_bucket, "Allow", f"{IN_MAIN}user/{other}")  # Its bindings remain.
@@ -181,6 +187,7 @@ def test_no_new_or_renamed_user_changes_an_owner(site, iam, delegate, bucket, na
     assert reads(site, bucket, "main:second") == [True]
 
 
+@pytest.mark.long
 def test_a_delegate_reaches_an_external_user_only_under_that_users_arn(site, iam, delegate):
     assert delegate.attempt("CreateUser", UserName="second", Path="/team/").code == "EntityAlreadyExists"
     assert delegate.attempt("CreateUser", UserName="Second").code == "EntityAlreadyExists"
@@ -195,6 +202,7 @@ def test_an_entry_without_policies_changes_nothing_for_its_external_user():
     assert directory.external_principal(ExternalUser("AUTH_main", "main", "ann", ())) is None
 
 
+@pytest.mark.long
 def test_a_user_whom_a_delegate_created_lends_no_policies_to_a_later_external_user(nodes, iam, delegate, bucket):
     for name, creator in (("hired", delegate), ("expected", iam)):
         creator("CreateUser", UserName=name)

@@ -119,7 +119,7 @@ def test_a_refused_static_symlink_names_the_missing_permission(store):
     assert (answer.status, answer.body) == (403, b"The target of a static link must be readable by its writer.")
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_reference_outlasts_the_permissions_of_its_writer(store, kind):
     writer = store.writer_of_shared()
@@ -189,6 +189,7 @@ def test_a_symlink_does_not_show_a_manifest_of_segments_beyond_its_limits(store)
         assert store.site.swift(OWNER, "GET", store.ref, query="multipart-manifest=get").status == status
 
 
+@pytest.mark.long
 def test_an_owner_who_posts_a_manifest_replaces_its_limits(store):
     store.refer(store.writer_of_shared(), "dynamic_manifest", store.ref, store.folder)
     assert store.site.swift(OWNER, "POST", store.ref, x_object_manifest=f"{store.secret}/key").status == 202
@@ -248,7 +249,7 @@ def test_an_error_page_needs_permission_to_read_it(store):
 # Deleting
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("kind", [each for each in KINDS if each.endswith("manifest")])
 @pytest.mark.parametrize("action", ["s3:GetObject", "s3:PutObject", "s3:DeleteObject"])
 def test_a_manifest_needs_permission_to_write_or_delete_its_segments(store, kind, action):
@@ -259,6 +260,7 @@ def test_a_manifest_needs_permission_to_write_or_delete_its_segments(store, kind
         assert store.read() == b"shared"
 
 
+@pytest.mark.long
 def test_a_manifest_needs_that_permission_for_nested_segments_but_not_for_the_targets_of_symlinks(store):
     writer = store.reader_of_shared(allow("s3:GetObject", arn(f"{store.inbox}/*")))
     for kind, status in (("static_manifest", 403), ("symlink", 201)):
@@ -267,6 +269,7 @@ def test_a_manifest_needs_that_permission_for_nested_segments_but_not_for_the_ta
     assert store.read() == b"shared"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("kind", "header"), [("static_manifest", "x-static-large-object"), ("dynamic_manifest", "x-object-manifest")]
 )
@@ -305,6 +308,7 @@ def test_a_post_is_redirected_only_to_a_target_that_the_writer_of_the_symlink_ma
     assert store.site.swift(OWNER, "POST", store.ref, x_delete_after="3600").status == status
 
 
+@pytest.mark.long
 def test_tagging_a_dynamic_manifest_keeps_its_limits(store):
     store.refer(store.writer_of_shared(), "dynamic_manifest", store.ref, f"{store.folder}key")
     tagging = b"<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>"
@@ -329,6 +333,7 @@ def test_the_limits_of_a_manifest_apply_to_the_manifests_in_it_and_to_its_copies
     assert [store.read(each) for each in (store.ref, f"/{store.folder}key")] == [404, b"shared"]
 
 
+@pytest.mark.long
 def test_a_user_with_permission_for_a_prefix_deletes_a_manifest_of_many_segments(store):
     names = [f"{store.folder}part-{'x' * 500}-{number}" for number in range(12)]
     for name in names:

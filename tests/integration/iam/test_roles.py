@@ -109,6 +109,7 @@ def test_a_token_gives_a_session_whose_policies_see_its_claims(site, issuer, web
     assert site.s3(result.signer, "PUT", f"/{bucket}/bob/x").status == 403
 
 
+@pytest.mark.long
 def test_the_authorized_party_is_the_audience_in_conditions(site, iam, issuer, provider, bucket):
     condition = {"StringEquals": {f"{issuer.name}:aud": "app", f"{issuer.name}:oaud": "account"}}
     of_client = allow("s3:PutObject", f"arn:aws:s3:::{bucket}/${{{issuer.name}:aud}}/*")

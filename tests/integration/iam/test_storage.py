@@ -14,6 +14,7 @@ def directory_requests(nodes, owner="main"):
     return sum(path.endswith(f"/\0{owner}") for kind, _, _, path, _ in nodes.seen if kind == "object")
 
 
+@pytest.mark.long
 def test_another_node_refuses_a_revoked_key_after_its_lease(nodes, iam, bucket):
     other, (name, signer) = OtherNode(nodes), iam.user(allow("s3:*"))
     assert other.s3(signer, "GET", f"/{bucket}/a").status == 200
@@ -36,6 +37,7 @@ def test_concurrent_changes_through_several_nodes_are_all_kept(nodes, iam):
     assert len(iam("ListUsers", PathPrefix=path).all("UserName")) == 6
 
 
+@pytest.mark.long
 def test_invented_keys_cause_no_request_and_revoked_ones_a_bounded_number(nodes, iam):
     other, (name, signer) = OtherNode(nodes), iam.user()
     iam("DeleteAccessKey", UserName=name, AccessKeyId=signer.access)
@@ -80,6 +82,7 @@ def test_an_unreadable_directory_stops_only_the_users_who_have_policies(nodes, i
     iam("DeleteUser", UserName="member")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("path", ["", "/\0directories", "/\0directories/\0main"])
 def test_not_even_a_cluster_administrator_reaches_the_directories(site, iam, path):
     iam.user()
@@ -88,6 +91,7 @@ def test_not_even_a_cluster_administrator_reaches_the_directories(site, iam, pat
         assert site.request(method, f"/v1/.iam{path}", headers).status in (400, 403, 412)
 
 
+@pytest.mark.long
 def test_no_secret_is_on_a_drive(nodes, iam):
     name, signer = iam.user(name="a-user-whose-name-is-unmistakable")
     stored = b"".join(path.read_bytes() for path in nodes.device_root(0).glob("*/objects/**/*") if path.is_file())

@@ -162,6 +162,7 @@ def test_names_are_as_prometheus_wants_them():
         assert not names_of_clients or definition in usage.DEFINITIONS, "only usage bounds the number of such names"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("definition", DEFINITIONS, ids=lambda definition: definition.name)
 def test_the_page_for_operators_lists_every_metric(definition):
     row = f"| `{definition.name}` | {definition.kind} | {', '.join(definition.labels)} | {definition.text} |"

@@ -203,6 +203,7 @@ def lone_server(tmp_path):
         yield server
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("operation", DAEMON)
 def test_our_replicator_speaks_as_recorded(operation, tmp_path):
     device, prepare, partition = DAEMON[operation]

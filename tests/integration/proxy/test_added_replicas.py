@@ -40,6 +40,7 @@ def test_a_proxy_whose_quorums_are_outdated_neither_reads_nor_acknowledges(nodes
     assert [late.request(method, path, {}, b"").status for method, path in requests] == [503] * len(requests)
 
 
+@pytest.mark.long
 def test_an_upload_that_began_with_fewer_replicas_is_not_acknowledged(nodes):  # noqa: F811
     late = grow(nodes, (A,), (A, B))
     for kind in "account", "container":

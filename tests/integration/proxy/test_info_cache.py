@@ -31,6 +31,7 @@ def at_once(proxy, count=8):
     return [task.join().status for task in [green.spawn(proxy.get, PATH) for _ in range(count)]]
 
 
+@pytest.mark.long
 def test_requests_of_one_moment_ask_once_for_all(nodes, proxy):
     before = [len(nodes.asked(kind, "HEAD")) for kind in ("account", "container")]
     assert at_once(proxy) == [200] * 8
@@ -63,6 +64,7 @@ def test_nobody_goes_by_the_absence_of_a_container_that_another_may_have_found_b
     assert len(nodes.asked("container", "HEAD")) >= before + 3
 
 
+@pytest.mark.long
 def test_who_waited_for_an_answer_that_tells_nothing_asks_himself(proxy, monkeypatch):
     infos = proxy.app.infos
     fetch, unknown = infos.container_now, [ContainerInfo(status=503)]
@@ -100,6 +102,7 @@ def renewal(proxy, monkeypatch):
     return go_on
 
 
+@pytest.mark.long
 def test_requests_do_not_wait_for_the_renewal_of_a_busy_entry(proxy, renewal):
     entries = proxy.app.infos._entries
     before = entries["/AUTH_a/c"].expires_s

@@ -89,11 +89,13 @@ def shown(proxy, kind):
 WHOLE = {"object": {(200, b"new")}, "container": {(200, "first", "o")}}
 
 
+@pytest.mark.long
 @KINDS
 def test_a_write_that_one_has_missed_and_one_has_lost_is_seen(nodes, proxy, kind, hurt):
     assert shown(proxy, kind) == WHOLE[kind]
 
 
+@pytest.mark.long
 @KINDS
 def test_nothing_is_promised_while_the_one_who_has_it_is_away(nodes, proxy, kind, hurt):
     nodes.unplug(hurt[2])
@@ -114,6 +116,7 @@ def test_it_does_not_before_all_others_have_brought_what_they_have(nodes, proxy,
     assert {answer[0] for answer in shown(proxy, kind)} == {503}
 
 
+@pytest.mark.long
 @KINDS
 def test_where_all_have_lost_something_what_is_left_counts(nodes, proxy, kind, hurt):
     for number in hurt[::2]:
@@ -121,6 +124,7 @@ def test_where_all_have_lost_something_what_is_left_counts(nodes, proxy, kind, h
     assert shown(proxy, kind) == WHOLE[kind]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["container"])
 def test_a_listing_is_not_read_from_a_replica_lost_since_the_first_query(nodes, proxy, kind):
     behind, _, away = places(proxy, kind)
@@ -140,6 +144,7 @@ def test_a_listing_is_not_read_from_a_replica_lost_since_the_first_query(nodes, 
     assert proxy.request("GET", CONTAINER).status == 503
 
 
+@pytest.mark.long
 def test_a_post_that_found_no_container_does_not_show_in_the_next(nodes, proxy):
     behind, _, away = places(proxy, "container")
     with Away(nodes, behind, "containers"):
@@ -158,7 +163,7 @@ CHANGES = {
 }
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["object"])
 @pytest.mark.parametrize("change, status", CHANGES.values(), ids=CHANGES)
 def test_a_write_needs_a_majority_that_would_know_of_something_later(nodes, proxy, kind, hurt, change, status):
@@ -169,12 +174,14 @@ def test_a_write_needs_a_majority_that_would_know_of_something_later(nodes, prox
     assert change(proxy) == 503
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["container"])
 def test_a_container_is_not_deleted_by_who_may_have_lost_its_rows(nodes, proxy, kind, hurt):
     nodes.unplug(hurt[2])
     assert proxy.delete(CONTAINER).status == 503
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["object"])
 def test_who_may_have_forgotten_a_promise_does_not_count(nodes, proxy, kind, hurt):
     etag = proxy.head(PATH).headers["etag"]

@@ -44,6 +44,7 @@ def primaries_of(nodes, proxy, account, container, obj):
 # Objects
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("size", [0, 1, 65536, 65537, 1_000_000, len(BIG)])
 def test_an_object_comes_back_as_it_was_put(proxy, container, size):
     body = BIG[:size]
@@ -70,6 +71,7 @@ def test_an_upload_that_does_not_go_on_is_told_why_and_leaves_nothing(proxy, con
     assert proxy.get(f"{container}/o").status == 404
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["a b%41", "\xe2\x98\x83", "/lead", "a//b", ".", "..", "x" * 1024, "q?x=y#z"])
 def test_any_name_can_be_put_and_listed(proxy, container, name):
     assert proxy.put(f"{container}/{name}", body=b"x").status == 201
@@ -85,6 +87,7 @@ def test_head_tells_the_length_and_sends_nothing(proxy, container):
     assert head.body == b""
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["PUT", "GET", "HEAD", "POST", "DELETE"])
 def test_a_request_without_host_is_served(proxy, container, method):
     """A client of HTTP/1.0 need not say it; storage servers are asked in HTTP/1.1."""
@@ -118,6 +121,7 @@ def test_several_ranges_are_multipart(proxy, container):
     assert BIG[4:7] in got.body
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("etag", ["00000000000000000000000000000000", "junk", "5D41402ABC4B2A76B9719D911017C592"])
 @pytest.mark.parametrize("body", [b"hello", BIG], ids=["small", "large"])
 def test_a_wrong_etag_is_422_and_stores_nothing(proxy, container, etag, body):
@@ -139,6 +143,7 @@ def test_if_none_match_creates_but_never_overwrites(proxy, container):
     assert proxy.get(f"{container}/o").body == b"a"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("body", [b"hello", BIG], ids=["small", "large"])
 def test_a_filter_may_refuse_a_body_that_has_come_whole(proxy, container, body):
     def ask(answer):
@@ -186,6 +191,7 @@ def test_delete_is_204_then_404(proxy, container):
     assert json.loads(proxy.get(container).body) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("name", "given", "kept"),
     [
@@ -280,6 +286,7 @@ def test_container_life(proxy):
     assert proxy.head(path).status == 404
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("value", ["x", ""])
 @pytest.mark.parametrize("kind", ["account", "container"])
 def test_metadata_is_merged_and_removed(proxy, container, kind, value):
@@ -363,6 +370,7 @@ def test_without_autocreate_a_missing_account_is_404(nodes):
     assert proxy.put("/v1/AUTH_none/c").status == 404
 
 
+@pytest.mark.long
 def test_container_count_limit(nodes):
     proxy = nodes.proxy(max_containers_per_account="1", max_containers_whitelist="AUTH_free")
     assert [proxy.put(f"/v1/AUTH_full/c{n}").status for n in (1, 1, 2)] == [201, 202, 403]
@@ -432,7 +440,7 @@ def _owners_view(proxy, container):
     return proxy.head(container, environ={AUTHORIZE: _owner}).headers
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["PUT", "POST"])
 @pytest.mark.parametrize("header", OWNERS_ALONE)
 def test_whoever_may_write_does_not_change_what_is_the_owners(proxy, container, method, header):
@@ -454,6 +462,7 @@ def test_a_container_made_by_somebody_else_has_no_settings_of_the_owner(proxy):
     assert not {name.lower() for name in OWNERS_ALONE} & shown.keys()
 
 
+@pytest.mark.long
 def test_a_revoked_acl_counts_in_the_next_request_of_every_worker(nodes):
     workers = [nodes.proxy() for _ in range(4)]
     workers[0].put("/v1/AUTH_acl/c", {"X-Container-Read": "r"})
@@ -465,6 +474,7 @@ def test_a_revoked_acl_counts_in_the_next_request_of_every_worker(nodes):
         assert worker.get("/v1/AUTH_acl/c/o", environ={AUTHORIZE: Recording(allows="r")}).status == 403
 
 
+@pytest.mark.long
 def test_a_container_made_through_one_worker_is_there_for_all(nodes):
     workers = [nodes.proxy() for _ in range(4)]
     for worker in workers:
@@ -520,6 +530,7 @@ def test_cve_2014_7960_metadata_limits_hold_for_the_stored_set(proxy, container)
 # Failures: nodes that are full, dead or frozen
 
 
+@pytest.mark.long
 def test_put_goes_to_a_handoff_when_a_device_is_gone(fragile):
     proxy = fragile.proxy()
     gone = primaries_of(fragile, proxy, "AUTH_a", "c", "o")[0]
@@ -529,6 +540,7 @@ def test_put_goes_to_a_handoff_when_a_device_is_gone(fragile):
         assert proxy.get("/v1/AUTH_a/c/o").body == BIG[:size]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("size", [5, len(BIG)], ids=["small", "large"])
 def test_reads_and_writes_go_on_in_time_with_a_frozen_node(fragile, size):
     proxy = fragile.proxy()
@@ -549,6 +561,7 @@ def puts(nodes, kind, name):
     ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("count", [3, 4])
 def test_a_frozen_node_is_left_alone_until_it_goes_on_and_then_used_again(tmp_path, count):
     with StorageNodes(tmp_path, nodes=count, row_timeout="0.5", engine=FILES, consistency="available") as nodes:
@@ -584,6 +597,7 @@ def test_a_large_upload_that_loses_a_server_on_the_way_tells_every_container_ser
     assert len(set(puts(fragile, "container", "/c/o"))) == 3
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("size", [5, len(BIG)], ids=["small", "large"])
 def test_with_two_of_four_nodes_frozen_writes_succeed_on_handoffs(fragile, size):
     proxy = fragile.proxy()
@@ -593,6 +607,7 @@ def test_with_two_of_four_nodes_frozen_writes_succeed_on_handoffs(fragile, size)
     assert proxy.get("/v1/AUTH_a/c/o").body == BIG[:size]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("size", [5, len(BIG)], ids=["small", "large"])
 def test_with_two_of_three_nodes_frozen_writes_are_503(tmp_path, size):
     with StorageNodes(
@@ -618,6 +633,7 @@ def sending(nodes):
     return next(node for kind, node, method, *_ in reversed(nodes.seen) if (kind, method) == ("object", "GET"))
 
 
+@pytest.mark.long
 def test_a_get_resumes_from_another_replica_when_its_server_dies_in_mid_body(fragile):
     proxy = fragile.proxy(**PATIENT)
     body = BIG * 20
@@ -656,6 +672,7 @@ def test_a_get_is_cut_when_its_server_finds_the_object_corrupt(fragile, monkeypa
     assert len(received) < len(body)
 
 
+@pytest.mark.long
 def test_nothing_is_left_open_after_many_requests(proxy, container):
     for n in range(20):
         proxy.put(f"{container}/o{n}", body=b"x")
@@ -674,7 +691,7 @@ def moved_to_handoffs(nodes, proxy, count):
         nodes.lose_objects(node.id)
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(("copies", "status"), [(2, 202), (1, 503), (0, 404)])
 def test_metadata_is_posted_to_copies_that_lie_on_handoffs_alone(tmp_path, copies, status):
     with StorageNodes(tmp_path, nodes=5, engine=FILES, consistency="available") as nodes:
@@ -687,6 +704,7 @@ def test_metadata_is_posted_to_copies_that_lie_on_handoffs_alone(tmp_path, copie
             assert proxy.head("/v1/AUTH_a/c/o").headers["x-object-meta-a"] == "new"
 
 
+@pytest.mark.long
 def test_a_post_to_what_was_deleted_is_404_though_one_replica_has_not_heard_of_it(fragile):
     proxy = fragile.proxy(**dict.fromkeys((*DEFAULT_TIMES, "node_timeout"), "10"))
     proxy.put("/v1/AUTH_a/c/o", body=b"x")
@@ -699,6 +717,7 @@ def test_a_post_to_what_was_deleted_is_404_though_one_replica_has_not_heard_of_i
     assert proxy.post("/v1/AUTH_a/c/o", {"X-Object-Meta-A": "new"}).status == 404
 
 
+@pytest.mark.long
 def test_a_container_can_be_made_while_most_primaries_of_its_account_are_new_and_empty(nodes):
     """Rings have changed, replication has not been there yet: the account exists, on one of its primaries."""
     proxy = nodes.proxy()

@@ -62,6 +62,7 @@ def test_many_requests_share_one_survey(check):
     assert requests.count("PROBE") == 9
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("count", [1000, 4000])
 def test_surveys_take_the_drives_of_a_large_ring_in_turn(count):
     ring, failed, previous, probed = make_ring(count, part_power=4), {5, 700}, None, []

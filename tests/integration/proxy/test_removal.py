@@ -92,6 +92,7 @@ def versions(s3, bucket):
 # Clients
 
 
+@pytest.mark.long
 def test_the_swift_api_neither_deletes_nor_replaces(s3, bucket, rule):
     site, path = s3.swift, f"{ACCOUNT}/{bucket}/k"
     assert site.put(f"{path}2", body=b"other").status == 201
@@ -111,6 +112,7 @@ def test_the_swift_api_neither_deletes_nor_replaces(s3, bucket, rule):
     assert [site.delete(path).status, site.delete(path).status] == [204, 404]
 
 
+@pytest.mark.long
 def test_the_s3_api_neither_deletes_nor_replaces(s3, bucket, rule):
     upload = Upload(s3, bucket)
     upload.put(1, b"new")
@@ -153,6 +155,7 @@ def test_a_large_object_is_not_deleted_from_under_a_protected_piece(s3, bucket, 
     assert site.head(f"{path}/outer").status == site.head(f"{path}/inner").status == 404
 
 
+@pytest.mark.long
 def test_a_protected_multipart_object_keeps_its_parts(s3, bucket, rule):
     rule.is_guarded = lambda account, container: container == bucket
     upload = Upload(s3, bucket, "parts", {"x-amz-meta-keep": "yes"})
@@ -162,6 +165,7 @@ def test_a_protected_multipart_object_keeps_its_parts(s3, bucket, rule):
     assert to_go(s3, bucket) == [] and s3("GET", bucket, "parts").body == b"part"
 
 
+@pytest.mark.long
 def test_a_protected_version_stays_current(s3, bucket, rule):
     set_versioning(s3, bucket, "Enabled")
     version = s3("PUT", bucket, "v", headers={"x-amz-meta-keep": "yes"}, body=b"kept").headers["x-amz-version-id"]
@@ -174,6 +178,7 @@ def test_a_protected_version_stays_current(s3, bucket, rule):
     assert versions(s3, bucket) == ["null"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("status", ["Enabled", "Suspended"])
 def test_a_refused_write_leaves_no_version_or_delete_marker(s3, bucket, rule, status):
     set_versioning(s3, bucket, "Enabled")
@@ -182,6 +187,7 @@ def test_a_refused_write_leaves_no_version_or_delete_marker(s3, bucket, rule, st
     assert versions(s3, bucket) == ["null"] and s3("GET", bucket, "k").body == b"old"
 
 
+@pytest.mark.long
 def test_a_protected_version_can_be_hidden_by_newer_ones(s3, bucket, rule):
     set_versioning(s3, bucket, "Enabled")
     version = s3("PUT", bucket, "v", headers={"x-amz-meta-keep": "yes"}, body=b"kept").headers["x-amz-version-id"]
@@ -189,6 +195,7 @@ def test_a_protected_version_can_be_hidden_by_newer_ones(s3, bucket, rule):
     assert s3("GET", bucket, "v", query={"versionId": version}).body == b"kept"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("header", ["x-versions-location", "x-history-location"])
 def test_a_refused_write_leaves_the_legacy_archive_unchanged(s3, rule, header):
     site, archive, path = s3.swift, s3.bucket(), f"{ACCOUNT}/{s3.bucket()}"
@@ -202,6 +209,7 @@ def test_a_refused_write_leaves_the_legacy_archive_unchanged(s3, rule, header):
 # Consistency
 
 
+@pytest.mark.long
 def test_protection_that_arrives_after_the_check_is_not_overlooked(s3, bucket, rule):
     path = f"{ACCOUNT}/{bucket}/late"
     assert s3.swift.put(path, body=b"old").status == 201
@@ -216,6 +224,7 @@ def test_protection_that_arrives_after_the_check_is_not_overlooked(s3, bucket, r
     assert s3.swift.get(path).body == b"old"
 
 
+@pytest.mark.long
 def test_a_replica_that_missed_the_object_gets_no_tombstone(nodes, s3, bucket, rule):
     proxy, path = nodes.proxy(), f"{ACCOUNT}/{bucket}/missed"
     with Away(nodes, proxy.app._services.object_place(0, "AUTH_a", bucket, "missed").primaries[0].id):
@@ -241,6 +250,7 @@ def test_a_filter_changes_nothing_if_the_object_cannot_be_checked(nodes, s3, buc
     assert versions(s3, bucket) == ["null"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("has_rule", [False, True])
 def test_an_unguarded_container_costs_no_further_request(nodes, bucket, request, has_rule):
     if has_rule:
@@ -254,6 +264,7 @@ def test_an_unguarded_container_costs_no_further_request(nodes, bucket, request,
 # Daemons
 
 
+@pytest.mark.long
 def test_the_expirer_keeps_the_object_and_its_entry(tmp_path, rule):
     with StorageNodes(tmp_path, consistency="strong", engine=FILES) as nodes:
         expiry = Expiry(nodes)
@@ -270,6 +281,7 @@ def test_the_expirer_keeps_the_object_and_its_entry(tmp_path, rule):
         assert expiry.entries() == expiry.data_files() == []
 
 
+@pytest.mark.long
 def test_the_expirer_keeps_a_protected_part_that_was_queued_for_deletion(tmp_path, rule):
     with StorageNodes(tmp_path, consistency="strong", engine=FILES) as nodes:
         expiry, s3 = Expiry(nodes), S3Site(nodes.proxy(), min_segment_size="1")
@@ -343,6 +355,7 @@ def test_the_upload_reaper_keeps_the_upload(nodes, s3, bucket, rule):
     assert any(kept.id in name for name in to_go(s3, bucket))
 
 
+@pytest.mark.long
 def test_the_reconciler_keeps_the_old_copy_and_its_entry(tmp_path, rule):
     with StorageNodes(tmp_path, engine=FILES, consistency="available") as nodes:
         misplaced = Misplacement(nodes)
@@ -357,6 +370,7 @@ def test_the_reconciler_keeps_the_old_copy_and_its_entry(tmp_path, rule):
         assert (misplaced.wrong().status, misplaced.right().status, misplaced.queue()) == (404, 200, [])
 
 
+@pytest.mark.long
 def test_container_sync_retries_refused_rows_and_sends_the_others(nodes, rule):
     names = ["a", "b", "c", "d"]  # These are more than the refusals that would stop a pass.
     rule.is_guarded = lambda account, container: account == "AUTH_b"
@@ -375,6 +389,7 @@ def test_container_sync_retries_refused_rows_and_sends_the_others(nodes, rule):
         assert [world.there.get(f"{world.far}/{name}").status for name in names] == [200, 404, 404, 404]
 
 
+@pytest.mark.long
 def test_a_deletion_that_is_older_than_the_object_is_not_refused(nodes, bucket, rule):
     """Container sync and the reconciler would retry such a deletion for ever, although it removes nothing."""
     proxy, path = nodes.proxy(), f"{ACCOUNT}/{bucket}/k"

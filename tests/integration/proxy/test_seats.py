@@ -183,7 +183,7 @@ def test_a_majority_of_only_one_placement_is_no_quorum(nodes, lost):
     assert proxy.get(CONTAINER).status == 503
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("refusing", [C, D], ids="CD")
 def test_a_row_needs_both_members_of_the_shared_seat_once_both_are_in_sync(nodes, refusing, monkeypatch):
     monkeypatch.setattr("objstore.proxy.consistency.row_quorum._PAUSES_S", (0.0,))
@@ -198,6 +198,7 @@ def bucket_names(proxy):
     return ClaimedNames(proxy.app._services, proxy.app.infos)
 
 
+@pytest.mark.long
 def test_a_bucket_name_that_is_released_during_a_move_is_free_at_once(nodes):
     assert bucket_names(nodes.proxy()).claim({}, "photos", "AUTH_a") == "AUTH_a"
     begin_move(nodes, is_in_sync=True)
@@ -206,7 +207,7 @@ def test_a_bucket_name_that_is_released_during_a_move_is_free_at_once(nodes):
     assert claims.claim({}, "photos", "AUTH_b") == "AUTH_b"
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("lost", [(A,), (C, D)], ids=["A", "the node of C and D"])
 def test_a_bucket_name_that_is_claimed_during_a_move_is_taken_for_the_previous_ring(nodes, lost):
     begin_move(nodes, is_in_sync=False)

@@ -119,6 +119,7 @@ def test_rows_of_two_policies_are_listed_in_one_order_while_a_drive_is_missing(s
     assert [row["storage_policy_index"] for row in sharded.items(ROOT, dict([WANTS_ROWS]))] == [0, 0, 2, 2, 0, 0]
 
 
+@pytest.mark.long
 def test_a_listing_follows_a_split_that_ends_while_it_runs(sharded, monkeypatch):
     original, splits = ShardReads.listing, [["c"]]
 

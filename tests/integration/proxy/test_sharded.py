@@ -201,6 +201,7 @@ def test_a_listing_that_needs_a_lost_shard_is_503_and_the_container_is_not_delet
     assert [item["name"] for item in site.items(marker="b/1")] == NAMES[2:]
 
 
+@pytest.mark.long
 def test_a_range_that_names_a_container_of_another_account_is_not_followed(site):
     sharding = sharded(site)
     assert site.proxy.put("/v1/AUTH_other/c").status == 201
@@ -224,7 +225,7 @@ def test_servers_without_tombstone_listings_are_read_as_swift_reads_them(site, m
 # Updates and counts
 
 
-@pytest.mark.long_except("strong")
+@pytest.mark.long
 @BOTH
 def test_rows_go_to_their_shards_and_the_counts_follow(site):
     sharding = sharded(site)
@@ -238,6 +239,7 @@ def test_rows_go_to_their_shards_and_the_counts_follow(site):
     eventually(lambda: site.counts("/v1/AUTH_a", "account") == (8, 16), "the account has the counts of the root")
 
 
+@pytest.mark.long
 def test_a_row_that_a_shard_refused_at_first_is_sent_to_it_again(site):
     sharding = sharded(site)
     refusals = iter([True] * 3)
@@ -247,6 +249,7 @@ def test_a_row_that_a_shard_refused_at_first_is_sent_to_it_again(site):
     assert sharding.rows(ROOT) == []
 
 
+@pytest.mark.long
 def test_a_report_does_not_revive_a_range_that_the_root_has_forgotten(site, upkeep):
     sharding = sharded(site)
     name = sharding.shards[0].name
@@ -282,7 +285,7 @@ def test_rows_in_the_root_are_listed_and_leave_it_once_a_majority_of_the_shard_h
 # Deletion
 
 
-@pytest.mark.long_except("strong")
+@pytest.mark.long
 @BOTH
 def test_a_container_is_deleted_only_when_its_shards_are_empty_whatever_the_root_has_counted(site):
     sharding = site.sharding().begin().finish()
@@ -303,7 +306,7 @@ def test_a_container_is_deleted_only_when_its_shards_are_empty_whatever_the_root
     assert site.names() == live_names(sharding, sharding.shards[0].name) == ["a"]
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("is_finished", [False, True])
 def test_a_container_server_refuses_to_delete_a_root_with_objects(site, is_finished):
     site.put(*NAMES)
@@ -321,6 +324,7 @@ def replicate_everything(site, **options):
         site.databases.replicate(position, **options)
 
 
+@pytest.mark.long
 def test_the_replicator_keeps_a_deleted_root_that_has_shards(site):
     sharding = site.sharding().begin().finish()
     for root in sharding.brokers(ROOT):
@@ -330,6 +334,7 @@ def test_the_replicator_keeps_a_deleted_root_that_has_shards(site):
     assert all(root.exists for root in sharding.brokers(ROOT))
 
 
+@pytest.mark.long
 def test_a_lost_replica_of_a_root_comes_back_sharded(site):
     sharding = sharded(site)
     lost = sharding.brokers(ROOT)[1]
@@ -338,6 +343,7 @@ def test_a_lost_replica_of_a_root_comes_back_sharded(site):
     assert (lost.state().sharding, lost.info().object_count) == ("sharded", len(NAMES))
 
 
+@pytest.mark.long
 def test_a_tombstone_is_kept_while_the_retiring_database_has_the_row(site):
     site.put(*NAMES)
     sharding = site.sharding().begin()

@@ -72,7 +72,7 @@ def site(request, tmp_path):
             yield site
 
 
-@pytest.mark.long_except("packed")
+@pytest.mark.long
 @POLICIES
 def test_every_kind_of_write_reaches_the_second_database(site):
     site.world.split(ROOT, ["n"])
@@ -130,6 +130,7 @@ def test_a_write_fails_if_the_second_database_has_no_quorum(site):
     assert [site.proxy.put(f"{PATH}/{name}", body=b"x").status for name in ("b", "g")] == [503, 201]
 
 
+@pytest.mark.long
 def test_routes_are_used_only_when_a_quorum_has_their_generation(site):
     site.copy(["f"])
     assert site.world.step(ROOT) is StepKind.ACTIVATE
@@ -150,7 +151,7 @@ def test_routes_are_used_only_when_a_quorum_has_their_generation(site):
     assert generations().count(newest) >= 2
 
 
-@pytest.mark.long_except("2-shard")
+@pytest.mark.long
 @pytest.mark.parametrize("is_sharded", [False, True], ids=["root", "shard"])
 @pytest.mark.parametrize("steps", range(1, 5))
 def test_a_container_is_deleted_and_recreated_at_once_at_any_step_of_a_split(site, is_sharded, steps):
@@ -183,6 +184,7 @@ def test_a_delete_with_its_own_timestamp_goes_by_the_shards_too(site):
     assert (delete(), site.proxy.head(PATH).status) == (204, 404)
 
 
+@pytest.mark.long
 def test_an_object_survives_a_deletion_that_has_missed_it(site, monkeypatch):
     """The proxy stalls after its check, so that the container is reopened, and fails right after its DELETE."""
     site.world.split(ROOT, ["f"])

@@ -64,7 +64,7 @@ def nodes(tmp_path):
         yield running
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("has_stale", [False, True], ids=["two limited", "one limited, one stale"])
 @pytest.mark.parametrize("request_of", ["small", "streamed", "delete"])
 def test_a_primary_that_has_returned_is_used_at_once_if_the_quorum_needs_it(
@@ -107,6 +107,7 @@ def away(nodes, number, kinds=("object", "container")):
     nodes.refuses = lambda kind, node, environ: node == number and kind in kinds
 
 
+@pytest.mark.long
 def test_it_misses_nothing_that_others_write(nodes, late):
     away(nodes, B)
     assert nodes.proxy().put(PATH, body=b"newer").status == 201
@@ -119,7 +120,7 @@ def test_it_misses_nothing_that_others_write(nodes, late):
     assert {late.get(CONTAINER).headers["x-container-bytes-used"] for _ in range(6)} == {"5"}
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("method", "headers", "body"),
     [
@@ -146,7 +147,7 @@ def test_it_acknowledges_rows_that_others_will_list(nodes, late, gone, status):
     assert late.put(PATH, body=b"a").status == status
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(("gone", "status"), [(B, 503), (C, 201)], ids=["one who stays", "who has left"])
 def test_it_acknowledges_rows_of_a_shard_that_others_will_list(nodes, late, gone, status):
     with closing(Replicas(nodes, "container")) as databases:
@@ -168,7 +169,7 @@ def test_it_acknowledges_rows_of_a_shard_that_others_will_list(nodes, late, gone
     assert late.put(PATH, body=b"a").status == status
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(("consistency", "headers"), [("strong", {}), ("available", {"If-None-Match": "*"})])
 @pytest.mark.parametrize("size", [1, 100_000])
 def test_write_affinity_keeps_no_write_from_the_primaries(tmp_path, consistency, headers, size):

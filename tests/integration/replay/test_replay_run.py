@@ -144,12 +144,14 @@ def test_a_line_that_is_no_case_is_named(tmp_path):
         load_folder(tmp_path)
 
 
+@pytest.mark.long
 def test_every_recorded_case_can_be_read():
     cases = load_folder(VECTORS)
     assert len(cases) > 350
     assert len({each.id for each in cases}) == len(cases)
 
 
+@pytest.mark.long
 def test_only_cases_marked_quirk_or_against_a_standard_are_answered_otherwise():
     marked = {each.id for each in load_folder(VECTORS) if each.is_quirk}
     quirks = load_scope().quirks

@@ -118,6 +118,7 @@ def test_the_sink_writes_down_and_answers():
     assert [(each.path, each.header("x"), each.body) for each in heard] == [("/yes", "é", b"hi"), ("/no", "é", b"hi")]
 
 
+@pytest.mark.long
 def test_every_tolerance_names_a_recorded_line():
     known = {each.id for path in VECTORS.glob("*.jsonl") for each in load(path)}
     assert INSTEAD.keys() <= known

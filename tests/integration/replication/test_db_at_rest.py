@@ -72,6 +72,7 @@ def place(containers, position, name="c0"):
     return containers.order(name)[0][position].id
 
 
+@pytest.mark.long
 def test_each_peer_gets_one_request_for_all_shared_partitions(nodes):
     assert all(counts["unchanged"] and not counts[FAILURES] for counts in nodes.run_all())
     about_one, about_many = nodes.questions()
@@ -85,7 +86,7 @@ CHANGES = {
 }
 
 
-@pytest.mark.long_except("a deletion")
+@pytest.mark.long
 @pytest.mark.parametrize("change", CHANGES.values(), ids=CHANGES)
 def test_what_has_changed_is_brought_to_the_others_and_nothing_else_is_asked(containers, nodes, change):
     change(containers.broker(0, "c0"))
@@ -117,6 +118,7 @@ def test_a_database_that_vanished_from_a_disk_is_back_after_one_pass_of_every_no
     assert containers.names_in(2, "c0") == ["a", "b"]
 
 
+@pytest.mark.long
 def test_a_change_that_nobody_noted_is_found(containers, nodes):
     """As a server of another make would leave it."""
     (path,) = containers.broker(0, "c0").database.location.files()
@@ -126,6 +128,7 @@ def test_a_change_that_nobody_noted_is_found(containers, nodes):
     assert containers.state(1, "c0").put_timestamp == at(9).internal
 
 
+@pytest.mark.long
 def test_a_disk_that_is_away_is_stood_in_for(containers, nodes):
     containers.nodes.unplug(place(containers, 2))
     nodes.run(place(containers, 0))
@@ -141,6 +144,7 @@ def test_after_a_restart_nothing_is_compared_anew(containers, nodes, tmp_path):
     assert nodes.questions()[0] == 0
 
 
+@pytest.mark.long
 def test_another_ring_ends_all_agreements(containers, nodes):
     ring = containers.ring
     containers.ring = Ring(ring.header, ring.rows, ring.devices)

@@ -78,6 +78,7 @@ def test_ranges_go_both_ways(containers):
     assert ranges_of(containers, 2).keys() >= {SHARDS[0].name}
 
 
+@pytest.mark.long
 def test_a_deleted_range_stays_deleted(containers):
     first, second, _ = containers.make_all()
     give_ranges(second, SHARDS[0])
@@ -104,6 +105,7 @@ def test_an_own_range_without_an_epoch_undoes_no_sharding(containers):
     assert ranges_of(containers, 1)[OWN] is ShardState.SHARDING
 
 
+@pytest.mark.long
 def test_a_handoff_whose_rows_wait_for_their_shards_is_not_removed(containers):
     containers.make_all()
     handoff = containers.make(3)
@@ -135,6 +137,7 @@ def test_while_sharding_a_missing_replica_gets_the_file_with_the_rows(containers
     assert ranges_of(containers, 2)[OWN] is ShardState.SHARDING
 
 
+@pytest.mark.long
 def test_both_files_of_a_sharding_handoff_stay(containers):
     containers.make_all()
     handoff = containers.make(3)

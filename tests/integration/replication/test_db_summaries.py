@@ -51,6 +51,7 @@ def first(containers):
     return containers.broker(0, "c0")
 
 
+@pytest.mark.long
 def test_equal_replicas_cost_one_request_for_each_peer(containers, nodes):
     counts = containers.replicate(0, "c0")
     assert len(nodes.asked("container", "REPLICATE")) <= 3
@@ -58,6 +59,7 @@ def test_equal_replicas_cost_one_request_for_each_peer(containers, nodes):
     assert not visited(nodes)
 
 
+@pytest.mark.long
 def test_containers_that_a_proxy_has_created_need_no_visit(nodes):
     client = nodes.proxy()
     client.put(f"{client.new_container()}/o", body=b"x")
@@ -76,7 +78,7 @@ DIFFERENCES = {
 }
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("differ", DIFFERENCES.values(), ids=DIFFERENCES)
 def test_only_the_database_that_differs_is_visited_and_one_pass_repairs_it(containers, nodes, differ):
     containers.replicate(0, "c0")
@@ -87,6 +89,7 @@ def test_only_the_database_that_differs_is_visited_and_one_pass_repairs_it(conta
     assert len({(state.hash, state.metadata, state.put_timestamp) for state in states}) == 1
 
 
+@pytest.mark.long
 def test_a_replaced_drive_is_refilled_by_one_pass_of_the_others(containers):
     shutil.rmtree(Path(first(containers).database.location.device_path, "containers"))
     for position in (1, 2, 3):
@@ -94,6 +97,7 @@ def test_a_replaced_drive_is_refilled_by_one_pass_of_the_others(containers):
     assert all(containers.names_in(position, name) == ["a"] for name in NAMES for position in range(3))
 
 
+@pytest.mark.long
 def test_a_node_that_is_down_causes_no_visits_and_is_repaired_when_it_returns(containers, nodes, monkeypatch):
     monkeypatch.setattr(recent_timeouts, "SKIP_S", 0.0)
     order, _ = containers.order("c0")
@@ -107,6 +111,7 @@ def test_a_node_that_is_down_causes_no_visits_and_is_repaired_when_it_returns(co
     assert containers.names_in(2, "c0") == ["a", "b"]
 
 
+@pytest.mark.long
 def test_with_peers_that_have_no_summaries_every_database_is_visited(containers, nodes, monkeypatch):
     monkeypatch.setattr(database_summaries, "is_request", lambda header: False)
     first(containers).add_many(rows("b"))
@@ -115,6 +120,7 @@ def test_with_peers_that_have_no_summaries_every_database_is_visited(containers,
     assert len(visited(nodes)) > 1
 
 
+@pytest.mark.long
 def test_partitions_that_do_not_fit_into_one_response_are_requested_again(containers, nodes, monkeypatch):
     expected = containers.replicate(0, "c0")["skipped"]
     monkeypatch.setattr(summaries, "RESPONSE_S", 0.0)
@@ -133,6 +139,7 @@ def test_equal_replicas_reclaim_their_tombstones(containers, monkeypatch, sample
     assert containers.replicate(0, "c0", reclaim_age_s=100)["rows_reclaimed"] == 1
 
 
+@pytest.mark.long
 def test_sync_points_of_equal_containers_lag_by_a_bounded_number_of_rows(containers, nodes, monkeypatch):
     monkeypatch.setattr(comparison, "PER_DIFF", 2)
     for position in range(3):
@@ -157,7 +164,7 @@ def write_during_comparisons(containers, failing=()):
     containers.nodes.refuses = write
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("reason", ["a peer fails", "a replica is lost", "many rows arrive"])
 def test_a_busy_container_is_visited_at_once_if_writes_cannot_explain_the_difference(containers, reason):
     order = containers.order("c0")[0]
@@ -197,6 +204,7 @@ def test_the_visit_of_a_container_that_changes_during_the_comparison_is_postpone
     assert is_repaired()
 
 
+@pytest.mark.long
 def test_a_stale_account_replica_does_not_send_counts_that_all_replicas_had(nodes):
     with contextlib.closing(Replicas(nodes, "account")) as accounts:
         for broker in accounts.make_all():

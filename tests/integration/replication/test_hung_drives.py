@@ -203,6 +203,7 @@ def test_an_unreadable_drive_does_not_end_the_search_for_partitions_of_objects(t
         assert run_pass(make_replicator(nodes, 0))[FAILURES]
 
 
+@pytest.mark.long
 def test_an_unreadable_partition_does_not_end_the_search_for_further_databases(containers, nodes, monkeypatch):
     containers.broker(1, "c0").add_many(at_rest.rows("new"))
     replicator = nodes.replicators[at_rest.place(containers, 0)]

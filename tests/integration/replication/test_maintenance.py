@@ -43,6 +43,7 @@ def test_a_pass_reclaims_the_space_while_the_server_runs(nodes):
     assert [nodes.proxy().get(f"{CONTAINER}/{name}").body[:10] for name in "01"] == [b"version 28", b"version 29"]
 
 
+@pytest.mark.long
 def test_a_pass_leaves_the_rest_to_the_next_one_when_its_time_is_used_up(nodes, monkeypatch):
     monkeypatch.setattr(maintenance, "BUDGET_S", 0.0)
     replicator = make_replicator(nodes, 0)
@@ -58,6 +59,7 @@ def test_a_failing_drive_counts_as_a_failure_of_the_pass(nodes, monkeypatch, cap
     assert "sd0/objects: maintenance" in caplog.text
 
 
+@pytest.mark.long
 def test_only_packed_policies_and_whole_passes_have_maintenance(nodes):
     assert [(job.device, job.policy_index) for job in maintenance_jobs(nodes, EVERYTHING)] == [("sd0", 0)]
     assert maintenance_jobs(nodes, PassScope(partitions=frozenset({1}))) == []

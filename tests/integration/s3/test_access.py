@@ -113,6 +113,7 @@ def test_both_apis_show_one_acl(site):
     assert site.swift(STRANGER, "GET", f"/{name}").status == 401
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("read", [".r:*", ".r:example.com", ".r:*,.rlistings,.r:-example.com"])
 def test_private_ends_what_s3_has_no_word_for(site, read):
     name = site.bucket()
@@ -159,6 +160,7 @@ def test_what_an_acl_says_of_the_owner_is_not_for_every_user_of_the_account(site
 # ACLs of objects
 
 
+@pytest.mark.long
 def test_an_objects_acl_holds_for_both_apis_and_survives_what_it_does_not_concern(site):
     name = site.bucket()
     site.s3(MAIN, "PUT", f"/{name}/o", b"seen", x_amz_meta_color="red", x_amz_acl="private")
@@ -207,6 +209,7 @@ def test_whoever_may_not_write_cannot_have_the_servers_look_for_acls_of_objects(
 # Owners of objects in other people's buckets
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("ownership", "acl", "owner"),
     [

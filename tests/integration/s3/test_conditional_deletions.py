@@ -68,6 +68,7 @@ def test_size_and_time_are_those_of_the_version_to_delete(s3, bucket, case, dele
         assert s3("GET", bucket, "k").code == "NoSuchKey"
 
 
+@pytest.mark.long
 def test_a_delete_marker_matches_no_etag(s3, bucket):
     switch(s3, bucket, "Enabled")
     s3("PUT", bucket, "k")

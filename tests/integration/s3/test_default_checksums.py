@@ -25,6 +25,7 @@ def value(body):
     return b64encode(crc64nvme(body).to_bytes(8, "big")).decode()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("size", [0, 3, 70_000])
 def test_a_copy_computes_its_checksum_in_one_read(s3, site, bucket, size):
     body = b"x" * size
@@ -51,6 +52,7 @@ def test_the_checksum_of_an_encrypted_object_is_encrypted(nodes, key, size):
         assert s3("HEAD", bucket, name, headers=MODE | key).headers[NAME] == value(body)
 
 
+@pytest.mark.long
 def test_an_object_that_became_a_manifest_has_no_checksum(s3, site, bucket):
     s3("PUT", bucket, "part/1", body=b"segment")
     s3("PUT", bucket, "k", body=b"own body")

@@ -54,7 +54,7 @@ def small_reads(monkeypatch):
         monkeypatch.setattr(page_reads, name, value)
 
 
-@pytest.mark.long_except("1")
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(1, 9))
 def test_each_time_shows_the_state_that_clients_saw_then(s3, bucket, small_reads, seed):
     chance, state, states = random.Random(seed), {}, {now(): {}}
@@ -83,6 +83,7 @@ def test_each_time_shows_the_state_that_clients_saw_then(s3, bucket, small_reads
             assert listed(s3, bucket, at, **query)[0] == names
 
 
+@pytest.mark.long
 def test_a_page_ends_after_bounded_work_and_continues_inside_a_folder(s3, bucket, small_reads):
     set_versioning(s3, bucket)
     s3("PUT", bucket, "folder/z", body=b"old")
@@ -98,6 +99,7 @@ def test_a_page_ends_after_bounded_work_and_continues_inside_a_folder(s3, bucket
     assert s3("GET", bucket, query={"x-amz-objstore-at": at}).text("NextMarker").startswith("folder/")
 
 
+@pytest.mark.long
 def test_a_null_version_counts_from_its_upload_although_it_was_tagged_later(s3, bucket, small_reads):
     s3("PUT", bucket, "k", body=b"null")
     at = now()
@@ -111,6 +113,7 @@ def test_a_null_version_counts_from_its_upload_although_it_was_tagged_later(s3, 
         s3("PUT", bucket, "k", body=b"later")
 
 
+@pytest.mark.long
 def test_an_object_that_the_swift_api_has_replaced_also_counts_from_its_upload(s3, bucket):
     path = f"/v1/AUTH_a/{bucket}/k"
     s3.swift.put(path, body=b"old")
@@ -121,6 +124,7 @@ def test_an_object_that_the_swift_api_has_replaced_also_counts_from_its_upload(s
     assert body_at(s3, bucket, "k", at) == b"old"
 
 
+@pytest.mark.long
 def test_writes_and_deletions_while_versioning_is_suspended_count(s3, bucket):
     set_versioning(s3, bucket)
     s3("PUT", bucket, "k", body=b"version")
@@ -137,6 +141,7 @@ def test_writes_and_deletions_while_versioning_is_suspended_count(s3, bucket):
     assert [listed(s3, bucket, at)[0] for at in (first, second, "now")] == [["gone", "k"], ["k"], []]
 
 
+@pytest.mark.long
 def test_a_multipart_object_has_its_size_etag_and_ranges(s3, bucket):
     set_versioning(s3, bucket)
     upload = Upload(s3, bucket)

@@ -37,7 +37,7 @@ PUBLISHERS = {
 }
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("withdraw", [ReplicaBucket.delete, ReplicaBucket.put], ids=["deleted", "replaced"])
 @pytest.mark.parametrize("publish", PUBLISHERS)
 def test_a_visitor_does_not_reach_a_public_object_that_is_gone(site, bucket, publish, withdraw):
@@ -53,6 +53,7 @@ def test_a_visitor_does_not_reach_a_public_object_that_is_gone(site, bucket, pub
     assert [site.s3(who, "GET", f"/{alias_of(bucket.name, 'daily')}/k").status for who in (None, OWNER)] == [403, 200]
 
 
+@pytest.mark.long
 def test_permission_to_list_the_versions_of_a_prefix_suffices(site, bucket):
     at = bucket.put(key="home/k").id
     bucket.delete(key="home/k")
@@ -61,6 +62,7 @@ def test_permission_to_list_the_versions_of_a_prefix_suffices(site, bucket):
     assert site.s3(signer, "GET", f"/{bucket.name}/home/k", x_amz_objstore_at=at).status == 200
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("tagged", [0, 1], ids=["old version", "current object"])
 def test_a_deny_by_tag_applies_to_the_old_version_and_to_the_current_object(bucket, tagged):
     versions = [bucket.put(), bucket.put()]

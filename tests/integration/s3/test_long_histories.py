@@ -75,6 +75,7 @@ def test_short_pages_add_up_to_the_whole_listing(bucket, delimiter):
     assert listed({}, of_snapshot=True) == listed({"x-amz-objstore-at": "now"}) == listed({}) == names
 
 
+@pytest.mark.long
 def test_a_snapshot_and_a_marker_find_the_oldest_of_many_versions(nodes, site):
     with closing(Replicas(nodes, "container")) as databases:
         bucket = LongHistory(site, databases, 2, 50, 1)

@@ -74,7 +74,7 @@ ROUTES = [route for each in routes.TABLES for route in each]
 OF_REPLICATION = ("x-minio-source-mtime", "x-minio-source-etag", "x-minio-source-deletemarker", "x-minio-anything")
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("name", [*table.HEADERS, *OF_REPLICATION])
 def test_every_route_implements_a_header_or_refuses_it(plain, name):
     plain.put("key", b"kept")
@@ -87,7 +87,7 @@ def test_every_route_implements_a_header_or_refuses_it(plain, name):
     assert plain("GET", "/key", **{name.replace("-", "_"): "false"}).body == b"kept"
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("name", [*table.PARAMETERS, "x-minio-extract", "X-Minio-Anything"])
 def test_every_route_implements_a_parameter_or_refuses_it(plain, name):
     extension = table.PARAMETERS.get(name, table.MinioExtension("", level="object"))
@@ -134,6 +134,7 @@ def test_purge_removes_all_versions_of_a_key_and_of_its_folder(plain, state, key
     assert stored(plain) == [each for each in before if each in (left or keys)]
 
 
+@pytest.mark.long
 def test_purge_of_a_bucket_deletes_it_with_its_versions(bucket):
     for each in "abc" * 3:
         bucket.put(each, b"x")
@@ -141,13 +142,14 @@ def test_purge_of_a_bucket_deletes_it_with_its_versions(bucket):
     assert (bucket("DELETE", **FORCE).status, bucket("HEAD").status) == (204, 404)
 
 
+@pytest.mark.long
 def test_purge_of_a_bucket_deletes_nothing_without_the_permission_to_delete_the_bucket(bucket):
     bucket.put("a", b"x")
     who = user(bucket, allow("s3:*"), deny("s3:DeleteBucket"))
     assert (bucket("DELETE", who=who, **FORCE).code, stored(bucket)) == ("AccessDenied", ["a"])
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("action", ["s3:DeleteObject", "s3:DeleteObjectVersion", "s3:ListBucketVersions"])
 @pytest.mark.parametrize("of_bucket", [False, True], ids=["identity policy", "bucket policy"])
 def test_purge_obeys_a_deny(bucket, action, of_bucket):
@@ -162,6 +164,7 @@ def test_purge_obeys_a_deny(bucket, action, of_bucket):
     assert (bucket("DELETE", "/a", who=user(bucket, allow("s3:*")), **FORCE).status, stored(bucket)) == (204, [])
 
 
+@pytest.mark.long
 def test_a_refused_purge_reports_what_it_has_deleted(bucket):
     for name in "abcdef":
         bucket.put(f"x/{name}", b"1")
@@ -171,6 +174,7 @@ def test_a_refused_purge_reports_what_it_has_deleted(bucket):
     assert f"after deleting {6 - len(stored(bucket))} version(s). 'x/c' was not deleted" in message
 
 
+@pytest.mark.long
 def test_purge_needs_the_permission_for_versions_only_in_a_bucket_with_versions(bucket, plain):
     who = user(bucket, allow(["s3:DeleteObject", "s3:ListBucketVersions"]))
     for each, status, left in ((bucket, 403, ["a"]), (plain, 204, [])):
@@ -214,6 +218,7 @@ def test_purge_that_may_mean_less_deletes_nothing(bucket, target, headers, statu
     assert (bucket("DELETE", target, **FORCE | headers).status, stored(bucket)) == (status, ["a"])
 
 
+@pytest.mark.long
 def test_long_purge_ends_with_a_status_that_clients_retry_and_records_each_version(bucket, monkeypatch, site):
     monkeypatch.setattr(purge, "VERSIONS_MAX", 3)
     versions = [bucket.put("a", b"x") for _ in range(5)]
@@ -226,6 +231,7 @@ def test_long_purge_ends_with_a_status_that_clients_retry_and_records_each_versi
     ]
 
 
+@pytest.mark.long
 def test_slow_purge_advances_with_each_retry(bucket, monkeypatch):
     monkeypatch.setattr(purge, "DURATION_S_MAX", 0)
     bucket.put("a", b"1"), bucket.put("a", b"2")
@@ -261,7 +267,7 @@ def test_listings_show_the_metadata_of_the_listed_version(bucket):
     assert b"UserMetadata" not in bucket("GET", "?list-type=2").body
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("query", ["list-type=2", "versions"])
 @pytest.mark.parametrize(
     ("denied", "shown"),
@@ -284,6 +290,7 @@ def test_permission_to_list_shows_no_metadata(bucket):
     assert listed(bucket, who=None) == listed(bucket, who=user(bucket, allow("s3:ListBucket"))) == [(None, None)]
 
 
+@pytest.mark.long
 def test_listing_of_a_snapshot_obeys_the_denies_of_current_objects(bucket):
     put_coloured(bucket, "a", "red")
     bucket.snapshot()
@@ -353,6 +360,7 @@ def test_options_and_headers_apply_to_each_file(bucket, site):
     }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "header", [{"content_md5": base64.b64encode(bytes(16)).decode()}, {"x_amz_checksum_crc32": "AAAAAA=="}]
 )
@@ -361,7 +369,7 @@ def test_archive_with_a_wrong_digest_stores_nothing(plain, header):
     assert (reply.code, stored(plain)) == ("BadDigest", [])
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("content", [b"x", LARGE], ids=["small", "large"])
 def test_each_file_needs_its_own_permission(plain, content):
     who = user(plain, allow("s3:PutObject"), deny("s3:PutObject", arn(plain, "private/*")))
@@ -392,6 +400,7 @@ def test_files_obey_the_quota_and_the_public_access_block(plain, site):
     assert stored(plain) == []
 
 
+@pytest.mark.long
 def test_files_get_the_lock_of_the_request(bucket):
     enabled = b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>"
     bucket("PUT", "?object-lock", enabled)
@@ -399,6 +408,7 @@ def test_files_get_the_lock_of_the_request(bucket):
     assert bucket("HEAD", "/a").headers["x-amz-object-lock-legal-hold"] == "ON"
 
 
+@pytest.mark.long
 def test_if_none_match_protects_each_key(plain):
     plain.put("a", b"kept")
     assert extract(plain, archive(("a", b"x")), if_none_match="*").status == 412
@@ -448,6 +458,7 @@ def test_work_for_an_archive_is_bounded(plain, monkeypatch, body):
     assert (extract(plain, body).code, stored(plain)) == ("EntityTooLarge", [])
 
 
+@pytest.mark.long
 def test_extraction_has_a_deadline_even_if_errors_are_ignored(plain, monkeypatch):
     monkeypatch.setattr(snowball, "DURATION_S_MAX", 0)
     reply = extract(plain, archive(("a", b"x")), x_amz_meta_minio_snowball_ignore_errors="true")

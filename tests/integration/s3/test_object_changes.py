@@ -59,7 +59,7 @@ def test_an_object_that_is_uploaded_meanwhile_keeps_its_metadata(s3, is_versione
     assert (headers["x-amz-meta-name"], headers.get("content-encoding")) == ("new", None)
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 def test_an_upload_that_arrives_later_with_an_earlier_timestamp_keeps_its_metadata(s3):
     bucket = s3.bucket()
     path, expiring = f"/v1/AUTH_a/{bucket}/k", {"x-object-meta-name": "old", "x-delete-after": "1000"}
@@ -71,6 +71,7 @@ def test_an_upload_that_arrives_later_with_an_earlier_timestamp_keeps_its_metada
     assert (found.body, found.headers["x-object-meta-name"], found.headers.get("x-delete-at")) == (b"new", "new", None)
 
 
+@pytest.mark.long
 def test_a_version_that_becomes_current_meanwhile_keeps_its_metadata(s3):
     bucket = s3.bucket()
     assert s3("PUT", bucket, query={"versioning": ""}, body=ENABLED).status == 200
@@ -140,6 +141,7 @@ def test_the_response_names_the_version_that_has_got_the_tags(s3, is_early):
     assert [each for each in versions if b"scanned" in tags[each]] == [named] == [versions[is_early]]
 
 
+@pytest.mark.long
 def test_tags_go_to_the_previous_version_if_the_current_one_is_deleted_just_before_the_post(s3):
     bucket = versioned_bucket(s3)
     old, new = (s3("PUT", bucket, "k", body=b"x").headers["x-amz-version-id"] for _ in range(2))
@@ -147,6 +149,7 @@ def test_tags_go_to_the_previous_version_if_the_current_one_is_deleted_just_befo
     assert s3("PUT", bucket, "k", query={"tagging": ""}, body=TAGS).headers["x-amz-version-id"] == old
 
 
+@pytest.mark.long
 def test_continuous_changes_of_tags_do_not_starve_an_upload(s3):
     bucket = versioned_bucket(s3)
     s3("PUT", bucket, "k", body=b"old")
@@ -161,7 +164,7 @@ def test_continuous_changes_of_tags_do_not_starve_an_upload(s3):
     assert (status, s3("GET", bucket, "k").body) == (200, b"new")
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 def test_continuous_posts_of_the_swift_api_do_not_starve_a_versioned_write(s3, method):
     bucket = versioned_bucket(s3)
@@ -180,7 +183,7 @@ def test_continuous_posts_of_the_swift_api_do_not_starve_a_versioned_write(s3, m
     assert s3("GET", bucket, query={"versions": ""}).body.count(b"<VersionId>") == 2
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("is_versioned", [False, True])
 def test_a_post_of_the_swift_api_carries_changed_tags_in_a_bucket_without_acls(s3, monkeypatch, is_versioned):
     bucket, preserved = versioned_bucket(s3) if is_versioned else s3.bucket(), post._preserved_headers
@@ -191,7 +194,7 @@ def test_a_post_of_the_swift_api_carries_changed_tags_in_a_bucket_without_acls(s
     assert b"scanned" in s3("GET", bucket, "k", query={"tagging": ""}).body
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("later", ["tags", "acl", "swift"])
 def test_a_post_carries_the_tags_and_the_acl_that_a_majority_has(s3, monkeypatch, later):
     """A replica that has missed a change would otherwise keep its old values under the newest timestamp."""
@@ -213,7 +216,7 @@ def test_a_post_carries_the_tags_and_the_acl_that_a_majority_has(s3, monkeypatch
     assert not s3.swift.head(path).headers.items() & outdated.items()
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("first", ["tags", "acl"])
 def test_concurrent_changes_of_the_tags_and_the_acl_both_take_effect(s3, monkeypatch, first):
     bucket, acquire = s3.bucket(), PromiseRound.acquire

@@ -72,6 +72,7 @@ def attributes(bucket):
 # Attributes
 
 
+@pytest.mark.long
 def test_concurrent_changes_of_different_attributes_are_all_kept(pair):
     a, b = pair("Locked")
     version = a.put()
@@ -104,6 +105,7 @@ def test_removed_tags_and_changed_metadata_travel_and_an_older_state_does_not(pa
     assert (attributes(b)[0].tags.value, attributes(b)[0].metadata) == ("", {"new": "grün"})
 
 
+@pytest.mark.long
 def test_a_local_change_follows_one_from_a_clock_that_is_ahead(pair):
     a, b = pair()
     version = replace(a.put(), tags=Stamped("t=ahead", Timestamp.from_seconds(time.time() + 600)))
@@ -112,6 +114,7 @@ def test_a_local_change_follows_one_from_a_clock_that_is_ahead(pair):
     assert b.take(a, version) == ["present"] and attributes(b)[0].tags.value == "t=local"
 
 
+@pytest.mark.long
 def test_an_update_never_creates_its_version(pair):
     a, b = pair()
     update = replace(a.tag(a.put(), "x"), is_update=True)
@@ -121,7 +124,7 @@ def test_an_update_never_creates_its_version(pair):
 # Object lock
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(
     "at_b, at_a, expected",
     [
@@ -180,6 +183,7 @@ def test_the_default_retention_applies_unless_the_source_has_one(pair):
     assert retention_of(b) == ("GOVERNANCE", 2)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("mode, advice", [("Enabled", "Enable object lock"), ("", "Enable versioning")])
 def test_a_bucket_that_cannot_keep_a_version_refuses_it(pair, mode, advice):
     a, b = pair("Locked", mode)
@@ -189,6 +193,7 @@ def test_a_bucket_that_cannot_keep_a_version_refuses_it(pair, mode, advice):
 # Permissions and quotas
 
 
+@pytest.mark.long
 def test_each_kind_of_change_needs_its_own_permission_on_its_key(pair):
     a, b = pair()
     changes = [a.put(), a.put(x_amz_tagging="a=b"), a.delete(), a.put(key="other"), a.upload({1: b"x"})]
@@ -201,6 +206,7 @@ def test_each_kind_of_change_needs_its_own_permission_on_its_key(pair):
     assert b.take(a, *changes[1:4], who=GUEST) == ["applied"] * 3
 
 
+@pytest.mark.long
 def test_a_sender_that_may_not_delete_cannot_destroy_a_version(pair):
     a, b = pair()
     kept = b.put(b"other")
@@ -210,12 +216,14 @@ def test_a_sender_that_may_not_delete_cannot_destroy_a_version(pair):
     assert b.take(a, replacement, withdrawal, who=GUEST) == ["refused"] * 2 and b.content() == b"other"
 
 
+@pytest.mark.long
 def test_write_access_by_an_acl_does_not_allow_replicas(pair):
     a, b = pair()
     b.site.swift(OWNER, "POST", f"/{b.name}", x_container_write="main:member")
     assert b.take(a, a.put(), who="main:member") == ["refused"]
 
 
+@pytest.mark.long
 def test_a_quota_refuses_new_versions_but_no_echo(pair):
     a, b = pair()
     first = a.put(b"1234")
@@ -225,6 +233,7 @@ def test_a_quota_refuses_new_versions_but_no_echo(pair):
     assert "quota" in b.reasons[1]
 
 
+@pytest.mark.long
 def test_a_public_acl_stays_out_of_a_bucket_that_blocks_it(pair):
     a, b = pair()
     block = "<PublicAccessBlockConfiguration><BlockPublicAcls>true</BlockPublicAcls></PublicAccessBlockConfiguration>"
@@ -234,6 +243,7 @@ def test_a_public_acl_stays_out_of_a_bucket_that_blocks_it(pair):
     assert [side.site.s3(None, "GET", f"/{side.name}/k").status for side in (a, b)] == [200, 403]
 
 
+@pytest.mark.long
 def test_the_default_encryption_of_the_target_applies(pair):
     a, b = pair()
     default = (
@@ -248,7 +258,7 @@ def test_the_default_encryption_of_the_target_applies(pair):
 # References and invalid requests
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("header", ["x_symlink_target", "x_object_manifest"])
 def test_a_reference_may_lead_only_into_its_own_bucket(pair, header):
     a, b = pair()

@@ -88,6 +88,7 @@ def test_a_replica_reads_like_its_original_and_an_echo_writes_nothing(pair, mode
     assert (stored_state(a), stored_state(b)) == before
 
 
+@pytest.mark.long
 def test_a_copy_of_a_replica_is_no_replica(pair):
     a, b = pair()
     b.take(a, a.put())
@@ -125,6 +126,7 @@ def test_parts_and_encryption_are_kept_under_the_targets_own_secrets(pair, kind)
     assert a.take(b) == ["present"] * 3
 
 
+@pytest.mark.long
 def test_the_plaintext_of_a_customers_object_does_not_travel(pair):
     a, b = pair()
     sent = []
@@ -133,6 +135,7 @@ def test_the_plaintext_of_a_customers_object_does_not_travel(pair):
     assert b"very secret" not in sent[0] and SECRET.hex().encode() not in sent[0]
 
 
+@pytest.mark.long
 def test_an_interrupted_multipart_object_resumes(pair):
     a, b = pair()
     version = a.upload({1: LARGE, 2: LARGE[::-1]})
@@ -147,6 +150,7 @@ def test_an_interrupted_multipart_object_resumes(pair):
     assert b.transport.sent_bytes < 1.1 * len(LARGE)
 
 
+@pytest.mark.long
 def test_nested_manifests_and_swifts_large_objects_arrive_as_parts(pair, monkeypatch):
     monkeypatch.setattr("objstore.s3.operations.multipart.completion.PARTS_PER_MANIFEST", 2)
     a, b = pair()
@@ -161,7 +165,7 @@ def test_nested_manifests_and_swifts_large_objects_arrive_as_parts(pair, monkeyp
     assert (b.content("nested"), b.history()) == (b"abbccc", a.history())
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("mode", ["", "Suspended"])
 def test_the_parts_of_a_replaced_object_are_released(pair, mode):
     a, b = pair(mode)
@@ -197,6 +201,7 @@ def test_versions_markers_and_deletions_give_one_history_in_any_order(sites, pai
         assert b.content() == b"2"
 
 
+@pytest.mark.long
 def test_a_marker_that_lost_a_race_loses_at_both_sites(pair):
     a, b = pair()
     marker, version = a.delete(), b.put(b"later")
@@ -204,7 +209,7 @@ def test_a_marker_that_lost_a_race_loses_at_both_sites(pair):
     assert a.history() == b.history() and a.content() == b"later"
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("age_s", [MONTH_S, pytest.param(0, marks=pytest.mark.long)])
 @pytest.mark.parametrize("mode", ["", "Suspended"])
 def test_the_last_writer_of_the_null_version_wins_in_any_order(sites, pair, mode, age_s):
@@ -227,6 +232,7 @@ def test_the_tombstone_of_an_old_deletion_is_young_and_keeps_the_time(pair):
     assert b.source.version("k", "null") == deletion
 
 
+@pytest.mark.long
 def test_the_permanent_deletion_of_the_null_version_covers_the_one_that_it_had_replaced(pair):
     a, b = pair("Suspended")
     first = a.put(b"1")
@@ -237,6 +243,7 @@ def test_the_permanent_deletion_of_the_null_version_covers_the_one_that_it_had_r
     assert b.history() == ([], None)
 
 
+@pytest.mark.long
 def test_an_object_from_before_versioning_stays_the_null_version(pair):
     a, b = pair("")
     old = a.tag(a.put(b"old"), "x")
@@ -250,6 +257,7 @@ def test_an_object_from_before_versioning_stays_the_null_version(pair):
     assert b.take(a, a.delete(old)) == ["applied"] and b.history() == a.history()
 
 
+@pytest.mark.long
 def test_a_versioned_target_keeps_every_state_of_an_unversioned_source(pair):
     a, b = pair("", "Enabled")
     changes = [a.put(b"1"), a.put(b"2"), a.delete()]
@@ -283,6 +291,7 @@ def test_a_local_write_follows_a_replica_from_a_clock_that_is_ahead(pair, mode):
 # The source
 
 
+@pytest.mark.long
 def test_the_version_of_a_refused_write_is_hidden_and_then_withdrawn(pair, monkeypatch):
     a, b = pair()
     first, link, seen = a.put(b"1"), KeyVersions.link, []
@@ -306,6 +315,7 @@ def test_the_version_of_a_refused_write_is_hidden_and_then_withdrawn(pair, monke
     assert b.take(a, withdrawn) == ["applied"] and b.history() == a.history()
 
 
+@pytest.mark.long
 def test_the_source_gives_up_on_a_failed_write_whose_id_is_ahead_of_its_clock(pair, monkeypatch):
     a, b = pair()
     b.take(a, shifted(a.put(), 600))
@@ -324,6 +334,7 @@ def test_the_source_gives_up_on_a_failed_write_whose_id_is_ahead_of_its_clock(pa
     assert b.source.version("k", ids[0]) is None
 
 
+@pytest.mark.long
 def test_the_source_reads_ranges_across_parts_and_never_another_body(pair):
     a, _ = pair("")
     version = a.upload({1: b"abc", 2: b"def", 3: b"ghi"})

@@ -108,6 +108,7 @@ def test_the_destination_must_exist_and_keep_versions_and_locks(site, other, tar
         assert other.authority not in refused.body.decode()
 
 
+@pytest.mark.long
 def test_neither_api_suspends_the_versioning_of_a_replicated_bucket(site, target):
     bucket, remote = site.bucket(), remote_bucket(site, **{"x-versions-enabled": "true"})
     site.s3(OWNER, "PUT", f"/{bucket}?versioning", VERSIONING.format("Enabled").encode())
@@ -119,6 +120,7 @@ def test_neither_api_suspends_the_versioning_of_a_replicated_bucket(site, target
     assert site.s3(OWNER, "PUT", f"/{bucket}?versioning", suspended).status == 200
 
 
+@pytest.mark.long
 def test_rules_can_be_disabled_after_their_target_is_gone(site, target):
     bucket, remote = site.bucket(), remote_bucket(site)
     assert put_rule(site, bucket, target, remote).status == 200
@@ -137,6 +139,7 @@ def test_another_account_can_neither_see_nor_use_a_target(site, other, target):
     assert other.requests == []
 
 
+@pytest.mark.long
 def test_only_the_operator_manages_targets_and_nothing_shows_their_secrets(nodes, site, other, target, caplog):
     assert [targets(site, action, OWNER, name=target).status for action in ("", "add", "set", "remove")] == [403] * 4
     assert targets(site, who=None).status == 401
@@ -205,7 +208,7 @@ def test_each_request_needs_its_permission(site, other, target):
     assert set_remote_target(Admin(site, writer), bucket, other.authority, remote).status == 403
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("is_replicated", [False, True])
 def test_swifts_restore_adds_a_version_only_where_it_has_to_travel(site, target, is_replicated):
     bucket = new_name("restored")

@@ -95,7 +95,7 @@ def nodes_of_kind(nodes, tmp_path, kind):
         yield running
 
 
-@pytest.mark.long_except("plain", "customer key")
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["plain", "encrypted", "customer key", "erasure coding", "files"])
 def test_a_restored_version_equals_the_old_one_before_and_after_that_is_deleted(nodes_of_kind, kind):
     inside = encrypting if kind in ("encrypted", "customer key") else lambda app: app
@@ -146,6 +146,7 @@ def test_conditions_apply_to_the_restored_version(key):
     assert key.s3("GET", key.bucket, "copy").body == BODY
 
 
+@pytest.mark.long
 def test_the_versions_have_their_own_tags_and_either_can_be_deleted_first(key):
     old = key.put(headers=METADATA)
     first, second = key.restore(old), key.restore(old)
@@ -161,6 +162,7 @@ def test_the_versions_have_their_own_tags_and_either_can_be_deleted_first(key):
     assert (key.get().headers["last-modified"], key.get().headers["x-amz-meta-colour"]) == (modified, "red")
 
 
+@pytest.mark.long
 def test_a_restored_multipart_object_shares_its_parts(key):
     upload = Upload(key.s3, key.bucket)
     upload.put(1, BODY)
@@ -185,6 +187,7 @@ def test_a_null_version_is_restored_and_then_replaced(s3, bucket):
     assert (key.get(new).body, key.get("null").body) == (BODY, b"null again")
 
 
+@pytest.mark.long
 def test_a_restore_leaves_history_as_it_was_and_needs_no_repetition(key):
     old = key.put()
     key.put(key="same")
@@ -205,7 +208,7 @@ def test_a_restore_leaves_history_as_it_was_and_needs_no_repetition(key):
     assert {len(row["hash"]) for row in rows} == {32}
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("when", ["before the request", "before the link"])
 def test_a_stale_plan_does_not_replace_a_clients_write(key, when):
     old = key.put()
@@ -233,6 +236,7 @@ def test_a_deletion_during_a_restore_leaves_no_version_without_a_body(key, step)
     assert (key.get().body, len(key.versions())) == (b"damage", 3)
 
 
+@pytest.mark.long
 def test_a_restore_after_the_deletion_has_listed_the_versions_keeps_its_body(key):
     key.restore(key.put(b"flags the bucket"))
     old, restored = key.put(), []
@@ -250,6 +254,7 @@ def test_a_restore_after_the_deletion_has_listed_the_versions_keeps_its_body(key
     assert (key.get(restored[0]).body, old in key.versions()) == (BODY, False)
 
 
+@pytest.mark.long
 def test_a_write_that_would_ignore_the_parameters_of_a_restore_is_refused(key, bucket):
     old, swift = key.put(), key.s3.swift
     swift.put(f"/v1/AUTH_a/{bucket}/k", body=b"unversioned")
@@ -262,6 +267,7 @@ def test_a_write_that_would_ignore_the_parameters_of_a_restore_is_refused(key, b
     assert ({each.status for each in refused}, key.versions()) == ({400}, [old])
 
 
+@pytest.mark.long
 def test_a_pipeline_without_keys_does_not_delete_an_encrypted_body_that_is_shared(nodes, s3):
     key = History(S3Site(nodes.proxy(), inside=encrypting))
     old = key.put()

@@ -61,7 +61,7 @@ def test_restores_stay_within_a_quota_also_after_the_old_version_is_deleted(site
     assert site.swift(OWNER, "HEAD", f"/{bucket.name}").headers["x-container-bytes-used"] == str(len(BODY))
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(
     "stated, default, expected",
     [
@@ -81,6 +81,7 @@ def test_a_restored_version_has_the_stronger_of_its_own_and_the_default_encrypti
     assert (found.body, found.headers[ENCRYPTION], found.headers.get(KEY_ID)) == (BODY, *expected)
 
 
+@pytest.mark.long
 def test_a_proxy_that_encrypts_everything_encrypts_a_restored_version(nodes, bucket):
     old = bucket.put(BODY)
     bucket.site = Site(nodes.proxy(), inside=partial(encrypting, secrets={None: bytes(32)}))
@@ -111,6 +112,7 @@ def test_a_multipart_object_gets_encrypted_parts_of_its_own(nodes, bucket, monke
     assert bucket.content() == before.body
 
 
+@pytest.mark.long
 def test_a_bucket_that_blocks_customers_keys_does_not_restore_such_a_version(bucket):
     old = bucket.put(BODY, **CUSTOMER_KEY)
     bucket.put(b"newer")
@@ -120,6 +122,7 @@ def test_a_bucket_that_blocks_customers_keys_does_not_restore_such_a_version(buc
     assert [restore(bucket, old), restore(bucket, old, query=""), bucket.content()] == [403, 403, b"newer"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "stated, condition",
     [
@@ -159,6 +162,7 @@ def test_a_user_who_may_not_set_acls_restores_a_public_version_as_private(site, 
     assert statuses == [403, 200]
 
 
+@pytest.mark.long
 def test_without_versioning_a_version_that_would_have_to_change_is_not_restored(bucket):
     old = bucket.put(BODY)
     bucket.put(b"newer")

@@ -63,7 +63,7 @@ CHANGES = {
 }
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("mode", ["Enabled", ""])
 @pytest.mark.parametrize("kind", CHANGES)
 def test_the_targets_own_object_needs_the_permission_of_a_client(site, mode, kind):
@@ -97,7 +97,7 @@ def test_a_replica_is_changed_only_by_its_own_sender(site, kind):
     ]
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("kind", CHANGES)
 def test_a_key_that_the_target_replicates_takes_changes_back_except_for_a_wider_acl_and_a_deny(site, kind):
     target, (change, action) = ReplicaBucket(site), CHANGES[kind]
@@ -110,6 +110,7 @@ def test_a_key_that_the_target_replicates_takes_changes_back_except_for_a_wider_
     assert target.take(target, change(site, own), who=SENDER) == ["refused" if kind == "acl" else "applied"]
 
 
+@pytest.mark.long
 def test_a_narrower_acl_travels_back(site):
     target = ReplicaBucket(site)
     own = target.put(**PUBLIC)
@@ -118,7 +119,7 @@ def test_a_narrower_acl_travels_back(site):
     assert target.take(target, later(own, acl=""), who=SENDER) == ["applied"] and not is_public(target)
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("mode", ["", "Suspended", "Enabled"])
 def test_a_newer_replica_does_not_destroy_the_targets_own_object(site, mode):
     source, target = ReplicaBucket(site, mode and "Suspended"), ReplicaBucket(site, "")
@@ -136,7 +137,7 @@ def test_a_newer_replica_does_not_destroy_the_targets_own_object(site, mode):
     assert [row[5] for row in target.history()[0]] == ["6"]
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("conditions", [{}, {"Condition": {"StringEquals": {"s3:x-amz-acl": "public-read"}}}])
 def test_a_deny_of_acls_keeps_a_replica_private(site, conditions):
     source, target = ReplicaBucket(site), ReplicaBucket(site)
@@ -146,6 +147,7 @@ def test_a_deny_of_acls_keeps_a_replica_private(site, conditions):
     assert target.take(source, source.put(**PUBLIC), who=SENDER) == ["applied"] and is_public(target)
 
 
+@pytest.mark.long
 def test_a_deny_limits_the_retention_of_a_replica(site):
     source, target = ReplicaBucket(site, "Locked"), ReplicaBucket(site, "Locked")
     permit(target, denied=["PutObjectRetention"], Condition={"StringEquals": {"s3:object-lock-mode": "COMPLIANCE"}})

@@ -79,7 +79,7 @@ def old_version(world, bucket):
     return world.s3("GET", bucket, "k", query={"versionId": "null"}).body
 
 
-@pytest.mark.long_except("put", "class", "delete")
+@pytest.mark.long
 @pytest.mark.parametrize("write", WRITES)
 def test_a_write_that_a_snapshot_has_overtaken_succeeds_when_it_is_retried(world, write):
     bucket = world.bucket()
@@ -120,7 +120,7 @@ def test_an_object_is_archived_from_the_moment_that_legacy_versioning_is_enabled
     assert (send().status, send().status, len(world.keys(archive))) == (503, 201, 1)
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("write", ["put", "completion", "delete"])
 @pytest.mark.parametrize("change", [take_snapshot, enable_lock])
 def test_a_write_that_began_with_versioning_succeeds(world, change, write):
@@ -133,6 +133,7 @@ def test_a_write_that_began_with_versioning_succeeds(world, change, write):
     assert (world.s3.swift.faults, old_version(world, bucket)) == ([], b"old")
 
 
+@pytest.mark.long
 def test_the_upload_of_a_part_is_not_affected(world):
     bucket = world.bucket()
     upload = Upload(world.s3, bucket)

@@ -55,7 +55,7 @@ SHARES = {
 USES = {"swift-write": ("PUT", "/new"), "bucket-acl": ("GET", "")}
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("how", SHARES)
 def test_a_shared_container_works_by_its_bucket_name(site, name, how):
     method, key = USES.get(how, ("GET", "/o"))
@@ -80,6 +80,7 @@ def test_the_swift_api_shares_a_container_whose_name_is_taken_and_reports_it(sit
     assert site.s3(None, "GET", f"/{name}/o").status == 403
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("how", ["bucket-acl", "policy", "object-acl"])
 def test_s3_refuses_to_share_a_container_whose_name_is_taken(site, name, how):
     assert site.s3(ALT, "PUT", f"/{name}").status == 200
@@ -108,6 +109,7 @@ def test_a_name_that_no_bucket_may_have_is_reported(site, container):
     assert site.swift(MAIN, "PUT", f"/{container}", x_container_read=".r:*").headers[RESULT] == "invalid"
 
 
+@pytest.mark.long
 def test_deleting_a_shared_container_frees_its_name(site, name):
     SHARES["swift-public"](site, name)
     assert [site.swift(MAIN, "DELETE", f"/{name}{key}").status for key in ("/o", "")] == [204, 204]

@@ -140,7 +140,7 @@ def test_pages_and_common_prefixes_are_those_of_the_bucket_at_that_time(bucket, 
     assert list(pages("s")) == wanted
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("query", "marker", "next_marker"), [("", "marker", "NextMarker"), ("versions&", "key-marker", "NextKeyMarker")]
 )
@@ -159,6 +159,7 @@ def test_a_page_ends_early_among_keys_that_the_snapshot_lacks(bucket, monkeypatc
     assert (pages[0], sum(pages, [])) == ([], ["a/"])
 
 
+@pytest.mark.long
 def test_a_snapshot_follows_the_link_that_the_swift_api_has_moved(bucket):
     old = bucket.put("k", b"old")
     new = bucket.put("k", b"new")
@@ -168,6 +169,7 @@ def test_a_snapshot_follows_the_link_that_the_swift_api_has_moved(bucket):
     assert bucket.contents() == {"k": b"old"}
 
 
+@pytest.mark.long
 def test_an_imported_version_with_an_old_id_is_not_added(bucket):
     bucket.snapshot()
     reply = bucket("PUT", "/k", b"x", x_amz_objstore_modified="1577836800")
@@ -175,6 +177,7 @@ def test_an_imported_version_with_an_old_id_is_not_added(bucket):
     assert bucket.contents() == {}
 
 
+@pytest.mark.long
 def test_a_write_that_began_before_the_snapshot_and_appears_later_is_not_added(nodes, bucket):
     """The link is written after the snapshot has been read, by a proxy that has checked for snapshots before it."""
     bucket.put("k", b"old")
@@ -304,6 +307,7 @@ def test_reading_needs_the_permissions_for_versions_and_obeys_every_deny(site, k
     kept("DELETE", "?policy")
 
 
+@pytest.mark.long
 def test_a_writer_with_every_action_of_s3_cannot_delete_a_snapshot(site, bucket):
     bucket.snapshot()
     writers = [Iam(site).user(allow(actions))[1] for actions in ("s3:*", "*")]
@@ -316,6 +320,7 @@ def test_a_writer_with_every_action_of_s3_cannot_delete_a_snapshot(site, bucket)
     assert bucket("DELETE", "?snapshots&name=s", who=keeper).status == 204
 
 
+@pytest.mark.long
 def test_creating_and_listing_snapshots_each_need_their_own_action(site, bucket):
     requests = ("PUT", "?snapshots&name=s"), ("GET", "?snapshots")
     for action, allowed in [
@@ -330,6 +335,7 @@ def test_creating_and_listing_snapshots_each_need_their_own_action(site, bucket)
 # What a snapshot keeps
 
 
+@pytest.mark.long
 def test_only_the_versions_of_a_snapshot_are_kept_from_deletion(bucket):
     before, held = bucket.put("k", b"before"), bucket.put("k", b"held")
     bucket.snapshot()
@@ -344,6 +350,7 @@ def test_only_the_versions_of_a_snapshot_are_kept_from_deletion(bucket):
     assert bucket("DELETE", f"/k?versionId={held}").status == 204
 
 
+@pytest.mark.long
 def test_a_restored_version_outlives_the_version_whose_body_it_shares(bucket):
     first = bucket.put("k", b"first")
     bucket.put("k", b"second version")
@@ -368,6 +375,7 @@ def test_snapshots_move_with_their_bucket(nodes, bucket):
     assert bucket.contents() == {"k": b"first"}
 
 
+@pytest.mark.long
 def test_a_bucket_with_a_snapshot_keeps_versioning_and_cannot_be_deleted(site, bucket):
     bucket.snapshot()
     for reply, code in (
@@ -482,6 +490,7 @@ def test_all_nodes_together_create_one_snapshot_in_each_interval_and_after_downt
     assert (found[-1][0], found[-1][-1]) == ("manual", "auto-20330617-0333")
 
 
+@pytest.mark.long
 def test_a_bucket_whose_snapshots_are_gone_pays_nothing(nodes, bucket):
     def request_count():
         bucket.put("k", b"x")

@@ -39,6 +39,7 @@ def photos(nodes):
     return Photos(FilteredClient(nodes.proxy(), outside=lambda app: SwiftTags(app, S3Settings())))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["a/cat", ""], ids=["object", "container"])
 def test_a_set_replaces_the_one_before(photos, name):
     assert photos.tags_of(name) == {}
@@ -80,6 +81,7 @@ def test_a_container_takes_fifty(photos):
     assert photos.tags_of("") == fifty
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["GET", "POST"])
 def test_of_what_is_not_there_nobody_has_tags(photos, method):
     assert photos(method, body=b"{}", query="tags-of=dog").status == 404
@@ -88,6 +90,7 @@ def test_of_what_is_not_there_nobody_has_tags(photos, method):
     assert photos(method, body=b"{}", query="tags-of=").status == 404
 
 
+@pytest.mark.long
 def test_a_version_has_tags_of_its_own(photos):
     photos("POST", headers={"x-versions-enabled": "true"})
     first, second = (photos("PUT", "/o", body=body).headers["x-object-version-id"] for body in (b"1", b"2"))

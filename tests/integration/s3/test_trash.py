@@ -28,6 +28,7 @@ def count_after(world, bucket, days):
     return len(world.versions(bucket))
 
 
+@pytest.mark.long
 def test_deleted_and_overwritten_objects_stay_for_the_period_and_then_free_their_space(world):
     bucket = world.bucket()
     for key in ("deleted", "overwritten"):
@@ -41,6 +42,7 @@ def test_deleted_and_overwritten_objects_stay_for_the_period_and_then_free_their
     assert world.s3("GET", bucket, query={"lifecycle": ""}).code == "NoSuchLifecycleConfiguration"
 
 
+@pytest.mark.long
 def test_a_restored_object_outlives_the_version_whose_body_it_shared(world):
     bucket = world.bucket()
     set_trash(world, bucket, 7)
@@ -50,7 +52,7 @@ def test_a_restored_object_outlives_the_version_whose_body_it_shared(world):
     assert (count_after(world, bucket, 8), world.s3("GET", bucket, "k").body) == (1, b"12345")
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("rules", "counts"),
     [
@@ -71,6 +73,7 @@ def test_the_longer_of_the_trash_and_a_rule_applies(world, rules, counts):
     assert [count_after(world, bucket, days) for days in (3, 8, 31)] == counts
 
 
+@pytest.mark.long
 def test_versions_from_before_and_after_the_trash_stay(world):
     bucket = world.bucket(versioning="Enabled")
     before = world.put(bucket, "k")
@@ -123,6 +126,7 @@ def test_a_bucket_is_not_deleted_with_its_trash_and_the_error_says_why(world):
     assert b"objstore trash empty" in s3.body and b"objstore trash empty" in swift.body
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("days", ["-1", "7d", "36501", "9" * 5000])
 def test_an_invalid_period_is_refused(world, days):
     assert set_trash(world, world.bucket(), days) == 400

@@ -18,7 +18,7 @@ def put_with(s3, bucket, app):
     return reply.code, reply.body.decode()
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("response", "code", "message"),
     [

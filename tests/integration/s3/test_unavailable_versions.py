@@ -16,6 +16,7 @@ def marker(s3, bucket):
     return s3("DELETE", bucket, "k").headers["x-amz-version-id"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("query", [{}, {"delimiter": "."}, {"key-marker": "k", "version-id-marker": "null"}], ids=str)
 def test_a_listing_fails_with_the_versions_container(s3, site, bucket, marker, query):
     site.faults.append(fails("GET", "\0versions\0"))
@@ -44,6 +45,7 @@ def test_a_bucket_whose_settings_cannot_be_read_does_not_count_as_unversioned(
     assert site.request(method, f"/v1/AUTH_a/{bucket}{path}", query=query).status == 503
 
 
+@pytest.mark.long
 def test_a_link_does_not_get_the_size_zero_if_its_version_cannot_be_read(s3, site, bucket, marker):
     site.faults.append(fails("HEAD", "\0versions\0"))
     assert site.put(f"/v1/AUTH_a/{bucket}/k", chunks=[b"unknown length"]).status == 503

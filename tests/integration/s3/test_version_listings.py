@@ -44,6 +44,7 @@ def items(found):
     return versions, [unquote(each.findtext("Prefix")) for each in found.findall("CommonPrefixes")]
 
 
+@pytest.mark.long
 def test_versions_of_all_keys_are_listed_newest_first(s3):
     versions, _ = items(page(s3))
     keys = list(dict.fromkeys(key for key, _, _ in versions))
@@ -68,7 +69,7 @@ def grouped(versions, prefix, delimiter):
     return kept, prefixes
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("most", [1, 2, 3, 7, 1000])
 @pytest.mark.parametrize(
     ("prefix", "delimiter"),

@@ -114,7 +114,7 @@ def matching(body):
 # Wrong clocks
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("fast", "correct", "history"),
     [
@@ -140,6 +140,7 @@ def test_writes_are_current_after_the_clock_was_fast(key, fast_clock, fast, corr
     assert key.history() == history.split()
 
 
+@pytest.mark.long
 def test_correct_conditions_succeed_after_the_clock_was_fast(key, fast_clock):
     with fast_clock():
         key.write("a")
@@ -149,6 +150,7 @@ def test_correct_conditions_succeed_after_the_clock_was_fast(key, fast_clock):
     assert key.history() == ["c", "-", "b", "a"]
 
 
+@pytest.mark.long
 def test_copies_and_multipart_uploads_are_current_after_the_clock_was_fast(key, fast_clock):
     with fast_clock():
         first = key.write("a")
@@ -158,6 +160,7 @@ def test_copies_and_multipart_uploads_are_current_after_the_clock_was_fast(key, 
     assert key.history() == ["c", "a", "b", "a"]
 
 
+@pytest.mark.long
 def test_writes_follow_a_promotion_and_new_tags_from_a_fast_clock(key, fast_clock):
     key.write("a")
     with fast_clock():
@@ -170,6 +173,7 @@ def test_writes_follow_a_promotion_and_new_tags_from_a_fast_clock(key, fast_cloc
     assert key.history() == ["c", "a"]
 
 
+@pytest.mark.long
 def test_swift_writes_are_current_after_the_clock_was_fast(site, key, fast_clock):
     with fast_clock():
         first = key.write("a")
@@ -181,6 +185,7 @@ def test_swift_writes_are_current_after_the_clock_was_fast(site, key, fast_clock
     assert key.history() == ["c", "-", "a", "b", "a"]
 
 
+@pytest.mark.long
 def test_a_legacy_delete_marker_follows_an_object_from_a_fast_clock(site, fast_clock):
     archive = site.new_container()
     path = site.new_container({"x-history-location": archive.rpartition("/")[2]}) + "/k"
@@ -193,7 +198,7 @@ def test_a_legacy_delete_marker_follows_an_object_from_a_fast_clock(site, fast_c
 # Writes that are overtaken
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("body", ["slow", LARGE], ids=["small", "large"])
 def test_an_upload_follows_a_conditional_write_that_did_not_see_it(key, body):
     key.write("a")
@@ -203,12 +208,14 @@ def test_an_upload_follows_a_conditional_write_that_did_not_see_it(key, body):
     assert key("HEAD").headers.items() >= {"x-amz-version-id": version, "x-amz-meta-colour": "red"}.items()
 
 
+@pytest.mark.long
 def test_an_upload_may_precede_a_concurrent_unconditional_one(key):
     key.during_upload(lambda: key.write("quick"))
     key.write("slow")
     assert key.history() == ["quick", "slow"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("headers", [{}, matching("a")], ids=["unconditional", "if-match"])
 def test_an_upload_is_current_although_a_marker_came_and_went(key, headers):
     key.write("a")
@@ -217,6 +224,7 @@ def test_an_upload_is_current_although_a_marker_came_and_went(key, headers):
     assert key.history() == ["b", "a"]
 
 
+@pytest.mark.long
 def test_an_overtaken_multipart_upload_keeps_its_parts_and_its_etag(s3, key):
     complete = key.upload_in_parts("parts")
     key.during_upload(lambda: key.write("-"))
@@ -225,6 +233,7 @@ def test_an_overtaken_multipart_upload_keeps_its_parts_and_its_etag(s3, key):
     assert (key.entries()[0].findtext("ETag"), key.entries()[0].findtext("Size"), s3.deleted_later) == (etag, "5", [])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("nodes", ["strong"], indirect=True)
 def test_an_overtaken_upload_keeps_its_lock(s3):
     assert s3("PUT", "locked", headers=WITH_LOCK).status == 200
@@ -254,7 +263,7 @@ def test_an_overtaken_delete_is_current(key):
     assert key.history() == ["-", "b", "a"]
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(("other", "status", "history"), [("-", 204, "- - a"), ("b", 412, "b a")])
 def test_a_conditional_delete_that_is_overtaken_after_its_promises_leaves_a_marker_only_if_it_succeeds(
     nodes, monkeypatch, key, other, status, history
@@ -299,6 +308,7 @@ def test_a_write_whose_version_cannot_be_removed_is_not_reported_as_refused(site
     assert key("PUT", "refused", matching("a")).status == 503
 
 
+@pytest.mark.long
 def test_a_version_that_may_still_be_refused_is_not_promoted(key):
     key.write("a")
     newest, seen = key.write("b"), []
@@ -307,6 +317,7 @@ def test_a_version_that_may_still_be_refused_is_not_promoted(key):
     assert (seen, key.history()) == ([b"a"], ["a"])
 
 
+@pytest.mark.long
 def test_a_refused_legacy_delete_leaves_no_marker(s3, site):
     archive = site.new_container()
     key = Key(s3, site.new_container({"x-history-location": archive.rpartition("/")[2]}).rpartition("/")[2])
@@ -319,7 +330,7 @@ def test_a_refused_legacy_delete_leaves_no_marker(s3, site):
 # Concurrent deletions
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("steps", ["a - -", "a - b", "a b -"])
 @pytest.mark.parametrize("first", [1, 2])
 def test_two_concurrent_deletions_of_versions_leave_the_oldest_current(key, steps, first):
@@ -329,7 +340,7 @@ def test_two_concurrent_deletions_of_versions_leave_the_oldest_current(key, step
     assert key.history() == ["a"]
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("step", ["b", "-"])
 def test_a_version_that_is_deleted_before_it_is_current_leaves_the_previous_one(key, step):
     key.write("a")
@@ -345,6 +356,7 @@ def test_a_read_survives_the_deletion_of_the_version_that_it_has_found(key):
     assert key("GET").body == b"a"
 
 
+@pytest.mark.long
 def test_concurrent_deletes_leave_one_null_marker(key):
     key.write("a")
     key.switch("Suspended")
@@ -365,6 +377,7 @@ def test_a_null_version_that_is_deleted_while_it_is_replaced_stays_deleted(s3, b
 # The latest version
 
 
+@pytest.mark.long
 def test_a_key_has_one_latest_version_while_its_first_upload_commits(key):
     flags = []
     key.before("PUT", key.path, lambda: flags.extend(each.findtext("IsLatest") for each in key.entries()))
@@ -372,7 +385,7 @@ def test_a_key_has_one_latest_version_while_its_first_upload_commits(key):
     assert flags == ["true"]
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(("current", "page_size"), [("a", "1000"), ("a", "1"), ("-", "1000")])
 def test_the_version_of_a_failed_upload_is_not_the_latest(site, key, current, page_size):
     latest = key.write(current)
@@ -386,6 +399,7 @@ def test_the_version_of_a_failed_upload_is_not_the_latest(site, key, current, pa
     assert listed == [(False, "false"), (True, "true")]
 
 
+@pytest.mark.long
 def test_a_delete_keeps_a_null_version_that_overtakes_it(key):
     key.write("a")
 

@@ -143,6 +143,7 @@ def asks_events(nodes):
     return [seen for seen in nodes.seen if "/.events/" in seen[3]]
 
 
+@pytest.mark.long
 def test_a_bucket_without_watchers_or_rules_sends_nothing_for_events(nodes, here):
     bucket = here.bucket()
     nodes.seen.clear()
@@ -178,6 +179,7 @@ def test_listeners_get_the_changes_of_both_apis_through_another_proxy_in_order(h
     eventually(lambda: not here.rows(), "the inbox is empty")
 
 
+@pytest.mark.long
 def test_an_upload_that_began_before_the_listener_has_an_event(here, there, listen):
     bucket, started = here.bucket(), []
 
@@ -222,7 +224,7 @@ def test_a_refused_listener_leaves_nothing(here, who, query, status):
     assert here.watchers() == []
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("cause", ["policy", "key", "bucket", "stop"])
 def test_a_listener_ends_with_its_right_its_bucket_or_its_server(here, listen, cause):
     bucket, iam = here.bucket(), Iam(here)
@@ -310,6 +312,7 @@ def with_target(proxy, events=("s3:ObjectAccessed:*", "s3:ObjectRemoved:*"), hea
     return bucket, target.name
 
 
+@pytest.mark.long
 def test_each_read_of_a_client_has_one_event_and_the_steps_of_other_requests_have_none(here, listen):
     bucket, target = with_target(here, headers={"x_amz_bucket_object_lock_enabled": "true"})
     manifest = json.dumps([{"path": f"/{bucket}/k"}] * 2).encode()

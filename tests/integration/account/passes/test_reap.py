@@ -114,6 +114,7 @@ def failing_world(tmp_path):
         yield world
 
 
+@pytest.mark.long
 def test_a_container_that_is_being_moved_is_reaped_in_both_policies(world):
     world.fill("c", ["in gold"])
     moving = BucketMove(MovePhase.MOVING, 0, 2, 2).dump()
@@ -124,6 +125,7 @@ def test_a_container_that_is_being_moved_is_reaped_in_both_policies(world):
     assert world.reap()["containers_deleted"] == 1 and world.data_files() == []
 
 
+@pytest.mark.long
 def test_objects_and_containers_of_a_deleted_account_go_everywhere(world):
     world.fill("c1", ["a", "dir/b ü", "c"])
     world.fill("c2", [])
@@ -141,12 +143,14 @@ def test_objects_and_containers_of_a_deleted_account_go_everywhere(world):
     assert world.reap() == {}
 
 
+@pytest.mark.long
 def test_an_account_that_lives_is_left_alone(world):
     world.fill("c1", ["a"])
     assert world.reap() == {}
     assert world.proxy.get(f"/v1/{ACCOUNT}/c1/a").status == 200
 
 
+@pytest.mark.long
 def test_an_account_waits_for_its_delay(world):
     world.fill("c1", ["a"])
     world.delete_account()
@@ -184,6 +188,7 @@ def test_objects_in_another_policy_than_their_containers_go_too(world):
     assert world.listings("c1") == [404, 404, 404]
 
 
+@pytest.mark.long
 def test_each_node_does_its_share_and_later_anybodys(world):
     names = [f"c{number}" for number in range(6)]
     for name in names:
@@ -195,6 +200,7 @@ def test_each_node_does_its_share_and_later_anybodys(world):
     assert sorted(late) == names
 
 
+@pytest.mark.long
 def test_several_jobs_share_one_large_container(world, monkeypatch):
     monkeypatch.setattr(reap, "OBJECTS_PER_JOB", 2)
     world.fill("c1", [f"o{number}" for number in range(7)])
@@ -230,6 +236,7 @@ def test_a_broken_account_database_is_a_failure_and_the_others_are_reaped(world)
     assert [reaper.run(job) for job in reaper.jobs(EVERYTHING)] == [{FAILURES: 1}]
 
 
+@pytest.mark.long
 def test_scope_narrows_the_jobs(world):
     world.fill("c1", [])
     world.delete_account()

@@ -81,7 +81,7 @@ def reap(nodes, s3, bucket, days, abandoned_days=30):
     return reaper.run(job)
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("days", "abandoned_days", "is_gone"), [(29, 30, False), (31, 30, True), (1000, 0, False)], ids=str
 )
@@ -91,6 +91,7 @@ def test_an_upload_is_given_up_when_it_has_taken_too_long(nodes, s3, bucket, upl
     assert bool(to_go(s3, bucket)) is is_gone
 
 
+@pytest.mark.long
 def test_parts_of_an_object_that_went_unnoticed_are_removed(nodes, s3, bucket, upload):
     upload.complete()
     nodes.proxy().delete(f"{ACCOUNT}/{bucket}/k")  # As the expirer does it, past all filters.
@@ -105,6 +106,7 @@ def test_an_object_that_is_there_keeps_its_parts(nodes, s3, bucket, upload):
     assert to_go(s3, bucket) == [] and s3.request("GET", f"/{bucket}/k").body == b"xxxx"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_needed", [True, False])
 def test_parts_without_an_upload_are_asked_about(nodes, s3, bucket, upload, is_needed):
     """Of one that was given up while a part was on its way; or the listing lacks the row of what says that it is
@@ -119,6 +121,7 @@ def test_parts_without_an_upload_are_asked_about(nodes, s3, bucket, upload, is_n
     assert bool(to_go(s3, bucket)) is not is_needed
 
 
+@pytest.mark.long
 def test_parts_that_an_abort_left_for_a_completion_are_removed_once_it_has_ended(
     nodes, s3, bucket, upload, monkeypatch
 ):
@@ -134,6 +137,7 @@ def test_parts_that_an_abort_left_for_a_completion_are_removed_once_it_has_ended
     assert to_go(s3, bucket) == behind(s3, bucket) != []
 
 
+@pytest.mark.long
 def test_a_repeated_completion_keeps_the_parts_of_an_upload_that_began_long_ago(nodes, s3, bucket, upload, monkeypatch):
     monkeypatch.setattr("objstore.account.passes.uploads.MIN_AGE_S", 0)
     assert upload.complete().status == 200
@@ -145,7 +149,7 @@ def test_a_repeated_completion_keeps_the_parts_of_an_upload_that_began_long_ago(
     assert reap(nodes, s3, bucket, 0.1) == {"removed": 1}
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("is_aborted", [False, True])
 def test_a_completion_that_outlasts_the_reaper_fails_if_its_parts_may_be_gone(
     nodes, s3, bucket, upload, monkeypatch, is_aborted
@@ -165,6 +169,7 @@ def test_a_completion_that_outlasts_the_reaper_fails_if_its_parts_may_be_gone(
     assert (upload.complete().status, bool(to_go(s3, bucket))) == ((503, True) if is_aborted else (200, False))
 
 
+@pytest.mark.long
 def test_the_marker_of_a_completion_that_came_after_the_abort_is_removed(nodes, s3, bucket, upload):
     def abort_first(environ):
         if environ["REQUEST_METHOD"] == "PUT" and environ["PATH_INFO"].endswith("\0commit"):
@@ -179,6 +184,7 @@ def test_the_marker_of_a_completion_that_came_after_the_abort_is_removed(nodes, 
     assert behind(s3, bucket) == to_go(s3, bucket)[1:] == [commit_marker_name(upload.id)]
 
 
+@pytest.mark.long
 def test_nothing_is_left_behind_a_bucket_that_is_gone(nodes, s3, bucket, upload):
     nodes.proxy().delete(f"{ACCOUNT}/{bucket}")
     reap(nodes, s3, bucket, 0)

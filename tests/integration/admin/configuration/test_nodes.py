@@ -133,6 +133,7 @@ def test_an_upgrade_keeps_every_user_and_key_and_reports_those_that_contradict(m
     assert nodes.values("tempauth.user_a_both") == ["two", "two"] and len(nodes.problems()) == 1
 
 
+@pytest.mark.long
 def test_a_node_that_is_upgraded_late_does_not_bring_back_what_was_changed_since(make):
     nodes = make()
     first, second = nodes.all
@@ -156,6 +157,7 @@ def test_a_node_of_the_previous_release_gets_users_line_by_line(make, monkeypatc
     assert "n2: it runs an earlier release" in nodes.run(nodes.all[0], "config", "set", "encrypt=all")[1]
 
 
+@pytest.mark.long
 def test_concurrent_changes_both_survive(nodes):
     first, second = nodes.all
     nodes.run(first, "user", "add", "a:bob", "--key", "old")
@@ -201,6 +203,7 @@ def test_edited_users_are_published_but_invalid_lines_and_removed_root_secrets_a
     assert nodes.values("keymaster.encryption_root_secret_kept") == [kept, kept] and nodes.problems() == []
 
 
+@pytest.mark.long
 def test_an_edited_setting_wins_on_its_node_and_is_reported_until_it_is_set_again(nodes):
     first, second = nodes.all
     assert nodes.run(first, "config", "diff")[:2] == (0, "no differences\n")
@@ -246,6 +249,7 @@ def test_without_the_register_a_setting_is_refused_and_a_removal_is_published_la
     assert nodes.run(first, "config", "get", "encrypt")[1] == "requested\n"
 
 
+@pytest.mark.long
 def test_without_the_register_edits_reach_the_other_nodes_but_undo_no_removal(make, monkeypatch):
     nodes = make(3)
     first, _, third = nodes.all
@@ -267,6 +271,7 @@ def test_without_the_register_edits_reach_the_other_nodes_but_undo_no_removal(ma
     assert "replaced an edit of this node' tempauth.user_a_bob" in third.directory.log_file("changes", "-").read_text()
 
 
+@pytest.mark.long
 def test_a_new_user_inherits_no_key_from_a_node_that_missed_the_removal_of_the_name(nodes):
     first, second = nodes.all
     nodes.run(first, "user", "add", "a:bob", "--key", "k")
@@ -302,6 +307,7 @@ def test_a_node_accepts_only_valid_lines_of_users_and_keys_as_edits(tmp_path, ed
     assert NodeFiles(node.directory).credentials().values == before
 
 
+@pytest.mark.long
 def test_a_lost_register_is_restored_from_the_nodes(nodes):
     nodes.run(nodes.all[0], "user", "remove", "admin:admin")
     before, nodes.register.config = nodes.register.config, ClusterConfig()

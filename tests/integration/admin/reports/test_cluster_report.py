@@ -112,6 +112,7 @@ def test_a_policy_is_no_more_certain_of_failures_than_the_line_about_requests(st
 SLOW_DRIVE = reason("unknown", "n2", "drive n2/d1 did not respond within 1.2 s")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("own", "responses", "expected"),
     [

@@ -37,6 +37,7 @@ def test_requests_of_all_machines_are_added_up(agents, step):
     assert span["median_s"] < 0.0025 < 0.25 < span["slow_s"]
 
 
+@pytest.mark.long
 def test_a_machine_that_does_not_answer_is_named_and_the_others_count(agents):
     first, second, now_s = agents.first(), agents.join("z2"), time.time()
     serve(first.directory, 3, 0.1, now_s)

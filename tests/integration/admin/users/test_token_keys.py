@@ -48,6 +48,7 @@ class Rotation:
         self.before_second_step()
 
 
+@pytest.mark.long
 def test_the_new_key_opens_tokens_everywhere_before_it_makes_any(agents):
     (old,) = keys(agents.nodes[0])
     rotation = Rotation(agents, 2)
@@ -59,6 +60,7 @@ def test_the_new_key_opens_tokens_everywhere_before_it_makes_any(agents):
     assert first[1] not in "".join(agents.log.lines)
 
 
+@pytest.mark.long
 def test_the_key_before_the_last_goes_and_with_drop_old_all_go(agents):
     for _ in range(2):
         Rotation(agents).run()
@@ -86,6 +88,7 @@ def full(body):
     raise OSError(errno.ENOSPC, "No space left on device")
 
 
+@pytest.mark.long
 def test_a_node_that_cannot_follow_in_the_middle_is_named_and_its_tokens_are_opened(agents):
     (old,) = keys(agents.nodes[0])
     rotation = Rotation(agents)
@@ -135,6 +138,7 @@ def test_on_one_machine_there_is_nobody_to_tell(tmp_path):
     assert (code, "--drop-old applies only to user rotate-tokens" in error) == (2, True)
 
 
+@pytest.mark.long
 def test_who_edits_the_file_between_the_steps_loses_nothing(agents):
     rotation = Rotation(agents)
     directory = rotation.node.directory

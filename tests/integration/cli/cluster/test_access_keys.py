@@ -125,6 +125,7 @@ def known(node):
     return {pair.id for pair in AccessKeyFile.open(node.directory, Fs()).pairs() if pair.identity != "cluster:admin"}
 
 
+@pytest.mark.long
 def test_all_nodes_know_the_same_keys(agents):
     first, second = agents.first(), agents.join("z2")
     assert on(agents, second, "add-key", "admin:admin")[0] == 0

@@ -53,6 +53,7 @@ def done(*words):
     return output
 
 
+@pytest.mark.long
 def test_a_plan_is_shown_and_nothing_happens_without_yes(root):
     before = drives(root)
     code, output, error = objstore("drive", "add", root, "n2", "d2")
@@ -62,6 +63,7 @@ def test_a_plan_is_shown_and_nothing_happens_without_yes(root):
     assert not (root / "nodes" / "n2" / "d2").exists()
 
 
+@pytest.mark.long
 def test_a_drive_is_added_to_every_ring_with_its_directory(root):
     output = done("drive", "add", root, "n2", "d2", "--yes")
     assert "rings are at version 2" in output and "within 15 s" in output
@@ -89,6 +91,7 @@ def test_json_has_the_plan_and_whether_it_was_done(root):
     assert (found["applied"], found["version"], found["plan"]) == (True, 2, planned["plan"])
 
 
+@pytest.mark.long
 def test_a_drive_is_drained_and_then_removed_when_its_disk_is_empty(root):
     left = root / "nodes" / "n2" / "d1" / "objects" / "7"
     left.mkdir(parents=True)
@@ -133,7 +136,7 @@ def test_a_lost_drive_is_replaced_in_one_step(root, flags):
     assert (root / "nodes" / "n3" / "d9").is_dir()
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("words", [["add", "n2", "d2"], ["replace", "n2", "d1", "d2"]], ids=["add", "replace"])
 def test_a_drive_with_data_of_earlier_days_joins_only_when_asked_to(root, words):
     (root / "nodes" / "n2" / "d2" / "objects" / "7").mkdir(parents=True)
@@ -219,6 +222,7 @@ def test_what_makes_no_sense_says_why_and_changes_nothing(root, words, code, tex
     assert drives(root) == before
 
 
+@pytest.mark.long
 def test_ring_status_says_how_every_ring_is(root):
     done("drive", "add", root, "n2", "d2", "--yes")
     found = json.loads(done("ring", "status", root, "--json"))
@@ -250,6 +254,7 @@ def test_a_ring_made_elsewhere_is_reported_kept_and_taken_only_when_asked_to(roo
     assert objstore("ring", "status", root)[0] == 0
 
 
+@pytest.mark.long
 def test_a_node_with_rings_of_its_own_is_named(root):
     other = root / "etc" / "n2" / "rings"
     other.mkdir()
@@ -280,6 +285,7 @@ class Breaking:
         raise self._error
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("error", "said"),
     [

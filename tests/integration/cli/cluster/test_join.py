@@ -25,6 +25,7 @@ def init(tmp_path, ports, *more):
     return objstore("init", tmp_path / "c1", "--zone", "z1", "--drives", *drives, "--ip", "127.0.0.1", *ports, *more)
 
 
+@pytest.mark.long
 def test_init_with_a_zone_prints_the_two_lines_to_run_next(tmp_path, ports):
     code, output, error = init(tmp_path, ports)
     assert code == 0, error
@@ -38,6 +39,7 @@ def test_init_with_a_zone_prints_the_two_lines_to_run_next(tmp_path, ports):
     assert (node.name, node.zone, node.zone_number) == ("n1", "z1", 1)
 
 
+@pytest.mark.long
 def test_a_cluster_of_one_node_passes_its_checks_and_says_when_it_is_not_running(tmp_path, ports):
     init(tmp_path, ports)
     assert objstore("config", "check", tmp_path / "c1")[0] == 0
@@ -93,6 +95,7 @@ def test_join_never_touches_a_directory_that_is_a_node(tmp_path, ports):
     assert code == 78 and "already contains a node" in error
 
 
+@pytest.mark.long
 def test_tokens_and_coordinators_are_for_clusters_of_several_machines(tmp_path):
     objstore("init", tmp_path / "c", "--port", 0, "--nodes", 1)
     for action in ("token", "holder"):
@@ -149,6 +152,7 @@ def test_a_ring_that_came_by_hand_to_the_coordinator_is_said_everywhere_and_not_
         assert second.ring() == before
 
 
+@pytest.mark.long
 def test_a_coordinator_that_does_not_answer_is_named_with_what_to_do(tmp_path):
     with Agents(tmp_path) as agents:
         first, second = agents.first(), agents.join("z2")
@@ -168,6 +172,7 @@ def test_builders_are_made_anew_on_the_coordinator_only(tmp_path):
         assert not list(second.etc.glob("*.builder"))
 
 
+@pytest.mark.long
 def test_a_node_that_is_removed_leaves_the_members(tmp_path):
     with Agents(tmp_path) as agents:
         first = agents.first()

@@ -47,6 +47,7 @@ def whats(directory, *words):
     return {each["what"] for each in found} - OF_THE_TEST_MACHINE
 
 
+@pytest.mark.long
 def test_a_new_cluster_is_healthy_and_nothing_is_left_on_its_disks(directory):
     assert whats(directory.root) == set()
     assert not list(directory.nodes.rglob(".doctor*"))
@@ -100,6 +101,7 @@ def test_storage_servers_that_admit_everybody_are_a_finding(directory):
     assert "all" in admitted(read_servers(directory))
 
 
+@pytest.mark.long
 def test_it_says_what_time_it_is_and_what_that_is_to_s3_clients(directory):
     _, output, _ = objstore("doctor", directory.root)
     (line,) = [line for line in output.splitlines() if line.startswith("the clock shows ")]

@@ -53,7 +53,7 @@ def data(nodes, node):
     return files(nodes, node, "objects/*/*/*/*.data")
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["AUTH_a", "/v1/AUTH_a/c%20d"])
 @pytest.mark.parametrize("options", [[], ["-d"]])
 def test_whole_copies_are_nothing_to_say(nodes, proxy, name, options):
@@ -100,6 +100,7 @@ def test_a_replica_whose_listing_lacks_rows(nodes, proxy):
     assert problem["where"] == where(node)
 
 
+@pytest.mark.long
 def test_a_server_that_is_away_is_said_and_nothing_more_of_it(nodes, proxy):
     block = PortBlock()
     try:
@@ -116,7 +117,7 @@ def test_a_server_that_is_away_is_said_and_nothing_more_of_it(nodes, proxy):
     assert not any("missing from this replica's" in problem["text"] for problem in found["problems"])
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("page_rows", [1, 2, 3, 4])
 def test_listings_are_read_to_their_end_whatever_a_page_holds(nodes, proxy, page_rows):
     survey = ReplicaProbe(load_cluster(nodes.directory), tool_client("test", 60), page_rows)
@@ -126,6 +127,7 @@ def test_listings_are_read_to_their_end_whatever_a_page_holds(nodes, proxy, page
     assert survey.problems == []
 
 
+@pytest.mark.long
 def test_what_is_not_there_is_missing_everywhere(nodes, proxy):
     code, found = audit(nodes, "AUTH_nobody")
     assert (code, [problem["text"] for problem in found["problems"]]) == (1, ["missing"] * 3)
@@ -149,6 +151,7 @@ def test_names_that_are_none(text):
         parse_path(text)
 
 
+@pytest.mark.long
 def test_rings_and_usage(nodes, proxy, tmp_path):
     assert run(nodes, "AUTH_a", "-r", tmp_path / "none")[0] in (0, 78)
     (nodes.directory / "container.ring.gz").write_bytes(b"cut")

@@ -162,6 +162,7 @@ def test_a_right_token_buys_the_secrets_once(agents, first):
     assert not [secret for secret in secrets_of(first) if secret.encode() in again.body]
 
 
+@pytest.mark.long
 def test_only_the_coordinator_knows_tokens(agents, first):
     second = agents.join("z2")
     answer = show(agents, second, id="00" * 4, secret="00" * 16)
@@ -248,6 +249,7 @@ def test_nobody_there_is_said_with_the_address(agents, first):
         agents.blocking(lambda: exchange(peer, "GET", "/healthcheck", {}, b"", timeout_s=20))
 
 
+@pytest.mark.long
 def test_a_wrong_secret_for_a_real_token_is_counted(agents, first):
     token = agents.token
     for _ in range(5):

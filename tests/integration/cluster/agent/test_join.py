@@ -38,6 +38,7 @@ def agents(tmp_path):
         yield agents
 
 
+@pytest.mark.long
 def test_a_node_that_joins_has_the_clusters_secrets_and_the_same_rings(agents):
     first, second = agents.first(), agents.join("z2")
     assert load_cluster(second.etc).secrets == load_cluster(first.etc).secrets
@@ -50,6 +51,7 @@ def test_a_node_that_joins_has_the_clusters_secrets_and_the_same_rings(agents):
     assert users in second.directory.proxy_conf.read_text()
 
 
+@pytest.mark.long
 def test_a_node_that_joins_encrypts_like_the_first(agents):
     first = agents.first()
     conf = first.directory.proxy_conf
@@ -60,6 +62,7 @@ def test_a_node_that_joins_encrypts_like_the_first(agents):
     assert values(second.directory.proxy_conf, "encrypt") == ["all"]
 
 
+@pytest.mark.long
 def test_a_node_that_joins_a_cluster_without_encryption_gets_no_root_secret(agents):
     conf = agents.first().directory.proxy_conf
     conf.write_text(re.sub(r"keymaster\s+encryption ", "", conf.read_text()))
@@ -67,6 +70,7 @@ def test_a_node_that_joins_a_cluster_without_encryption_gets_no_root_secret(agen
     assert not (second.etc / "keymaster.conf").exists() and "encryption" not in second.directory.proxy_conf.read_text()
 
 
+@pytest.mark.long
 def test_files_with_keys_are_for_their_owner_only(agents):
     agents.first()
     second = agents.join("z2")
@@ -83,6 +87,7 @@ def test_a_third_node_is_brought_to_the_second_with_the_next_round(agents):
     assert second.ring() == first.ring()
 
 
+@pytest.mark.long
 def test_a_node_that_was_down_has_everything_when_it_is_back(agents):
     first, second = agents.first(), agents.join("z2")
     second.stop()
@@ -107,6 +112,7 @@ def test_a_node_that_comes_back_announces_itself_and_the_coordinator_makes_a_rou
         agents.blocking(second.agent.announce)
 
 
+@pytest.mark.long
 def test_a_node_without_a_proxy_needs_no_file_of_one(agents):
     agents.first()
     second = agents.join("z2", proxy_port=None)
@@ -117,6 +123,7 @@ def test_a_node_without_a_proxy_needs_no_file_of_one(agents):
     ]
 
 
+@pytest.mark.long
 @pytest.mark.skipif(not is_free(("::1", 0)), reason="no ::1: sysctl net.ipv6.conf.lo.disable_ipv6=0")
 def test_the_first_node_may_have_an_address_of_ipv6_and_others_one_of_ipv4(agents):
     first = agents.first(ip="::1")
@@ -139,6 +146,7 @@ def weights(node):
     return {device.ip: device.weight for device in load(node.etc / "object.ring.gz").devices}
 
 
+@pytest.mark.long
 def test_drives_that_join_weigh_as_the_cluster_weighs_its_own_or_as_they_are_told_to(agents):
     first = agents.first()
     by_size = weights(first)["127.0.0.1"]
@@ -147,6 +155,7 @@ def test_drives_that_join_weigh_as_the_cluster_weighs_its_own_or_as_they_are_tol
     assert weights(third) == {"127.0.0.1": by_size, "127.0.0.2": by_size, "127.0.0.3": 7}
 
 
+@pytest.mark.long
 def test_a_cluster_that_was_laid_out_before_drives_were_weighed_goes_on_so(agents):
     first = agents.first(weight=100)
     first.agent.membership.change(lambda now: replace(now, version=now.version + 1, weights_by_size=False))
@@ -255,12 +264,14 @@ def test_a_drive_that_a_member_still_uses_is_refused(agents):
         agents.join("z2")
 
 
+@pytest.mark.long
 def test_a_drive_that_has_left_the_rings_can_join_while_its_former_node_is_a_member(agents):
     drive = label_as(agents, agents.first(), "removed")
     agents.join("z2")
     assert read_labels(drive) == {}
 
 
+@pytest.mark.long
 def test_an_address_that_is_taken_costs_no_token(agents):
     agents.first()
     token = agents.token
@@ -302,6 +313,7 @@ def test_a_change_that_was_planned_for_older_rings_is_refused_over_the_network_t
         agents.blocking(client.apply, DrainNode(address_of(client.members.named("n2"))), 1)
 
 
+@pytest.mark.long
 def test_rings_copied_by_hand_are_reported_and_stay_until_somebody_pushes(agents):
     first, second = agents.first(), agents.join("z2")
     foreign = (second.etc / "account.ring.gz").read_bytes()

@@ -80,6 +80,7 @@ def settled(directory, started_s, node="n1", **changes):
     return Convergence(directory, node, Fs(), SimClock(installed_s + 1000)).version()
 
 
+@pytest.mark.long
 def test_a_node_is_settled_once_all_its_servers_have_had_the_rings_before_the_pass(directory):
     version = json.loads((directory.etc / "rings.json").read_text())["version"]
     assert settled(directory, 16) == version > 0

@@ -82,6 +82,7 @@ def local(template, tmp_path):
     return Local(shutil.copytree(template, tmp_path / "c"))
 
 
+@pytest.mark.long
 def test_steps_follow_when_the_replicators_of_all_nodes_have_been_round(local):
     assert local.draining() > 0
     for _ in range(4):
@@ -105,7 +106,7 @@ def test_nothing_follows_while_a_nodes_replicators_have_not(local, changes):
     assert local.steps.go_on()
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("ring", STORAGE_KINDS)
 def test_clean_passes_release_nothing_while_one_moving_partition_lacks_proof(local, ring):
     found = load(local.directory.etc / f"{ring}.ring.gz")
@@ -120,6 +121,7 @@ def test_clean_passes_release_nothing_while_one_moving_partition_lacks_proof(loc
     assert local.steps.go_on()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fault", ["one round", "emptied", "unmounted"])
 def test_clean_passes_release_nothing_while_the_new_drive_lacks_proof(local, fault):
     drive = local.directory.nodes / "n2" / "d2"
@@ -134,6 +136,7 @@ def test_clean_passes_release_nothing_while_the_new_drive_lacks_proof(local, fau
     assert local.steps.text().endswith("waiting for: n2")
 
 
+@pytest.mark.long
 def test_no_step_follows_until_the_replicas_of_a_lost_drive_are_restored(local):
     for _ in range(4):
         local.settle()

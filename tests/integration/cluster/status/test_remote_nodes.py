@@ -26,11 +26,13 @@ def asked(agents, node):
     return agents.blocking(remote_node_states, node.directory, [name])
 
 
+@pytest.mark.long
 def test_a_directory_of_one_machine_has_no_others(tmp_path):
     objstore("init", tmp_path / "c", "--port", 0, "--nodes", 1)
     assert remote_node_states(ClusterDirectory(tmp_path / "c"), ["n1"]) == remote_nodes.OtherNodes()
 
 
+@pytest.mark.long
 def test_nodes_with_the_same_rings_are_nothing_to_say(agents):
     first, second = agents.first(), agents.join("z2")
     first.round()
@@ -41,6 +43,7 @@ def test_nodes_with_the_same_rings_are_nothing_to_say(agents):
         assert found.digests[other]["object.ring.gz"]
 
 
+@pytest.mark.long
 def test_a_node_whose_ring_differs_is_a_reason(agents):
     first, second = agents.first(), agents.join("z2")
     (second.etc / "object.ring.gz").write_bytes(second.ring("account"))
@@ -53,6 +56,7 @@ def test_a_node_whose_ring_differs_is_a_reason(agents):
     assert any("n2: object.ring.gz was copied there by hand" in text for text in texts)
 
 
+@pytest.mark.long
 def test_a_node_whose_drives_catch_up_is_named_on_every_node(agents):
     first, second, third = agents.first(), agents.join("z2"), agents.join("z3")
     first.round()
@@ -64,6 +68,7 @@ def test_a_node_whose_drives_catch_up_is_named_on_every_node(agents):
         assert whats == {("votes", name) for name in others}
 
 
+@pytest.mark.long
 def test_a_node_that_does_not_answer_is_named(agents):
     first, second = agents.first(), agents.join("z2")
     first.round()
@@ -87,6 +92,7 @@ def test_an_agent_that_is_down_is_said(agents):
     assert "the local agent does not respond" in unknown[1]
 
 
+@pytest.mark.long
 def test_a_node_that_missed_the_last_round_is_not_counted_as_responding(agents):
     first, second, third = agents.first(), agents.join("z2"), agents.join("z3")
     first.round()
@@ -108,6 +114,7 @@ def shown(monkeypatch, agents, node, change):
     return asked(agents, node)
 
 
+@pytest.mark.long
 def test_the_view_of_an_earlier_release_also_shows_a_silent_node(agents, monkeypatch):
     first, second = agents.first(), agents.join("z2")
     first.round()
@@ -117,7 +124,7 @@ def test_the_view_of_an_earlier_release_also_shows_a_silent_node(agents, monkeyp
     assert (found.silent, found.digests) == (("n2",), {})
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(("age_s", "responding"), [(20, ["n2"]), (30, [])])
 def test_an_ageing_view_blames_only_the_coordinator(agents, monkeypatch, age_s, responding):
     def age(view):
@@ -132,6 +139,7 @@ def test_an_ageing_view_blames_only_the_coordinator(agents, monkeypatch, age_s, 
     assert [name for name, _ in found.unknown] == ([] if responding else ["n1"])
 
 
+@pytest.mark.long
 def test_a_node_that_has_returned_does_not_report_itself_as_unreachable(agents, monkeypatch):
     first, second = agents.first(), agents.join("z2")
     first.round()

@@ -15,6 +15,7 @@ def drives(directory):
     return {device.device for device in load(directory.etc / "object.ring.gz").devices if device is not None}
 
 
+@pytest.mark.long
 def test_a_plan_changes_nothing_and_is_carried_out_when_the_rings_are_the_same(ask, directory):
     status, plan = ask("POST", "drive-plans", NEW)
     assert (status, plan["refusals"], plan["command"]) == (200, [], f"objstore drive add {directory.root} n1 d2")
@@ -52,6 +53,7 @@ def test_a_refusal_is_part_of_the_plan(ask):
     assert status == 200 and "drain it first" in plan["refusals"][0]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("changed", "status", "text"),
     [
@@ -75,6 +77,7 @@ def test_the_owner_of_an_account_moves_nothing(ask, path):
     assert ask("POST", path, {**NEW, "version": 1}, user="admin:admin")[0] == 403
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("change", [{"drive": "d1"}, {"action": "replace", "drive": "d1", "by": "d1"}], ids=str)
 @pytest.mark.parametrize("may_have_data", [False, True])
 def test_a_drive_that_is_already_in_the_rings_keeps_its_sync_state(ask, directory, change, may_have_data):

@@ -55,6 +55,7 @@ def object_requests(world):
 # What is removed
 
 
+@pytest.mark.long
 def test_a_rule_without_days_keeps_only_the_newest_noncurrent_versions(world):
     bucket = world.bucket(rule(noncurrent(None, kept=2)), versioning="Enabled")
     versions = [world.put(bucket, "k") for _ in range(5)]
@@ -65,6 +66,7 @@ def test_a_rule_without_days_keeps_only_the_newest_noncurrent_versions(world):
     assert world.versions(bucket) == versions[:1:-1]
 
 
+@pytest.mark.long
 def test_objects_of_both_apis_expire_by_age_prefix_size_and_tag(world):
     bucket = world.bucket(
         rule(expire(2), prefix("logs/")),
@@ -123,6 +125,7 @@ def test_a_write_follows_the_marker_of_a_daemon_whose_clock_was_fast(world, monk
     assert world.versions(bucket) == [second, "marker", first]
 
 
+@pytest.mark.long
 def test_deleting_the_marker_restores_an_expired_object(world):
     bucket = world.bucket(rule(expire(1)), versioning="Enabled")
     world.put(bucket, "k", b"body")
@@ -160,6 +163,7 @@ def test_each_noncurrent_version_is_judged_by_its_own_tags(world):
     assert world.versions(bucket) == [ids[3], ids[2]]
 
 
+@pytest.mark.long
 def test_tags_do_not_postpone_the_expiry(world, monkeypatch):
     bucket = world.bucket(rule(expire(2), tag("a", "b")))
     with monkeypatch.context() as patch:
@@ -231,6 +235,7 @@ def test_an_encrypted_object_becomes_a_version_only_with_the_keys(nodes, world):
 # When a bucket is scanned
 
 
+@pytest.mark.long
 def test_one_node_scans_once_a_day_and_when_the_rules_change(world):
     bucket = world.bucket(rule(expire(30)))
     world.put(bucket, "k")
@@ -299,6 +304,7 @@ def test_a_current_version_that_is_retagged_after_its_tags_were_verified_is_kept
     assert world.versions(bucket) == [version]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("versioning", STATES)
 def test_an_upload_that_began_before_the_removal_and_ends_after_it_is_kept(world, versioning):
     bucket = world.bucket(rule(expire(1)), versioning=versioning)
@@ -330,6 +336,7 @@ def test_an_upload_that_began_before_the_removal_and_ends_after_it_is_kept(world
     assert world.s3("GET", bucket, "k").body == piece * 2
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kept", [None, pytest.param(1, marks=long)])
 def test_a_version_is_kept_if_a_newer_one_is_deleted_after_the_scan(world, kept):
     bucket = world.bucket(rule(noncurrent(1, kept)), versioning="Enabled")

@@ -112,6 +112,7 @@ def misplaced(tmp_path):
         yield Misplacement(nodes)
 
 
+@pytest.mark.long
 def test_a_stray_object_is_taken_to_the_containers_policy(misplaced):
     misplaced.stray(x_object_meta_colour="blue")
     assert misplaced.proxy.get(OBJECT).status == 404 and misplaced.listing() == []
@@ -126,6 +127,7 @@ def test_a_stray_object_is_taken_to_the_containers_policy(misplaced):
     assert misplaced.run() == {}
 
 
+@pytest.mark.long
 def test_metadata_and_large_bodies_come_along(misplaced):
     body = bytes(range(256)) * 2000
     misplaced.stray(body, **{"x-object-meta-colour": "blue", "x-object-sysmeta-a": "b", "content-encoding": "gzip"})
@@ -152,6 +154,7 @@ def test_an_encrypted_stray_is_moved_as_it_is(misplaced, size):
     assert [row["hash"] for row in rows] == [found.headers["etag"]]
 
 
+@pytest.mark.long
 def test_names_are_told_as_they_are(misplaced):
     path = "/v1/AUTH_a/c/" + "x é%41?&:/..//end ".encode().decode("latin-1")
     assert misplaced.proxy.put(path, {**WRONG, "x-timestamp": misplaced.at.internal}, body=b"x").status == 201
@@ -160,6 +163,7 @@ def test_names_are_told_as_they_are(misplaced):
     assert misplaced.proxy.get(path).status == 200
 
 
+@pytest.mark.long
 def test_a_newer_object_in_the_right_place_wins(misplaced):
     misplaced.stray()
     assert misplaced.proxy.put(OBJECT, body=b"newer").status == 201
@@ -168,6 +172,7 @@ def test_a_newer_object_in_the_right_place_wins(misplaced):
     assert misplaced.queue() == []
 
 
+@pytest.mark.long
 def test_a_newer_deletion_in_the_right_place_wins(misplaced):
     misplaced.stray()
     misplaced.proxy.delete(OBJECT)
@@ -183,6 +188,7 @@ def test_a_delete_told_to_the_wrong_policy_is_done_in_the_right_one(misplaced):
     assert misplaced.right().status == 404 and misplaced.listing() == [] and misplaced.queue() == []
 
 
+@pytest.mark.long
 def test_a_delete_does_not_touch_what_was_written_later(misplaced):
     assert misplaced.proxy.put(OBJECT, body=b"later").status == 201
     misplaced.enqueue(kind=DELETE_TYPE)
@@ -190,6 +196,7 @@ def test_a_delete_does_not_touch_what_was_written_later(misplaced):
     assert misplaced.right().body == b"later"
 
 
+@pytest.mark.long
 def test_an_entry_of_the_containers_own_policy_is_only_removed(misplaced):
     assert misplaced.proxy.put(OBJECT, {"x-timestamp": misplaced.at.internal}, body=b"x").status == 201
     misplaced.enqueue(policy_index=0)
@@ -197,6 +204,7 @@ def test_an_entry_of_the_containers_own_policy_is_only_removed(misplaced):
     assert misplaced.right().body == b"x" and misplaced.queue() == []
 
 
+@pytest.mark.long
 def test_an_expired_object_is_moved_as_it_is(misplaced):
     expires = int(misplaced.at.seconds) + 1
     misplaced.stray(at=Timestamp(misplaced.at.ticks), **{"x-delete-at": str(expires)})
@@ -206,6 +214,7 @@ def test_an_expired_object_is_moved_as_it_is(misplaced):
 
 
 class TestWhatCannotBeDecided:
+    @pytest.mark.long
     @pytest.mark.parametrize("away, policy", [(0, 0), (1, 0), (2, None), (3, None)])
     def test_the_policy_is_known_while_a_majority_of_the_containers_replicas_is_there(self, misplaced, away, policy):
         for node in primaries(misplaced)[:away]:
@@ -213,6 +222,7 @@ class TestWhatCannotBeDecided:
         policies = ContainerPolicies(direct_client(), lambda: misplaced.ring, misplaced.secrets, misplaced.clock)
         assert policies.of("AUTH_a", "c") == policy
 
+    @pytest.mark.long
     def test_waits_while_the_containers_policy_is_not_known(self, misplaced):
         misplaced.stray()
         for node in primaries(misplaced):
@@ -248,6 +258,7 @@ class TestWhatCannotBeDecided:
         assert misplaced.wrong().status == 200 and len(misplaced.queue()) == 1
         assert misplaced.run() == {"moved": 1}
 
+    @pytest.mark.long
     def test_a_pass_cut_off_after_the_copy_is_finished_by_the_next(self, misplaced):
         misplaced.stray()
 
@@ -296,12 +307,14 @@ def lose(misplaced, directory):
 
 
 class TestSharing:
+    @pytest.mark.long
     def test_an_overdue_entry_is_taken_over(self, misplaced):
         misplaced.stray()
         second = {"rank": lambda name: 1}
         assert misplaced.run(clock=SimClock(misplaced.at.seconds + 299.0), **second) == {}
         assert misplaced.run(clock=SimClock(misplaced.at.seconds + 301.0), **second) == {"moved": 1}
 
+    @pytest.mark.long
     def test_numbered_processes_do_every_entry_once_between_them(self, misplaced):
         for number in range(8):
             misplaced.stray(path=f"/v1/AUTH_a/c/o{number}")
@@ -345,6 +358,7 @@ class TestEnqueueing:
         assert code == 78 and "policy 7" in error
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "operation, kind, method",
     [

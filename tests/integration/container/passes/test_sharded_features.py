@@ -243,6 +243,7 @@ def test_a_bucket_with_versions_is_kept_although_its_root_still_counts_a_deleted
     assert len(mover.stored("c")) == 4 and {name for name, _ in mover.stored("c")} == {versions_container("c")}
 
 
+@pytest.mark.long
 def test_the_shards_of_hidden_containers_are_not_taken_for_hidden_containers(nodes, databases, sharder):
     client = InternalClient(nodes.proxy().app, "test")
     fill(nodes.proxy(), "")

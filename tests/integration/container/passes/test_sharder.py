@@ -101,7 +101,7 @@ def test_a_bucket_splits_as_it_grows_and_merges_as_it_empties_and_costs_nothing_
     assert list(bucket.world.reports.values()) == [{}] * 4
 
 
-@pytest.mark.long_except("queue")
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("root", "prefix", "expected"),
     [
@@ -180,7 +180,7 @@ def test_a_change_that_cannot_advance_does_not_hold_up_another(bucket, nodes):
     assert bucket.settled_sizes() == [5, 5, 5, 5]
 
 
-@pytest.mark.long_except("2")
+@pytest.mark.long
 @pytest.mark.parametrize("step_count", range(7))
 def test_a_lost_register_is_rebuilt_from_the_root(bucket, step_count):
     bucket.put(numbered(16))
@@ -192,6 +192,7 @@ def test_a_lost_register_is_rebuilt_from_the_root(bucket, step_count):
     assert bucket.settled_sizes() == ([5, 5, 6] if step_count else [5, 9, 2])
 
 
+@pytest.mark.long
 def test_a_change_continues_while_a_write_of_the_map_is_in_doubt_and_a_node_is_down(tmp_path):
     with StorageNodes(tmp_path, nodes=3, engine=FILES, error_suppression_limit="1000") as nodes:
         with closing(Bucket(nodes)) as bucket:
@@ -240,6 +241,7 @@ def test_a_bucket_that_is_created_again_before_its_root_is_closed_keeps_its_shar
     assert bucket.settled_sizes() == [5, 5]
 
 
+@pytest.mark.long
 def test_a_closed_root_cannot_be_created_again(bucket):
     bucket.world.split(ROOT, ["m"])
     assert bucket.request("DELETE").status == 204

@@ -59,6 +59,7 @@ def done(world):
     return all(tried == reached == last for tried, reached, last in world.points())
 
 
+@pytest.mark.long
 def test_objects_arrive_with_their_metadata_and_their_time(world):
     put(world, "o", b"body", **{"Content-Type": "text/x", "X-Object-Meta-Colour": "blue", "Content-Encoding": "gzip"})
     world.passes(2)
@@ -69,6 +70,7 @@ def test_objects_arrive_with_their_metadata_and_their_time(world):
     assert done(world)
 
 
+@pytest.mark.long
 def test_every_primary_knows_in_the_end_and_each_object_is_sent_once(world):
     for number in range(20):
         put(world, f"o{number:02}", bytes(1000 * number))
@@ -81,6 +83,7 @@ def test_every_primary_knows_in_the_end_and_each_object_is_sent_once(world):
     assert world.way.asked() == {}
 
 
+@pytest.mark.long
 def test_deletes_arrive_also_those_of_what_never_did(world):
     put(world, "o")
     world.passes()
@@ -91,6 +94,7 @@ def test_deletes_arrive_also_those_of_what_never_did(world):
     assert listing(world.there, world.far) == [] and world.there.get(f"{world.far}/o").status == 404 and done(world)
 
 
+@pytest.mark.long
 def test_a_post_arrives(world):
     put(world, "o", b"body", **{"X-Object-Meta-Colour": "blue"})
     world.passes()
@@ -100,6 +104,7 @@ def test_a_post_arrives(world):
     assert (theirs.body, theirs.headers["x-object-meta-colour"]) == (b"body", "red") and done(world)
 
 
+@pytest.mark.long
 def test_names_arrive_as_they_are(world):
     name = "x é%41?&:/..//end ".encode().decode("latin-1")
     put(world, name)
@@ -130,6 +135,7 @@ def test_a_static_large_object_arrives_as_one(world):
     assert theirs.headers["x-static-large-object"] == "True" and done(world)
 
 
+@pytest.mark.long
 def test_a_manifest_waits_for_its_segments_and_holds_nothing_else_up(world):
     put(world, "seg", b"one")
     assert (
@@ -159,7 +165,7 @@ def test_an_object_of_uploaded_parts_arrives_whole(world):
     assert "x-static-large-object" not in theirs.headers and done(world)
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("is_static", [False, True])
 def test_links_arrive_as_links(world, is_static):
     put(world, "target", b"body")
@@ -191,6 +197,7 @@ def test_a_reference_with_limits_reaches_only_synced_containers_there(world, has
     assert world.there.get(f"{world.far}/link").status == (200 if has_sync_key else 403) and done(world)
 
 
+@pytest.mark.long
 def test_a_synced_manifest_is_deleted_without_segments_that_are_not_synced(world):
     segment = f"/v1/AUTH_b/{world.name}/seg"
     assert world.there.put(f"/v1/AUTH_b/{world.name}").status == 201
@@ -211,6 +218,7 @@ def test_a_versioned_object_arrives_as_its_current_version(world):
     assert (theirs.body, theirs.headers["x-object-meta-colour"]) == (b"second", "blue") and done(world)
 
 
+@pytest.mark.long
 def test_what_is_newer_there_stays(world):
     put(world, "o", b"old")
     put(world, "gone", b"old")
@@ -222,6 +230,7 @@ def test_what_is_newer_there_stays(world):
     assert done(world)
 
 
+@pytest.mark.long
 def test_both_ways_come_to_rest(world):
     way_back = {"X-Container-Sync-To": f"//realm/one/AUTH_a/{world.name}"}
     assert world.here.post(world.near, {"X-Container-Sync-Key": "secret"}).status == 204
@@ -287,6 +296,7 @@ def test_a_side_that_only_takes_some_gets_the_others_later(world):
     assert len(listing(world.there, world.far)) == 12 and done(world)
 
 
+@pytest.mark.long
 def test_a_head_that_lies_about_what_is_there_is_found_out_by_a_later_change_alone(world):
     """What a cluster says it has is believed: there is nothing else to go by."""
     put(world, "o")
@@ -360,6 +370,7 @@ def test_a_body_that_breaks_off_here_leaves_nothing_there(world):
     assert world.there.get(f"{world.far}/o").body == b"whole body"
 
 
+@pytest.mark.long
 def test_what_expired_or_was_deleted_since_needs_nothing(world):
     put(world, "o", b"body")
     later = "9999999999.00000"
@@ -367,6 +378,7 @@ def test_what_expired_or_was_deleted_since_needs_nothing(world):
     assert "failures" not in world.passes(2) and done(world) and listing(world.there, world.far) == []
 
 
+@pytest.mark.long
 def test_a_container_of_another_target_begins_at_its_first_row(world):
     put(world, "o")
     world.passes(2)
@@ -382,6 +394,7 @@ def test_a_container_of_another_target_begins_at_its_first_row(world):
     assert listing(world.there, f"{world.far}-other") == ["o"] and done(world)
 
 
+@pytest.mark.long
 def test_the_same_target_set_again_brings_everything_again(world):
     put(world, "o")
     world.passes(2)
@@ -393,6 +406,7 @@ def test_the_same_target_set_again_brings_everything_again(world):
     assert world.way.asked()["HEAD"]  # A newer tombstone is there: nothing comes back, but it was asked.
 
 
+@pytest.mark.long
 def test_a_container_that_is_no_longer_synced_is_left_alone(world):
     put(world, "o")
     assert world.here.post(world.near, {"X-Remove-Container-Sync-Key": "x"}).status == 204
@@ -410,6 +424,7 @@ def test_a_realm_or_cluster_that_is_gone_is_told_and_nothing_is_sent(world, real
     assert world.passes()["failures"] and not world.way.seen and not done(world)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("key", ["second", "first"])
 def test_keys_are_exchanged_without_a_pause(world, key):
     """Here the new key is first already (or still the old one); there both are accepted."""
@@ -439,6 +454,7 @@ def test_another_key_of_the_container_lets_nobody_in(make_world):
     assert listing(world.there, world.far) == [] and not done(world)
 
 
+@pytest.mark.long
 def test_what_only_the_system_knows_is_not_sent(world):
     put(world, "o", b"x", **{"X-Object-Sysmeta-Secret": "a", "X-Object-Transient-Sysmeta-Secret": "b"})
     world.passes()
@@ -463,6 +479,7 @@ def test_a_link_without_a_database_goes(world):
     aside.rename(job.location.directory)
 
 
+@pytest.mark.long
 def test_partitions_and_devices_can_be_chosen(world):
     put(world, "o")
     daemon = world.daemons[world.primaries()[0]]

@@ -474,6 +474,7 @@ def test_what_is_no_forward_proxy_is_refused(url):
         proxy_address(url)
 
 
+@pytest.mark.long
 def test_a_process_whose_libraries_have_green_sockets_asks_over_tls(authority, tmp_path):
     """As proxies do: the standard library's ssl is another one there."""
     script = f"""

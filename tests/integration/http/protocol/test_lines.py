@@ -13,6 +13,7 @@ ASKING = b"SHOUT / HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: shouts
 TEXTS = st.text(st.characters(max_codepoint=127, exclude_characters="\n"), max_size=20)
 
 
+@pytest.mark.long
 @given(lines=st.lists(TEXTS), rest=TEXTS, cuts=st.lists(st.integers(0, 400)))
 def test_lines_are_found_in_whatever_pieces_they_come(lines, rest, cuts):
     data = "".join(f"{line}\n" for line in lines) + rest
@@ -97,6 +98,7 @@ def test_a_stopping_server_does_not_wait_for_the_next_query():
         assert client.read_to_end() == b""
 
 
+@pytest.mark.long
 def test_a_client_that_takes_no_answers_is_let_go():
     with running_server(shouting, ServerLimits(client_timeout_s=0.05)) as running, running.connect() as client:
         changed_over(client)

@@ -89,6 +89,7 @@ def call(address, traffic, count=1, timeout_s=PATIENCE_S):
         return head.status
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("caller_mode", [TrafficMode.OPTIONAL, AUTHENTICATED, ENCRYPTED])
 @both_modes
 def test_one_handshake_serves_many_requests(mode, caller_mode):

@@ -406,6 +406,7 @@ def test_who_keeps_sending_after_a_refusal_is_cut_at_a_bound():
         wait_until(lambda: running.server.connection_count == 0)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("framing", [b"Content-Length: 50000000", b"Transfer-Encoding: chunked"])
 def test_who_sends_all_of_a_large_body_before_it_reads_still_gets_the_answer(framing):
     with running_server(answering("413 Too Large", body=[b"no"])) as running, running.connect() as client:
@@ -705,6 +706,7 @@ def test_a_connection_that_arrives_together_with_the_stop_signal_is_not_accepted
                 assert running.server.connection_count <= awaited
 
 
+@pytest.mark.long
 def test_a_drained_server_releases_its_application():
     app = answering(headers=[("Content-Length", "0")])
     with running_server(app) as running:

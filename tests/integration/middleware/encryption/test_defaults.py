@@ -47,6 +47,7 @@ def test_the_default_covers_the_segments_of_a_bucket_with_a_long_name(nodes, s3,
     assert key_of(nodes, s3, segments, "1") == ("named" if has_default else None)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("header", ["x-versions-location", "x-history-location"])
 def test_the_default_of_an_archive_covers_the_objects_that_are_archived_in_it(nodes, s3, header):
     bucket, archive = s3.bucket(), s3.bucket()
@@ -67,6 +68,7 @@ def test_the_default_covers_a_version_that_a_delete_restores(nodes, s3):
     assert key_of(nodes, s3, bucket, "k") == "named"
 
 
+@pytest.mark.long
 def test_an_archived_multipart_object_is_not_reported_as_encrypted_while_its_parts_are_not(s3):
     bucket, archive = s3.bucket(), s3.bucket()
     s3.swift.post(f"{ACCOUNT}/{archive}", DEFAULT)

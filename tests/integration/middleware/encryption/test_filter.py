@@ -73,6 +73,7 @@ def xattrs(nodes):
     )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("size", [1, 15, 16, 65536, 65537, LARGE])
 @pytest.mark.parametrize("form", ["length", "chunked"])
 def test_what_is_read_is_what_was_written(client, bare, size, form):
@@ -383,6 +384,7 @@ def test_crypto_headers_of_a_request_are_not_believed(client, bare):
     assert client.get(path).body == b"mine"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("size", [100, LARGE])
 @pytest.mark.parametrize("override", ["{etag}; slo_etag=x", "{etag}"])
 def test_what_a_filter_says_for_the_listing_is_listed(client, bare, size, override):

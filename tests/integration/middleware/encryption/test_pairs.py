@@ -47,6 +47,7 @@ def put_pieces(client, kind):
         assert client.put(f"{CONTAINER}/{kind}-{index}", body=piece).status == 201
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("size", [0, 100, 200_000])
 def test_a_copy_is_encrypted_for_its_own_name(client, bare, size):
     body = b"c" * size
@@ -104,6 +105,7 @@ def test_a_dynamic_large_object_reads_as_its_segments(client):
     assert client.get(path, {"Range": "bytes=-10"}).body == WHOLE[-10:]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("size", [100, 200_000])
 def test_versions_are_kept_and_read(client, size):
     container = f"/v1/AUTH_pairs/versions-{size}"
@@ -123,6 +125,7 @@ def test_versions_are_kept_and_read(client, size):
     assert row(client, "o", container)["hash"] == md5(second)
 
 
+@pytest.mark.long
 def test_legacy_versions_come_back(client):
     container, archive = "/v1/AUTH_pairs/stack", "/v1/AUTH_pairs/archive"
     client.put(archive)
@@ -139,6 +142,7 @@ def test_legacy_versions_come_back(client):
     )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_static", [True, False])
 def test_links_lead_to_what_is_encrypted(client, is_static):
     client.put(f"{CONTAINER}/target", body=b"target")

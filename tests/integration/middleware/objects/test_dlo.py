@@ -67,7 +67,7 @@ def test_a_linked_segment_gets_503_only_while_its_target_is_unavailable(site, co
     assert site.get(f"{container}/m").status == status
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(("failure", "status"), [(404, 409), (403, 409), (500, 409), (503, 503)])
 def test_a_segment_that_cannot_be_read_is_an_error_before_the_first_byte(site, container, failure, status):
     site.faults.append(fails("GET", "/p/1", failure))

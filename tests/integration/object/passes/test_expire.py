@@ -127,6 +127,7 @@ def expiry(nodes):
     return Expiry(nodes)
 
 
+@pytest.mark.long
 def test_an_expired_object_its_row_and_its_entry_go(expiry):
     expiry.put()
     expiry.wait_for_queue()
@@ -137,6 +138,7 @@ def test_an_expired_object_its_row_and_its_entry_go(expiry):
     expiry.until(lambda: json.loads(expiry.proxy.get("/v1/AUTH_a/c", query="format=json").body) == [])
 
 
+@pytest.mark.long
 def test_names_are_told_as_they_are(expiry):
     path = "/v1/AUTH_a/c/" + "x é%41?&-/..//end ".encode().decode("latin-1")
     expiry.put(path)
@@ -145,6 +147,7 @@ def test_names_are_told_as_they_are(expiry):
     assert expiry.object_status(path) == 404
 
 
+@pytest.mark.long
 def test_what_is_not_due_stays(expiry):
     expiry.put()
     expiry.put("/v1/AUTH_a/c/o2", at=expiry.at + 100)
@@ -154,6 +157,7 @@ def test_what_is_not_due_stays(expiry):
     assert expiry.object_status("/v1/AUTH_a/c/o2") == 200
 
 
+@pytest.mark.long
 def test_the_delete_says_when_the_object_was_to_go_and_leaves_the_queue_alone(expiry):
     expiry.put()
     expiry.wait_for_queue()
@@ -168,6 +172,7 @@ def test_the_delete_says_when_the_object_was_to_go_and_leaves_the_queue_alone(ex
 
 
 class TestAChangedExpiry:
+    @pytest.mark.long
     def test_of_a_later_post_is_respected(self, expiry):
         expiry.put()
         expiry.wait_for_queue()
@@ -186,6 +191,7 @@ class TestAChangedExpiry:
         assert expiry.run() == {"missing": 1}
         assert list(expiry.nodes.directory.rglob("objects/*/*/*/*.ts")) == []
 
+    @pytest.mark.long
     def test_of_a_later_put_without_one_is_respected_and_the_entry_goes(self, expiry):
         expiry.put()
         expiry.wait_for_queue()
@@ -207,6 +213,7 @@ class TestWhatIsNotFound:
         assert expiry.run(clock=SimClock(expiry.at + 604_801.0)) == {"dropped": 1}
         assert expiry.entries() == []
 
+    @pytest.mark.long
     def test_because_it_was_deleted_already_loses_its_entry(self, expiry):
         """A pass that was cut off between the object and its entry."""
         expiry.put()
@@ -230,6 +237,7 @@ class LostRemovals:
 
 
 class TestANodeThatIsAway:
+    @pytest.mark.long
     def test_does_not_keep_the_object_alive(self, expiry):
         expiry.put()
         expiry.wait_for_queue()
@@ -237,6 +245,7 @@ class TestANodeThatIsAway:
         assert expiry.run() == {"success": 1}
         assert expiry.object_status() == 404 and expiry.entries() == []
 
+    @pytest.mark.long
     def test_nothing_is_removed_while_the_object_servers_are_all_away(self, expiry):
         expiry.put()
         expiry.wait_for_queue()
@@ -254,6 +263,7 @@ class TestANodeThatIsAway:
             expiry.nodes.unplug(node)
         assert expiry.run() == {"failures": 1}
 
+    @pytest.mark.long
     def test_its_share_is_taken_over_when_it_is_overdue(self, expiry):
         expiry.put()
         expiry.wait_for_queue()
@@ -277,7 +287,7 @@ class TestSharing:
         assert list(expiry.expirer(dequeue_from_legacy="no").jobs(EVERYTHING)) == []
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("key", ["delay_reaping_AUTH_a", "delay_reaping_AUTH_a/c"])
 def test_reaping_can_be_delayed(expiry, key):
     expiry.put()
@@ -286,6 +296,7 @@ def test_reaping_can_be_delayed(expiry, key):
     assert expiry.run(**{key: "100"}, clock=SimClock(expiry.at + 101.0)) == {"success": 1}
 
 
+@pytest.mark.long
 def test_the_delay_of_the_container_counts_before_that_of_the_account(expiry):
     expiry.put()
     expiry.wait_for_queue()
@@ -297,6 +308,7 @@ def test_a_delay_that_makes_no_sense_is_refused(expiry):
         expiry.expirer(delay_reaping_AUTH_a="soon")
 
 
+@pytest.mark.long
 def test_many_entries_are_removed_in_few_requests(expiry):
     for path in expiry.paths_of_one_queue(5):
         expiry.put(path)
@@ -352,12 +364,14 @@ class TestManyOfOneContainer:
             if kind == "container" and "/AUTH_a/c" in path and method in ("UPDATE", "DELETE")
         ]
 
+    @pytest.mark.long
     def test_their_rows_go_in_one_request_to_each_primary(self, many):
         many.nodes.seen.clear()
         assert many.run() == {"success": self.COUNT}
         assert self.rows_asked(many) == ["UPDATE"] * 3
         assert self.listed(many) == [] == self.entries(many) == many.data_files()
 
+    @pytest.mark.long
     def test_each_server_is_asked_twice(self, many):
         """What they say of all of them, and to delete them."""
         many.nodes.seen.clear()
@@ -365,6 +379,7 @@ class TestManyOfOneContainer:
         asked = [(node, method) for kind, node, method, _, _ in many.nodes.seen if kind == "object"]
         assert set(asked) <= {(node, "BATCH") for node in range(4)} and len(asked) <= 8
 
+    @pytest.mark.long
     def test_servers_of_swift_are_asked_one_by_one_and_each_delete_has_its_condition(self, many):
         for node in range(many.nodes.node_count):
             many.nodes.replace(node, "object", knowing_no_batch(many.nodes, node))
@@ -376,6 +391,7 @@ class TestManyOfOneContainer:
         assert {environ["HTTP_X_IF_DELETE_AT"] for environ in deletes} == {moment}
         assert {environ["HTTP_X_TIMESTAMP"] for environ in deletes} == {moment}
 
+    @pytest.mark.long
     def test_objects_of_several_containers_and_policies_go_together(self, many):
         assert many.proxy.put("/v1/AUTH_a/silver", {"x-storage-policy": "silver"}).status == 201
         here = many.queue.container(many.at, "AUTH_a", "c", "o")
@@ -389,6 +405,7 @@ class TestManyOfOneContainer:
         assert many.data_files() == [] == self.entries(many) == self.listed(many)
         assert len([1 for kind, _, method, _, _ in many.nodes.seen if (kind, method) == ("object", "BATCH")]) <= 8
 
+    @pytest.mark.long
     def test_rows_that_were_not_told_are_told_by_the_next_pass(self, many):
         """The daemon ended between the objects and their rows."""
         rows = QueueRows(direct_client(), lambda: many.container_ring, many.secrets)
@@ -404,6 +421,7 @@ class TestManyOfOneContainer:
         assert many.run() == {"success": self.COUNT}
         many.until(lambda: self.listed(many) == [])
 
+    @pytest.mark.long
     def test_an_expiry_that_one_replica_has_not_heard_of_is_respected(self, many):
         for path in self.paths:
             assert many.proxy.post(path, {"x-delete-at": str(many.at + 9999)}).status == 202
@@ -413,11 +431,13 @@ class TestManyOfOneContainer:
         assert many.run() == {"missing": self.COUNT}
         assert list(many.nodes.directory.rglob("objects/*/*/*/*.ts")) == []
 
+    @pytest.mark.long
     def test_a_node_that_is_away_leaves_them_to_the_proxy(self, many):
         many.nodes.unplug(many.primary_of(self.paths[0]))
         assert many.run() == {"success": self.COUNT}
         assert self.entries(many) == []
 
+    @pytest.mark.long
     def test_one_that_was_written_again_stays(self, many):
         later = {"x-timestamp": Timestamp.from_seconds(many.at + 0.5).internal}
         assert many.proxy.put(self.paths[0], later, body=b"new").status == 201
@@ -425,6 +445,7 @@ class TestManyOfOneContainer:
         assert many.object_status(self.paths[0]) == 200
         assert len(self.listed(many)) == 1 and self.entries(many) == []
 
+    @pytest.mark.long
     @pytest.mark.parametrize("lie", [{"X-Backend-Sharding-State": "sharding"}, {"X-Backend-Storage-Policy-Index": "x"}])
     def test_a_container_that_may_be_sharded_is_told_by_the_object_servers(self, many, lie):
         def app(environ, start_response):
@@ -467,6 +488,7 @@ def test_what_came_of_a_pass_stands_in_recon(expiry):
     assert expiry.expirer().finished(report) == {"object_expiration_pass": 2.5, "expired_last_pass": 7}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "operation, kind, method",
     [("expirer.run#5", "object", "DELETE"), ("expirer.run#11", "container", "DELETE")],
@@ -518,6 +540,7 @@ class TestContainerDeleter:
         for name in names:
             assert expiry.proxy.put(f"/v1/AUTH_a/c/{name}", body=b"x").status == 201
 
+    @pytest.mark.long
     def test_what_is_meant_goes_and_the_rest_stays(self, expiry):
         names = ["logs/1", "logs/2", "logs/3 %é\n".encode().decode("latin-1"), "logs/4", "other"]
         self.fill(expiry, *names)
@@ -529,6 +552,7 @@ class TestContainerDeleter:
         found = {name: expiry.object_status(f"/v1/AUTH_a/c/{name}") for name in names}
         assert list(found.values()) == [404, 404, 404, 200, 200], found
 
+    @pytest.mark.long
     def test_queued_objects_are_deleted_in_a_batch_unless_they_were_written_again(self, expiry):
         self.fill(expiry, "a", "b", "c")
         moment = Timestamp.from_seconds(time.time() + 60)
@@ -573,12 +597,13 @@ class TestContainerDeleter:
         assert (code, said) == (1, "0 objects queued for deletion\n")
         assert 'resume with: --marker "a"' in error
 
-    @pytest.mark.sampled
+    @pytest.mark.long
     @pytest.mark.parametrize("words", [("AUTH_a",), ("AUTH_a/x", "c"), ("AUTH_a", "c", "--timestamp", "soon")])
     def test_what_makes_no_sense_is_wrong_usage(self, expiry, words):
         with pytest.raises(SystemExit, match="2"):
             self.delete(expiry, *words)
 
+    @pytest.mark.long
     def test_a_container_that_is_not_there(self, expiry):
         code, _, error = self.delete(expiry, "AUTH_a", "none")
         assert code == 1 and "no such container" in error

@@ -211,6 +211,7 @@ def test_a_pass_defers_its_jobs_when_the_drive_is_ahead_of_its_ring(start, kind)
     assert jobs and all(daemon.run(job) == {"deferred": 1} for job in jobs)
 
 
+@pytest.mark.long
 def test_no_step_waits_for_the_rest_of_a_replication_pass(start):
     growing = start("files")
     replicator = growing.replicators[0]
@@ -220,7 +221,7 @@ def test_no_step_waits_for_the_rest_of_a_replication_pass(start):
         assert jobs and all(replicator.run(job) == {"deferred": 1} for job in jobs)
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("is_compared", [False, True], ids=["digests", "change tokens"])
 def test_members_with_another_power_do_not_count_as_lost_fragments(start, monkeypatch, is_compared):
     growing = start("coded")
@@ -293,7 +294,7 @@ class TestRelinker:
         assert entry["step"] == "cleanup" and entry["parts_done"] == entry["total_parts"] > 0
         assert [each["return_code"] for each in recon["workers"].values()] == [0]
 
-    @pytest.mark.sampled
+    @pytest.mark.long
     @pytest.mark.parametrize(
         "line",
         ["relink CONF", "CONF relink", "CONF --debug relink", "--device cleanup CONF relink", "--debug relink CONF"],
@@ -303,6 +304,7 @@ class TestRelinker:
         words, output = line.replace("CONF", str(growing.nodes.directory / "object-server.conf")).split(), StringIO()
         assert main(words, stdout=output, stderr=output) == 2 and "state 'prepared'" in output.getvalue()
 
+    @pytest.mark.long
     def test_only_the_selected_partition_is_linked(self, growing):
         advance_ring(growing.ring_file)
         files = list(growing.drive(0).glob("objects/*/*/*/*"))

@@ -53,6 +53,7 @@ def handoff_of(drives, name):
     return next(drives.ring.handoffs(drives.partition(name))).id
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("body", [b"", SMALL, LARGE], ids=["empty", "small", "large"])
 @pytest.mark.parametrize("kept", [(0, 1), (2, 3), (1, 2, 3)], ids=str)
 def test_missing_fragments_are_rebuilt_byte_for_byte(drives, body, kept):
@@ -62,6 +63,7 @@ def test_missing_fragments_are_rebuilt_byte_for_byte(drives, body, kept):
     assert (counts["rebuilt"], counts["copied"], counts["failures"]) == (4 - len(kept), 0, 0)
 
 
+@pytest.mark.long
 def test_an_older_version_is_replaced_and_keeps_the_last_post(drives):
     drives.put(NAME, SMALL)
     drives.put(NAME, LARGE, (0, 1, 2), NEW)
@@ -83,6 +85,7 @@ def test_a_commit_and_a_tombstone_reach_every_primary_without_a_rebuild(drives):
     assert {drives.versions(NAMES[0], node) for node in drives.primaries(NAMES[0])} == {((), NEW, None)}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("body", [SMALL, LARGE], ids=["small", "large"])
 def test_a_tombstone_replaces_fragments_with_the_same_timestamp(drives, body):
     drives.put(NAME, body, (0, 1, 2))
@@ -178,6 +181,7 @@ def test_two_writes_that_share_a_timestamp_and_the_drives_are_discarded(drives, 
     drives.assert_whole(NAME, SMALL)
 
 
+@pytest.mark.long
 def test_a_version_with_an_old_timestamp_is_not_aborted_at_first_sight(drives):
     """It may be a long upload whose other fragments are about to arrive."""
     drives.put(NAME, SMALL, (0,), is_committed=False)
@@ -188,6 +192,7 @@ def test_a_version_with_an_old_timestamp_is_not_aborted_at_first_sight(drives):
     drives.assert_whole(NAME, SMALL)
 
 
+@pytest.mark.long
 def test_a_replaced_drive_is_in_sync_only_after_its_fragments_are_rebuilt(drives):
     for name in NAMES:
         drives.put(name, SMALL + name.encode())
@@ -267,6 +272,7 @@ def planned(drives, node):
     return jobs
 
 
+@pytest.mark.long
 def test_the_objects_with_the_fewest_fragments_come_first_and_all_nodes_share_the_work(drives):
     urgent = NAMES[::4]
     for name in NAMES:
@@ -296,6 +302,7 @@ def test_the_report_has_the_tolerance_and_the_progress(drives):
     assert drives.report(holder)["reconstruction_stats"]["policies"]["0"]["tolerance"] == 0
 
 
+@pytest.mark.long
 def test_repairs_beyond_the_time_budget_wait_for_the_next_pass(drives, monkeypatch):
     drives.put(NAME, SMALL, (0, 1, 2))
     with monkeypatch.context() as patched:
@@ -305,6 +312,7 @@ def test_repairs_beyond_the_time_budget_wait_for_the_next_pass(drives, monkeypat
     assert (counts["deferred"], counts["rebuilt"], drives.run()["rebuilt"]) == (3, 0, 1)
 
 
+@pytest.mark.long
 def test_an_idle_cluster_needs_one_request_for_each_pair_of_drives(drives, monkeypatch):
     monkeypatch.setattr(change_tokens, "STABLE_AFTER_S", 0.0)
     for name in NAMES:
@@ -316,6 +324,7 @@ def test_an_idle_cluster_needs_one_request_for_each_pair_of_drives(drives, monke
     assert len(drives.nodes.seen) == 5 * 4
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("drives", ["packed"], indirect=True)
 def test_small_packed_fragments_are_read_and_sent_in_batches(drives):
     names = [each for n in range(999) if drives.partition(each := f"/AUTH_r/c/{n}") == 3]
@@ -337,6 +346,7 @@ def spread(drives, node, targets, version=None):
     return devices_in(reply.headers[TO])
 
 
+@pytest.mark.long
 def test_a_read_repair_rebuilds_a_prepared_version_as_prepared(drives):
     first, _, third, fourth = drives.primaries(NAME)
     drives.put(NAME, SMALL)
@@ -346,6 +356,7 @@ def test_a_read_repair_rebuilds_a_prepared_version_as_prepared(drives):
     assert drives.versions(NAME, third).fragments == (Fragment(NEW, 2, False), Fragment(OLD, 2))
 
 
+@pytest.mark.long
 def test_a_read_repair_pushes_a_tombstone(drives):
     first, *others = drives.primaries(NAME)
     drives.put(NAME, SMALL)
@@ -354,6 +365,7 @@ def test_a_read_repair_pushes_a_tombstone(drives):
     assert {drives.versions(NAME, node).deleted for node in others} == {NEW}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("body", [SMALL * 4000, LARGE], ids=["small", "large"])
 def test_all_transfers_of_a_node_share_its_rate_limit(drives, body):
     clock, kb_s = SimClock(0.0), 16
@@ -368,6 +380,7 @@ def test_all_transfers_of_a_node_share_its_rate_limit(drives, body):
     assert rebuilt >= 2 and clock.monotonic() - began_s >= rebuilt * len(body) / 2 / (kb_s << 10) - 1.0
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("kind", "body", "headers"),
     [

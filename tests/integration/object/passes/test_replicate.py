@@ -28,6 +28,7 @@ def test_an_object_on_one_primary_comes_to_the_others(nodes, copies):
         assert copies.names(node, NAME) == copies.names(first, NAME)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "suffix",
     ["a=5Fb", "a.b", "!#$%&'*+^`|~", "größe".encode().decode("latin-1")],
@@ -56,6 +57,7 @@ def test_a_second_pass_finds_nothing_to_do(nodes, copies):
     assert counts.get("objects", 0) == 0
 
 
+@pytest.mark.long
 def test_posts_and_tombstones_travel(nodes, copies):
     first, *others = copies.primaries(NAME)
     for node in (first, *others):
@@ -71,6 +73,7 @@ def test_posts_and_tombstones_travel(nodes, copies):
         assert copies.names(node, NAME + "2") == [f"{RECENT + 20:.5f}.ts"]
 
 
+@pytest.mark.long
 def test_a_handoff_goes_home_and_is_removed(nodes, copies):
     handoff = copies.handoff(NAME)
     copies.put(handoff, NAME)
@@ -234,6 +237,7 @@ def test_old_tombstones_go_though_nothing_changes_beside_them(nodes, copies):
     assert copies.names(first, NAME) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "scope, expected",
     [

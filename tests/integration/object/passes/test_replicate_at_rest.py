@@ -49,6 +49,7 @@ def questions(nodes):
     return tuple(map(kinds.count, (None, summaries.CONTENT_TYPE, CONTENT_TYPE)))
 
 
+@pytest.mark.long
 def test_each_peer_gets_one_request_for_all_shared_partitions(nodes, replicators):
     counts = run_pass(replicators[0])
     assert questions(nodes) == (0, 0, 3)
@@ -56,6 +57,7 @@ def test_each_peer_gets_one_request_for_all_shared_partitions(nodes, replicators
     assert counts["hashmatch"] == 2 * counts["attempted"]
 
 
+@pytest.mark.long
 def test_only_what_has_changed_is_compared(nodes, copies, replicators):
     first, *others = copies.primaries(NAME)
     copies.put(first, NAME, b"newer", RECENT + 5)
@@ -72,6 +74,7 @@ def put_everywhere(copies):
             copies.put(node, name, b"newer", RECENT + 5)
 
 
+@pytest.mark.long
 def test_a_change_on_all_replicas_costs_one_request_to_each_node(monkeypatch, nodes, copies, replicators):
     monkeypatch.setattr(
         digest_exchange, "TIME_BUDGET_S", 60.0
@@ -84,7 +87,7 @@ def test_a_change_on_all_replicas_costs_one_request_to_each_node(monkeypatch, no
         assert counts["hashmatch"] == 2 * counts["attempted"] == 2 * counts["success"] > 20
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("patience_s", [60.0, -1.0], ids=["in time", "slow disks"])
 def test_of_many_changed_partitions_the_one_that_differs_is_repaired(
     monkeypatch, nodes, copies, replicators, patience_s
@@ -108,7 +111,7 @@ LOSSES = {
 }
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("lose", LOSSES.values(), ids=LOSSES)
 def test_what_vanished_from_a_disk_is_back_after_one_pass_of_every_node(copies, replicators, lose):
     loser, *others = copies.primaries(NAME)
@@ -118,6 +121,7 @@ def test_what_vanished_from_a_disk_is_back_after_one_pass_of_every_node(copies, 
     assert copies.names(loser, NAME) == [f"{RECENT:.5f}.data"]
 
 
+@pytest.mark.long
 def test_a_server_that_knows_no_stamps_is_asked_about_every_partition(nodes, copies, replicators):
     """Swift's, or an older one of ours that came back: both take the question for one about a partition."""
     old = copies.primaries(NAME)[0]
@@ -164,6 +168,7 @@ def test_a_node_that_is_away_costs_one_failure_and_is_asked_again(nodes, copies,
     assert copies.names(gone, NAME)
 
 
+@pytest.mark.long
 def test_a_disk_that_is_away_is_stood_in_for(nodes, copies, replicators):
     away, asker, _ = copies.primaries(NAME)
     nodes.unplug(away)
@@ -171,6 +176,7 @@ def test_a_disk_that_is_away_is_stood_in_for(nodes, copies, replicators):
     assert copies.read(copies.handoff(NAME), NAME) is not None
 
 
+@pytest.mark.long
 def test_another_ring_ends_all_agreements(nodes, copies, replicators):
     ring = copies.ring
     save(Ring(ring.header._replace(version=77), ring.rows, ring.devices), nodes.directory / "object.ring.gz")
@@ -191,6 +197,7 @@ def test_after_a_restart_nothing_is_compared_anew(nodes, copies, replicators, tm
     assert questions(nodes) == (0, 0, 3)
 
 
+@pytest.mark.long
 def test_what_belongs_elsewhere_by_another_ring_goes_there_however_equal_it_was(nodes, copies, replicators, tmp_path):
     """As on a drive that is drained: the other copies stay where they are."""
     leaver, taker, partition = copies.primaries(NAME)[0], copies.handoff(NAME), copies.partition(NAME)
@@ -206,6 +213,7 @@ def test_what_belongs_elsewhere_by_another_ring_goes_there_however_equal_it_was(
     assert (copies.names(leaver, NAME), copies.names(taker, NAME)) == ([], [f"{RECENT:.5f}.data"])
 
 
+@pytest.mark.long
 def test_an_agreement_ends_after_a_day(nodes, copies):
     for node in copies.primaries(NAME):
         copies.put(node, NAME)

@@ -109,6 +109,7 @@ def out_of_order(environ, start_response):
     return [b""]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("mode", ["primary", "handoff"])
 def test_a_node_that_is_away_costs_nobody_a_copy(nodes, copies, mode):
     gone, *others = copies.primaries(NAME)

@@ -132,6 +132,7 @@ def state(copies, node, name):
     return copies.live(node, name), found and (found[0], dict(found[1]))
 
 
+@pytest.mark.long
 def test_many_partitions_reach_each_peer_in_one_session_and_one_sync(nodes, copies, commits):
     for name in copies.on(0):
         copies.put(0, name)
@@ -168,6 +169,7 @@ def test_nodes_converge_whatever_their_engines_and_then_only_check_tokens(nodes,
     assert kinds(nodes) == {TOKENS} and not nodes.asked("object", "SSYNC")
 
 
+@pytest.mark.long
 def test_a_file_that_the_other_replicas_have_packed_is_packed_too(nodes, copies):
     first, body = copies.primaries(NAME)[0], b"x" * 200_000
     copies.switch(first, FILES)
@@ -195,6 +197,7 @@ def test_a_server_without_extensions_gets_suffix_hashes_and_subrequests(nodes, c
     assert all(state(copies, 1, name) == state(copies, 0, name) for name in names)
 
 
+@pytest.mark.long
 def test_newer_versions_on_the_peer_are_kept(copies):
     first, second, third = copies.primaries(NAME)
     copies.put(first, NAME)
@@ -234,6 +237,7 @@ def test_a_recent_write_is_sent_only_if_it_does_not_arrive_by_itself(monkeypatch
     assert copies.live(second, NAME) == copies.live(first, NAME)
 
 
+@pytest.mark.long
 def test_a_handoff_sends_in_bulk_and_removes_with_one_sync_for_each_partition(copies, commits):
     names = [name for name in NAMES if 0 not in copies.primaries(name)]
     for name in names:
@@ -263,6 +267,7 @@ def test_a_handoff_stands_in_for_an_unavailable_drive(nodes, copies):
     assert all(records.HEADER.upper().replace("-", "_") in str(each) for each in nodes.asked("object", "SSYNC"))
 
 
+@pytest.mark.long
 def test_a_peer_that_fails_costs_one_failure_and_is_compared_again(nodes, copies):
     for name in copies.on(0):
         copies.put(0, name)
@@ -315,6 +320,7 @@ def record_of(copies, timestamp):
     )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("upload_s", [0, 3600], ids=["object", "link of a slow upload"])
 @pytest.mark.parametrize("is_aborted_first", [True, False])
 def test_an_aborted_write_is_refused_or_reported_as_received(copies, receiver, is_aborted_first, upload_s):
@@ -414,6 +420,7 @@ def test_a_backfill_brings_everything_and_confirms_every_partition(nodes, copies
     assert sum(size > 0 for size in commits) == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_handoff", [False, True])
 def test_files_go_by_rsync_and_packed_objects_beside_them_as_records(nodes, copies, is_handoff):
     names = [f"/AUTH_r/c/{number}" for number in range(200)]
@@ -444,6 +451,7 @@ def test_files_go_by_rsync_and_packed_objects_beside_them_as_records(nodes, copi
         assert [copies.read(node, name)[0] for name in (large, small, replaced)] == [LARGE, b"small", LARGE]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("body", [b"small", LARGE], ids=["small", "large"])
 @pytest.mark.parametrize("module", [PACKED, FILES])
 def test_a_tombstone_replaces_a_body_with_the_same_timestamp(copies, module, body):

@@ -81,6 +81,7 @@ def world(request, tmp_path):
         yield World(nodes)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("world", [PACKED, FILES], ids=["packed", "files"], indirect=True)
 def test_changes_whose_rows_were_lost_are_listed_within_a_day(world):
     for name in ("deleted", "replaced", "unchanged"):
@@ -108,12 +109,14 @@ def test_rows_that_no_majority_accepts_are_sent_in_a_later_turn(world):
     assert (world.resend(3 * DAY_S), world.listed()) == (1, [("o", 4)])
 
 
+@pytest.mark.long
 def test_no_row_is_sent_to_a_container_that_it_would_revive(world):
     world.change_without_row("PUT", "o")
     assert world.proxy.delete(CONTAINER, {"X-Timestamp": world.services.clock.now().internal}).status == 204
     assert (world.resend(), world.proxy.head(CONTAINER).status) == (0, 404)
 
 
+@pytest.mark.long
 def test_no_row_is_sent_to_a_container_of_another_policy(world):
     assert world.proxy.delete(CONTAINER).status == 204
     assert world.proxy.put(CONTAINER, {"X-Storage-Policy": "silver"}).status == 201
@@ -176,6 +179,7 @@ def test_a_replica_that_has_missed_the_new_container_rolls_nothing_back(world):
     assert (counts[behind]["suppressed"], counts[behind]["rolled_back"], world.object_status("o")) == (1, 0, 200)
 
 
+@pytest.mark.long
 def test_a_read_that_completes_a_failed_put_does_not_revive_the_container(tmp_path):
     with StorageNodes(tmp_path, scheme=ErasureScheme(2, 2)) as nodes, closing(CodedDrives(nodes)) as drives:
         world, name = World(nodes), "/AUTH_a/c/o"

@@ -26,6 +26,7 @@ def test_a_bucket_policy_denies_a_class(site):
     assert uploads(site, OWNER, bucket) == [403, 200]
 
 
+@pytest.mark.long
 def test_an_identity_policy_denies_a_class(site):
     assert uploads(site, Iam(site).user(allow("s3:*"), denying("COLD"))[1], site.bucket()) == [403, 200]
 

@@ -27,7 +27,7 @@ def bucket(moves):
     return bucket
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("is_converted", [False, True])
 def test_an_overwrite_frees_the_old_body(world, moves, bucket, is_converted):
     if is_converted:

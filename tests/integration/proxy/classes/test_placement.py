@@ -80,6 +80,7 @@ def test_reads_get_the_same_responses_as_for_an_ordinary_object(nodes, name, key
         assert seen(method, "cold", headers) == seen(method, "hot", headers), headers
 
 
+@pytest.mark.long
 def test_the_swift_api_reads_copies_and_changes_it(world):
     bucket, swift = cold_object(world), world.s3.swift
     path = f"{ACCOUNT}/{bucket}/k"
@@ -94,6 +95,7 @@ def test_the_swift_api_reads_copies_and_changes_it(world):
     assert json.loads(swift.get(f"{ACCOUNT}/{bucket}", query="format=json").body)[0]["hash"] == ETAG.strip('"')
 
 
+@pytest.mark.long
 def test_a_get_costs_one_more_lookup_and_a_head_none(world, monkeypatch):
     bucket, places = cold_object(world), []
     world.put(bucket, "hot")
@@ -105,6 +107,7 @@ def test_a_get_costs_one_more_lookup_and_a_head_none(world, monkeypatch):
         assert (world.s3(method, bucket, key).status, len(places)) == (200, count)
 
 
+@pytest.mark.long
 def test_a_copy_changes_the_class_and_a_replaced_body_is_deleted(world):
     bucket = cold_object(world)
     for name, bodies in (("WARM", [("WARM", len(BODY))]), ("STANDARD_IA", []), ("COLD", [("COLD", len(BODY))])):
@@ -124,7 +127,7 @@ def test_a_large_body_of_unknown_length_is_placed(world):
     assert world.bodies(path.rpartition("/")[2]) == [("WARM", len(body))]
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("headers", "status"),
     [
@@ -140,6 +143,7 @@ def test_a_refused_upload_leaves_no_body(world, headers, status):
     assert (world.bodies(bucket), world.s3("GET", bucket, "k").body) == ([("COLD", len(BODY))], BODY)
 
 
+@pytest.mark.long
 def test_a_body_lasts_as_long_as_its_version(world):
     bucket = cold_object(world)
     world.set_versioning(bucket, "Enabled")
@@ -152,6 +156,7 @@ def test_a_body_lasts_as_long_as_its_version(world):
     assert world.bodies(bucket) == []
 
 
+@pytest.mark.long
 def test_the_parts_of_an_upload_are_placed_and_the_expirer_deletes_their_bodies(world):
     bucket = world.bucket()
     upload = Upload(world.s3, bucket, headers=COLD)
@@ -233,6 +238,7 @@ def test_no_stub_is_written_while_an_object_server_is_outdated(world, monkeypatc
     assert refused.status == 501 and b"Upgrade" in refused.body
 
 
+@pytest.mark.long
 def test_a_change_of_the_map_affects_only_new_objects(world):
     policies = world.proxy.app.infos.services.cluster.policies
     bucket, silver = cold_object(world, headers={CLASS: "GLACIER"}), policies.by_class.pop("GLACIER")

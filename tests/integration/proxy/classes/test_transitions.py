@@ -120,7 +120,7 @@ WRITES = {
 }
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(
     "step", [pytest.param((Transitions, "_copy"), marks=long), (StoredName, "put")], ids=["copy", "switch"]
 )
@@ -155,7 +155,7 @@ def _fail(*arguments):
     raise ConversionFailed("killed")
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("then", ["scan", "sweep", pytest.param("delete", marks=long)])
 def test_an_interrupted_transition_leaves_no_garbage(world, monkeypatch, then):
     bucket = due_object(world)

@@ -13,7 +13,7 @@ from tests.support.storage_nodes import FILES, Away, StorageNodes
 SCHEMES = {"replicas": None, "2+2": ErasureScheme(2, 2)}
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("scheme", SCHEMES)
 def test_concurrent_posts_all_succeed(tmp_path, scheme):
     delays = random.Random(1)

@@ -63,7 +63,7 @@ OF_WHAT_IS_THERE = {
 }
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("how", HOW)
 @pytest.mark.parametrize(("condition", "holds"), OF_WHAT_IS_THERE.values(), ids=OF_WHAT_IS_THERE)
 def test_a_condition_about_what_is_there(proxy, container, how, condition, holds):
@@ -76,7 +76,7 @@ def test_a_condition_about_what_is_there(proxy, container, how, condition, holds
         assert found.body == ({"small": b"new", "large": LARGE}.get(how, OLD) if holds else OLD)
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("condition", "status"),
     [
@@ -118,7 +118,7 @@ def at_once(count, function):
     return Counter(bounded_map(count, function, range(count)))
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("how", ["small", "large"])
 @pytest.mark.parametrize("name", "abcd")
 def test_of_many_who_create_a_name_one_does(proxy, nodes, container, how, name):
@@ -128,7 +128,7 @@ def test_of_many_who_create_a_name_one_does(proxy, nodes, container, how, name):
     assert set(answers) <= {201, 412, 409}
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 def test_a_counter_misses_no_step(proxy, nodes, container):
     """Each client reads the number and writes the next one, on condition that no other client has changed it."""
     proxies = [proxy, nodes.proxy()]
@@ -171,6 +171,7 @@ def test_it_goes_on_without_one_node_and_stops_without_a_majority(tmp_path):
         assert write(proxy, f"{container}/b", "small", if_none_match="*") == 503
 
 
+@pytest.mark.long
 def test_who_is_gone_before_it_writes_holds_others_up_for_a_while(proxy, container, monkeypatch):
     """The dead writer's promises remain, and no proxy releases them."""
     monkeypatch.setattr("objstore.storage.promises.HELD_S", 0.5)
@@ -230,6 +231,7 @@ def test_servers_that_know_no_promises_judge_by_themselves(tmp_path):
             assert write(proxy, f"{container}/{how}", how, if_match="*") == 201
 
 
+@pytest.mark.long
 def test_a_put_with_footers_that_meets_a_competitor_on_one_server_is_not_acknowledged(tmp_path):
     with StorageNodes(tmp_path, nodes=3, consistency="strong") as nodes:
         nodes.unknown_methods.add("STAGE")

@@ -27,6 +27,7 @@ def begun(strong_nodes, proxy):
     return task
 
 
+@pytest.mark.long
 def test_a_delete_that_is_refused_changes_nothing_that_others_see(strong_nodes, machines, at_look, monkeypatch):
     """The second has a lease, which lasts until its PUT is done, however slow that is."""
     first, second = machines
@@ -64,6 +65,7 @@ def at_look(monkeypatch):
     return actions.__setitem__
 
 
+@pytest.mark.long
 def test_who_comes_while_a_container_is_deleted_waits_for_the_outcome(strong_nodes, machines, at_look, monkeypatch):
     first, second = machines
     third, putting, found = strong_nodes.proxy(), [], []
@@ -81,6 +83,7 @@ def test_who_comes_while_a_container_is_deleted_waits_for_the_outcome(strong_nod
     assert [second.put(CONTAINER).status, third.put(f"{CONTAINER}/o", body=b"a").status] == [201, 201]
 
 
+@pytest.mark.long
 def test_who_deletes_a_container_leaves_alone_what_another_puts_meanwhile(machines, at_look):
     at_look(3, lambda: machines[1].put(CONTAINER, {COLOUR: "red"}))
     assert machines[0].delete(CONTAINER).status == 204
@@ -108,6 +111,7 @@ def send_row(proxy, method="PUT"):
     assert write.status == (201 if method == "PUT" else 204)
 
 
+@pytest.mark.long
 def test_it_is_deleted_also_when_what_came_too_late_goes_before_that_is_tried_again(machines, at_look, monkeypatch):
     send, deletions = ContainerWrites.send, []
 
@@ -123,6 +127,7 @@ def test_it_is_deleted_also_when_what_came_too_late_goes_before_that_is_tried_ag
     assert len(deletions) == 3  # The last one is the confirmation.
 
 
+@pytest.mark.long
 def test_what_is_taken_back_in_the_last_pause_does_not_keep_the_container(machines, at_look, monkeypatch):
     sleep, last_s = green.sleep, 0.0123
     monkeypatch.setattr(container_deletion, "_PAUSES_S", (0.0, last_s))
@@ -131,6 +136,7 @@ def test_what_is_taken_back_in_the_last_pause_does_not_keep_the_container(machin
     assert machines[0].delete(CONTAINER).status == 204
 
 
+@pytest.mark.long
 def test_what_came_too_late_for_good_keeps_the_container_with_its_settings(machines, at_look, monkeypatch):
     monkeypatch.setattr(container_deletion, "_PAUSES_S", (0.0, 0.0))
     at_look(3, lambda: send_row(machines[1]))
@@ -147,6 +153,7 @@ def test_a_deletion_that_is_undone_never_shows_in_the_listing_of_the_account(mac
     assert [row["name"] for row in listed] == ["c"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("failing", ["container", "account"])
 def test_it_is_not_said_to_stay_where_its_deletion_could_not_be_undone(
     strong_nodes, machines, at_look, monkeypatch, failing
@@ -162,6 +169,7 @@ def test_it_is_not_said_to_stay_where_its_deletion_could_not_be_undone(
     assert machines[0].delete(CONTAINER).status == 503
 
 
+@pytest.mark.long
 def test_what_is_to_be_taken_back_does_not_keep_it_in_the_listing_of_its_account(machines, monkeypatch):
     bring_row = ContainerWrites.bring_row
     monkeypatch.setattr(ContainerWrites, "bring_row", lambda *args: send_row(machines[1]) or bring_row(*args))
@@ -170,6 +178,7 @@ def test_what_is_to_be_taken_back_does_not_keep_it_in_the_listing_of_its_account
     assert json.loads(machines[1].get("/v1/AUTH_a").body) == []
 
 
+@pytest.mark.long
 def test_who_is_to_take_something_back_does_not_wait_for_those_who_wait_for_that(strong_nodes, machines, monkeypatch):
     monkeypatch.setattr(info_cache, "_UNDECIDED_S", 60.0)
     monkeypatch.setattr(container_deletion.ContainerDeletions, "_confirm", lambda *_: True)
@@ -186,6 +195,7 @@ def test_who_is_to_take_something_back_does_not_wait_for_those_who_wait_for_that
     assert infos.container_leased({}, "AUTH_a", "c").status == 404
 
 
+@pytest.mark.long
 def test_a_put_that_ends_too_late_is_taken_back(strong_nodes, machines, at_look):
     """Its body takes so long that the container is deleted meanwhile."""
     first, second = machines
@@ -231,6 +241,7 @@ def test_a_put_that_ends_too_late_and_fails_is_taken_back(strong_nodes, machines
     assert {first.get(CONTAINER).status for _ in range(6)} == {404}
 
 
+@pytest.mark.long
 def test_a_row_that_arrives_before_the_confirmation_does_not_revive_the_container(machines, monkeypatch):
     confirm = container_deletion.ContainerDeletions._confirm
     monkeypatch.setattr(
@@ -264,6 +275,7 @@ def test_a_container_that_others_left_deleted_with_an_object_in_it_is_put_again(
     assert looked.exists and not looked.was_deleted
 
 
+@pytest.mark.long
 def test_a_delete_that_one_server_alone_has_done_is_refused_and_undone(strong_nodes, machines, monkeypatch):
     """The row comes to the others just before it, and they are asked how it went."""
     first, second = machines
@@ -286,6 +298,7 @@ def test_a_delete_that_one_server_alone_has_done_is_refused_and_undone(strong_no
     assert (found.status, found.headers[COLOUR]) == (200, "blue")
 
 
+@pytest.mark.long
 def test_a_container_that_was_made_anew_since_it_was_closed_is_closed_again(machines, at_look):
     """Else who goes by the new one would have an object acknowledged into what is deleted."""
     first, second = machines
@@ -299,6 +312,7 @@ def test_a_container_that_was_made_anew_since_it_was_closed_is_closed_again(mach
     assert (first.delete(CONTAINER).status, is_closed) == (204, [True])
 
 
+@pytest.mark.long
 def test_nothing_is_lost_where_another_who_deletes_it_has_opened_it_again(machines, monkeypatch):
     """As one does whose DELETE fails. Then a machine goes by an open container while this DELETE is done."""
     monkeypatch.setattr(container_deletion, "_PAUSES_S", (0.0, 0.0))

@@ -26,6 +26,7 @@ def refuse_rows(nodes, numbers, sender=""):
     nodes.refuses = refuses
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("method", "name", "status", "names"), CHANGES)
 def test_the_proxy_brings_a_row_that_most_servers_have_not_taken(
     strong_nodes, machines, primaries, method, name, status, names
@@ -42,6 +43,7 @@ def test_what_most_servers_of_the_account_cannot_hear_of_is_503(strong_nodes, ma
     assert machines[0].request(method, f"{ACCOUNT}/{name}").status == 503
 
 
+@pytest.mark.long
 def test_a_delete_that_is_tried_again_after_that_is_listed_as_done(strong_nodes, machines, primaries):
     refuse_rows(strong_nodes, primaries[1:])
     assert machines[0].delete(f"{ACCOUNT}/c").status == 503
@@ -51,6 +53,7 @@ def test_a_delete_that_is_tried_again_after_that_is_listed_as_done(strong_nodes,
     assert json.loads(machines[1].get(ACCOUNT).body) == []
 
 
+@pytest.mark.long
 def test_a_container_is_deleted_and_listed_no_more_while_all_disks_are_full(machines, monkeypatch):
     def is_full(self, device, *_):
         raise InsufficientStorage(device)
@@ -60,6 +63,7 @@ def test_a_container_is_deleted_and_listed_no_more_while_all_disks_are_full(mach
     assert json.loads(machines[1].get(ACCOUNT).body) == []
 
 
+@pytest.mark.long
 def test_nothing_more_is_sent_where_a_majority_has_the_row(strong_nodes, machines, primaries):
     refuse_rows(strong_nodes, primaries[:1])
     assert machines[0].put(f"{ACCOUNT}/new").status == 201

@@ -49,7 +49,7 @@ def held(nodes, method, primaries):
     return waiting, go_on
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("path", "kind", "method"),
     [(CONTAINER, "container", "POST"), (CONTAINER, "container", "PUT"), (ACCOUNT, "account", "POST")],
@@ -63,6 +63,7 @@ def test_a_slow_clock_dates_a_change_once_and_it_counts(strong_nodes, proxy, slo
     assert proxy.head(path).headers[name] == "green"
 
 
+@pytest.mark.long
 def test_a_change_comes_after_a_removal_that_one_copy_has_missed(strong_nodes, proxy, slow, primaries):
     """The copies hold the same, for all that a reader sees."""
     for number, missing in enumerate(primaries):
@@ -73,6 +74,7 @@ def test_a_change_comes_after_a_removal_that_one_copy_has_missed(strong_nodes, p
         assert {proxy.head(CONTAINER).headers.get(name) for _ in range(4)} == {"set"}
 
 
+@pytest.mark.long
 def test_a_container_deleted_by_a_slow_clock_keeps_no_acl_for_the_next_of_its_name(proxy, slow):
     assert proxy.post(CONTAINER, {"X-Container-Read": ".r:*"}).status == 204
     assert slow.delete(CONTAINER).status == 204
@@ -80,6 +82,7 @@ def test_a_container_deleted_by_a_slow_clock_keeps_no_acl_for_the_next_of_its_na
     assert "x-container-read" not in proxy.head(CONTAINER).headers
 
 
+@pytest.mark.long
 def test_a_put_that_was_read_and_deleted_while_it_was_under_way_does_not_come_back(strong_nodes, proxy, primaries):
     waiting, go_on = held(strong_nodes, "PUT", primaries[1:])
     putting = green.spawn(strong_nodes.proxy(node_timeout="20").put, CONTAINER, {COLOUR: "red"})
@@ -101,6 +104,7 @@ def test_a_delete_that_a_put_overtakes_comes_before_it(strong_nodes, proxy, prim
     assert proxy.put(f"{CONTAINER}/o", body=b"a").status == 201
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["PUT", "POST"])
 def test_a_change_that_cannot_be_dated_is_sent_to_nobody(strong_nodes, proxy, primaries, method):
     proxy.head(CONTAINER)
@@ -124,7 +128,7 @@ def test_with_servers_that_do_not_say_a_change_is_dated_again(strong_nodes, prox
     assert [slow.delete(CONTAINER).status, proxy.head(CONTAINER).status] == [204, 404]
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(("colours", "kept"), [(("green", "red"), "red"), (("red", ""), None)])
 @pytest.mark.parametrize(("kind", "path"), [("container", CONTAINER), ("account", ACCOUNT)])
 def test_of_two_changes_with_one_date_all_replicas_keep_the_same(strong_nodes, proxy, kind, path, colours, kept):

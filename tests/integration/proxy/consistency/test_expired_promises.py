@@ -21,7 +21,7 @@ def test_the_proxy_relies_on_a_promise_for_less_time_than_a_server_keeps_it():
     assert conditional_write.EXCLUSIVE_S < HELD_S
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 @pytest.mark.parametrize("has_expired", [False, True])
 def test_a_later_write_stands_in_for_a_promised_one_only_in_time(tmp_path, monkeypatch, method, has_expired):

@@ -64,18 +64,21 @@ def bodies(nodes):
     return found
 
 
+@pytest.mark.long
 def test_what_one_copy_has_shows_before_a_condition_is_refused(nodes, proxy, unanswered):
     unanswered(0)
     assert proxy.put(PATH, OTHER, body=b"new").status == 412
     assert bodies(nodes) == {b"lost"}
 
 
+@pytest.mark.long
 def test_a_condition_holds_by_what_comes_to_light(nodes, proxy, unanswered):
     unanswered(0)
     assert proxy.put(PATH, LOST, body=b"new").status == 201
     assert bodies(nodes) == {b"new"}
 
 
+@pytest.mark.long
 def test_what_nobody_has_is_settled_once_and_for_all(nodes, proxy, unanswered):
     unanswered()
     assert proxy.put(PATH, OTHER, body=b"new").status == 412
@@ -91,7 +94,7 @@ def test_nothing_is_refused_while_who_may_have_it_is_away(nodes, proxy, unanswer
     assert proxy.head(PATH, environ={RESOLVES_IN_DOUBT: True}).status == 503
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("ahead_ticks", [0, 100_000_000], ids=["one clock", "its clock was ahead"])
 def test_a_write_rules_it_out_while_who_has_it_is_away(nodes, proxy, unanswered, ahead_ticks):
     unanswered(0, ahead_ticks=ahead_ticks)
@@ -111,12 +114,14 @@ def test_a_post_does_not_rule_out_a_body_and_leaves_the_doubt_for_the_next(nodes
     assert bodies(nodes) == {b"lost"}
 
 
+@pytest.mark.long
 def test_a_filter_has_it_settled_by_its_read(nodes, proxy, unanswered):
     unanswered(0)
     assert proxy.get(PATH, environ={RESOLVES_IN_DOUBT: True}).body == b"lost"
     assert bodies(nodes) == {b"lost"}
 
 
+@pytest.mark.long
 def test_a_refusal_asks_a_majority_once_where_nothing_is_open(nodes, proxy):
     assert proxy.put(PATH, OTHER, body=b"new").status == 412
     assert len(nodes.asked("object", "PROMISE")) == 2 and len(nodes.asked("object", "HEAD")) == 1

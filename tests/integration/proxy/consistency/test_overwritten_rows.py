@@ -24,7 +24,7 @@ def is_row(kind, node, environ):
     return kind == "container" and environ["REQUEST_METHOD"] in ("PUT", "DELETE", "UPDATE")
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("size", [0, 100_000])
 @pytest.mark.parametrize(("later_method", "listing"), [("PUT", ["o"]), ("DELETE", [])])
 def test_an_overwritten_put_needs_the_row_of_the_later_write(nodes, monkeypatch, size, later_method, listing):
@@ -46,7 +46,7 @@ def test_an_overwritten_put_needs_the_row_of_the_later_write(nodes, monkeypatch,
     assert [row["name"] for row in json.loads(proxy.get(container).body)] == listing
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("lagging", range(4))
 def test_a_lagging_replica_does_not_leave_an_older_version_listed(nodes, monkeypatch, lagging):
     monkeypatch.setattr(row_quorum, "_PAUSES_S", (0.0,))

@@ -85,7 +85,7 @@ def test_a_row_that_a_majority_has_is_enough(nodes, proxy, primaries, write, sta
     assert len(asked) == 3
 
 
-@pytest.mark.long_except("PUT", "DELETE")
+@pytest.mark.long
 @EACH
 def test_what_a_listing_might_miss_is_not_acknowledged(nodes, proxy, primaries, write, status):
     prepare(proxy, write)
@@ -100,7 +100,7 @@ def test_who_does_not_know_the_object_says_nothing_of_its_row(nodes, proxy, prim
     assert post(proxy) == 503
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @EACH
 def test_rows_are_sent_again_to_who_was_slow(nodes, proxy, primaries, write, status):
     prepare(proxy, write)
@@ -111,7 +111,7 @@ def test_rows_are_sent_again_to_who_was_slow(nodes, proxy, primaries, write, sta
     assert listed(proxy) == expected.get(write, expected[put])
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @EACH
 @pytest.mark.parametrize("later", ["PUT", "DELETE"])
 @pytest.mark.parametrize("takes_rows", [True, False])
@@ -137,6 +137,7 @@ def test_a_write_that_was_replaced_is_listed_by_what_replaced_it(
         assert answered == 503
 
 
+@pytest.mark.long
 def test_a_delete_that_meets_a_later_one_is_listed(nodes, proxy, primaries):
     assert put(proxy) == 201
     refuse_rows(nodes, primaries)
@@ -145,7 +146,7 @@ def test_a_delete_that_meets_a_later_one_is_listed(nodes, proxy, primaries):
     assert (delete(proxy), listed(proxy)) == (404, [])
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("index", range(3))
 def test_who_has_not_done_the_write_is_not_waited_for_again(nodes, proxy, primaries, index):
     away = proxy.app._services.object_place(0, "AUTH_a", "c", "o").primaries[index].id
@@ -157,6 +158,7 @@ def test_who_has_not_done_the_write_is_not_waited_for_again(nodes, proxy, primar
     assert len(asked) > len(set(asked)) and asked.count(away) == 1
 
 
+@pytest.mark.long
 def test_where_reads_are_not_strong_it_is_left_to_the_updater(nodes, primaries):
     refuse_rows(nodes, primaries[:2])
     assert put(nodes.proxy(consistency="available")) == 201

@@ -24,6 +24,7 @@ def read_segment(site, number):
     assert site.get({"range": f"bytes={start}-{start + 99}"}).body == BODY[start : start + 100]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("damaged", "kept"), [([0], [1, 2, 3]), ([0, 1], [1, 2, 3]), ([0, 1, 2], [0, 1, 2, 3])])
 def test_the_archive_goes_only_if_k_others_are_intact(site, examined, damaged, kept):
     site.put(BODY)
@@ -35,6 +36,7 @@ def test_the_archive_goes_only_if_k_others_are_intact(site, examined, damaged, k
     read_segment(site, 5)
 
 
+@pytest.mark.long
 def test_the_archive_stays_while_too_few_others_respond(site, examined):
     site.put(BODY)
     site.damage(0, 5)
@@ -44,6 +46,7 @@ def test_the_archive_stays_while_too_few_others_respond(site, examined):
     assert site.files(0)
 
 
+@pytest.mark.long
 def test_a_whole_read_leaves_archives_whose_other_segments_are_needed(site, examined):
     site.put(BODY)
     for index in range(3):

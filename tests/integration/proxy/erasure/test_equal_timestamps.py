@@ -33,7 +33,7 @@ def test_fragments_of_two_writes_do_not_add_up_to_a_quorum(site, holders, expect
         assert (response.status, response.body == expected) == (200, True)
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("loser", [OTHER, b""], ids=["other", "empty"])
 def test_a_fragment_of_the_losing_write_does_not_hide_the_object(site, loser):
     stamp = {"x-timestamp": SystemClock().now().internal}
@@ -52,6 +52,7 @@ def commit_stray(site, index):
     stray.rename(stray.with_name(committed_name(stray.name)))  # The reconstructor would commit it.
 
 
+@pytest.mark.long
 @DESCRIPTIONS
 def test_equal_bodies_with_different_metadata_do_not_add_up_to_a_quorum(site, name):
     stamp = {"x-timestamp": SystemClock().now().internal}
@@ -60,6 +61,7 @@ def test_equal_bodies_with_different_metadata_do_not_add_up_to_a_quorum(site, na
     assert site.get().status == 404
 
 
+@pytest.mark.long
 @DESCRIPTIONS
 def test_a_get_returns_the_metadata_of_the_winning_write(site, monkeypatch, name):
     monkeypatch.setattr("objstore.proxy.read.fragment_quorum_read.fragment_order", lambda _, place: [*place.primaries])
@@ -71,6 +73,7 @@ def test_a_get_returns_the_metadata_of_the_winning_write(site, monkeypatch, name
     assert site.get(without=(2, 3)).status == 503
 
 
+@pytest.mark.long
 def test_equal_bodies_that_were_committed_as_one_write_stay_readable(site):
     stamp = {"x-timestamp": SystemClock().now().internal}
     for index in range(4):
@@ -96,7 +99,7 @@ def test_a_read_that_lacks_fragments_does_not_fall_back_to_the_losing_write(site
     assert site.get(without=(1, 2)).status == 503
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(("method", "size", "status"), [("PUT", SMALL, 200), ("PUT", LARGE, 503), ("DELETE", 0, 204)])
 def test_a_version_whose_id_is_taken_gets_another_or_fails(site, monkeypatch, method, size, status):
     stopped = SimClock(SystemClock().now().seconds)
@@ -118,7 +121,7 @@ def test_a_version_whose_id_is_taken_gets_another_or_fails(site, monkeypatch, me
     assert s3(method, bucket, "key", body=body_of(size, 9)).headers["x-amz-version-id"] != version
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("method", "body", "refusal"), [("PUT", ONE, 412), ("DELETE", b"", 404)], ids=["put", "delete"]
 )
@@ -144,7 +147,7 @@ def test_a_refused_write_does_not_remove_an_equal_version_of_another_request(sit
     assert current.body == ONE if body else current.code == "NoSuchKey"
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 def test_a_refused_import_does_not_remove_the_version_that_an_equal_one_has_stored(site, method):
     s3 = S3Site(site.proxy)
@@ -167,6 +170,7 @@ def test_a_refused_import_does_not_remove_the_version_that_an_equal_one_has_stor
     assert versions == [headers[ORIGINAL_TIME], old["x-amz-version-id"]]
 
 
+@pytest.mark.long
 def test_two_imports_of_a_delete_marker_leave_one_marker(site):
     s3, original = S3Site(site.proxy), {ORIGINAL_TIME: "1700000000.00000"}
     bucket = s3.bucket()
@@ -215,7 +219,7 @@ def test_the_retry_of_an_import_keeps_the_original_id(site, monkeypatch):
     assert s3("PUT", bucket, "key", headers=original, body=ONE).headers["x-amz-version-id"] == original[ORIGINAL_TIME]
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("scheme", [None, ErasureScheme(2, 2)], ids=["replicas", "fragments"])
 def test_a_version_that_reaches_a_server_twice_is_acknowledged(tmp_path, monkeypatch, scheme):
     handle, repeats = PutHandler.__call__, [1]

@@ -31,6 +31,7 @@ def assert_rolled_back(site):
     assert (site.get().status, site.listing()) == (404, [])
 
 
+@pytest.mark.long
 def test_a_completed_put_keeps_its_container_from_being_deleted(site):
     assert reconstruct(site)["committed"] == 1
     assert (site.proxy.delete(site.container).status, site.get().body) == (409, BODY)
@@ -42,6 +43,7 @@ def test_a_put_into_a_deleted_container_is_rolled_back(site):
     assert_rolled_back(site)
 
 
+@pytest.mark.long
 def test_a_put_is_rolled_back_if_its_container_is_deleted_just_before_the_commit(site, monkeypatch):
     commit = Settlement._commit
 
@@ -54,11 +56,13 @@ def test_a_put_is_rolled_back_if_its_container_is_deleted_just_before_the_commit
     assert_rolled_back(site)
 
 
+@pytest.mark.long
 def test_a_put_stays_prepared_while_its_container_is_unavailable(site):
     site.nodes.refuses = lambda kind, *_: kind == "container"
     assert reconstruct(site)["prepared"] == 1
 
 
+@pytest.mark.long
 def test_a_deletion_that_only_a_minority_has_rolls_nothing_back(site):
     first = site.proxy.app._services.container_place(*site.container.split("/")[2:]).primaries[0].id
     site.nodes.refuses = lambda _, node, environ: environ["REQUEST_METHOD"] == "DELETE" and node != first

@@ -65,6 +65,7 @@ def test_a_short_range_reads_no_whole_fragment_and_is_not_cached_as_the_archive(
     eventually(lambda: not open_archives(site), "the archives are closed")
 
 
+@pytest.mark.long
 def test_the_servers_send_what_is_not_cached(site, monkeypatch):
     site.put(BODY)
     cached = OpenArchive.read_cached
@@ -92,6 +93,7 @@ def test_a_local_read_does_not_overlook_a_prepared_version(site):
     assert site.proxy.get(site.path).body == b"new"
 
 
+@pytest.mark.long
 def test_an_archive_without_seals_is_read_through_its_server_which_verifies_it(site):
     site.put(BODY)
     site.unseal()

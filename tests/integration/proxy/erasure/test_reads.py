@@ -24,6 +24,7 @@ def stored(coded_nodes):
     return site
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["GET", "HEAD"])
 def test_the_headers_describe_the_object_and_no_fragment(stored, method):
     headers = stored.proxy.request(method, stored.path).headers
@@ -38,6 +39,7 @@ def test_a_healthy_read_asks_only_for_the_data_fragments(stored):
     assert sorted(asked) == sorted((node, "GET") for node in stored.holders[:2])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("without", list(combinations(range(4), 2)), ids=str)
 def test_an_object_is_read_with_any_two_servers_away(stored, without):
     assert stored.get(without=without).body == BODY
@@ -72,6 +74,7 @@ def test_a_short_range_fetches_only_its_bytes_in_one_round(stored, monkeypatch, 
     assert [len(stored.nodes.asked("object", method)) for method in ("GET", "HEAD")] == [2, 0]
 
 
+@pytest.mark.long
 def test_a_short_range_survives_a_damaged_block_and_a_missing_drive(site):
     site.put(BODY)
     assert site.get({"range": "bytes=100000-115000"}, without=[1]).body == BODY[100000:115001]
@@ -118,6 +121,7 @@ def test_conditions_apply_to_the_object(stored, headers, status, size):
     assert size is None or len(answer.body) == size
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("size", [SMALL, LARGE])
 def test_a_damaged_fragment_is_replaced_by_parity(site, size):
     site.put(BODY[:size])
@@ -125,6 +129,7 @@ def test_a_damaged_fragment_is_replaced_by_parity(site, size):
     assert site.get().body == BODY[:size]
 
 
+@pytest.mark.long
 def test_an_object_is_read_if_every_archive_is_damaged_in_another_segment(site):
     # A server would find its own damage if it were asked for the whole archive, or for a part of a small one.
     big = body_of(120 * SEGMENT)
@@ -135,6 +140,7 @@ def test_an_object_is_read_if_every_archive_is_damaged_in_another_segment(site):
     assert site.get({"range": "bytes=20000-199999"}).body == big[20000:200000]
 
 
+@pytest.mark.long
 def test_a_body_ends_early_rather_than_with_wrong_bytes(site):
     big = body_of(120 * SEGMENT)
     site.put(big)

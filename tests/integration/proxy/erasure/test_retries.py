@@ -49,6 +49,7 @@ def file_kinds(site, index):
     return {file.suffix for file in site.files(index)}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_prepared", [True, False], ids=["prepared", "missing"])
 def test_a_repeated_post_counts_the_drives_that_have_forgotten_its_first_round(site, monkeypatch, is_prepared):
     """Two drives accept the POST. Before the proxy repeats it, the object is replaced and the servers restart."""

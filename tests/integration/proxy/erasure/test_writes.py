@@ -30,7 +30,7 @@ def concurrently(*functions):
     return [results[number] for number in range(len(functions))]
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("is_chunked", [False, True])
 @pytest.mark.parametrize("size", [0, 1, SEGMENT + 1, 4 * SEGMENT, LARGE])
 def test_an_object_is_stored_as_one_committed_archive_on_each_server(site, size, is_chunked):
@@ -50,7 +50,7 @@ def test_a_wrong_etag_stores_nothing(site, size):
     assert not any(map(site.files, range(4)))
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @BOTH_SIZES
 @pytest.mark.parametrize("away", [0, 3])
 def test_everything_works_with_one_server_away(site, size, away):
@@ -66,6 +66,7 @@ def test_everything_works_with_one_server_away(site, size, away):
         assert (site.get().status, site.listing()) == (404, [])
 
 
+@pytest.mark.long
 @BOTH_SIZES
 def test_a_put_with_two_servers_away_fails_and_leaves_the_old_object(site, size):
     site.put(OLD)
@@ -74,6 +75,7 @@ def test_a_put_with_two_servers_away_fails_and_leaves_the_old_object(site, size)
     assert (site.get().body, site.listing()) == (OLD, row_of(OLD))
 
 
+@pytest.mark.long
 @BOTH_SIZES
 def test_an_error_limited_server_gets_its_own_fragment_if_the_quorum_needs_it(site, size):
     proxy = site.new_proxy(error_suppression_limit="0")
@@ -89,7 +91,7 @@ INTERRUPTIONS = [
 ]  # fmt: skip
 
 
-@pytest.mark.long_except("(2, 3)-()-0", "(1, 2, 3)-(3,)-3", "(1, 2, 3)-()-None")
+@pytest.mark.long
 @pytest.mark.parametrize("first_away", [None, 0, 1, 3])
 @pytest.mark.parametrize("prepared, committed", INTERRUPTIONS, ids=str)
 def test_an_interrupted_overwrite_leaves_one_version_and_reads_never_go_back(site, prepared, committed, first_away):
@@ -101,6 +103,7 @@ def test_an_interrupted_overwrite_leaves_one_version_and_reads_never_go_back(sit
     assert site.listing() == row_of(bodies[-1])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["POST", "DELETE"])
 def test_an_interrupted_post_or_delete_stays_once_it_has_been_read(site, method):
     site.put(OLD)
@@ -112,6 +115,7 @@ def test_an_interrupted_post_or_delete_stays_once_it_has_been_read(site, method)
         assert (answer.status, answer.headers.get("x-object-meta-a")) == expected
 
 
+@pytest.mark.long
 def test_a_delete_that_was_read_with_two_servers_away_stays_when_they_return(site):
     site.put(OLD)
     with site.away(0, 1):
@@ -151,7 +155,7 @@ def test_a_put_with_its_own_timestamp_can_be_repeated(site, committed):
     assert site.get().body == NEW
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @BOTH_SIZES
 @pytest.mark.parametrize("away", [None, 1])
 def test_one_of_several_creators_wins(site, size, away):
@@ -163,7 +167,7 @@ def test_one_of_several_creators_wins(site, size, away):
     assert site.get().body == bodies[statuses.index(201)]
 
 
-@pytest.mark.long_except(str(SMALL))
+@pytest.mark.long
 @BOTH_SIZES
 def test_a_conditional_put_waits_until_it_has_the_promises_of_a_write_quorum(tmp_path, size):
     with running(tmp_path, 4, 2) as nodes:
@@ -181,6 +185,7 @@ def test_a_conditional_put_waits_until_it_has_the_promises_of_a_write_quorum(tmp
         assert site.get().body == body_of(size)
 
 
+@pytest.mark.long
 def test_a_conditional_put_notices_a_commit_that_directly_follows_its_promises(site, monkeypatch):
     promised, describe = [], ObjectContext.fragment_state
 
@@ -201,6 +206,7 @@ def test_a_conditional_put_notices_a_commit_that_directly_follows_its_promises(s
         assert site.put(OLD, {"if-none-match": "*"}).status == 412  # No promise is left in doubt.
 
 
+@pytest.mark.long
 def test_a_conditional_delete_needs_only_a_majority(tmp_path):
     with running(tmp_path, 4, 2) as nodes:
         site = Site(nodes)
@@ -210,7 +216,7 @@ def test_a_conditional_delete_needs_only_a_majority(tmp_path):
             assert site.proxy.delete(site.path, {"if-match": "*"}).status == 204
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("away", [None, 1])
 def test_competing_writers_and_readers_all_succeed(site, away):
     bodies = [body_of(size, seed) for seed, size in enumerate([SMALL, SMALL, SMALL, LARGE, SMALL])]
@@ -222,6 +228,7 @@ def test_competing_writers_and_readers_all_succeed(site, away):
     assert site.listing() == row_of(site.get().body)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("failed, status", [((1,), 201), ((1, 2), 503)], ids=str)
 def test_an_upload_survives_the_loss_of_one_server_in_mid_body(tmp_path, failed, status):
     with running(tmp_path, 2, 2) as nodes:
@@ -252,6 +259,7 @@ def test_requests_go_around_frozen_servers(tmp_path):
         assert site.proxy.get(site.path).body == body
 
 
+@pytest.mark.long
 def test_an_expired_object_is_gone(site):
     site.put(OLD, {"x-timestamp": "1000000000.00000", "x-delete-at": "4000000000"})
     assert site.get().status == 200
@@ -296,6 +304,7 @@ def test_handoffs_count_only_without_strong_consistency(tmp_path, size):
             assert available.get(site.path).body == body
 
 
+@pytest.mark.long
 def test_small_writes_of_a_packed_policy_need_no_request(tmp_path):
     with running(tmp_path, 2, 2, engine="egg:objstore#packed") as nodes:
         site = Site(nodes)
@@ -326,6 +335,7 @@ def test_a_conditional_put_waits_for_a_slow_server_that_decides_it(site):
     release()
 
 
+@pytest.mark.long
 def test_a_slow_primary_gets_the_commit_although_its_handoff_responds_after_it(tmp_path, monkeypatch):
     with running(tmp_path, 2, 2, spare=1) as nodes:
         site, responded, record = Site(nodes, lend_timeout="0.05"), [], ReplicatedWrite.record

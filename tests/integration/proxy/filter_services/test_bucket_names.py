@@ -12,6 +12,7 @@ from tests.support.clock import SimClock
 from tests.support.storage_nodes import Away, StorageNodes
 
 
+@pytest.mark.long
 def test_a_bucket_that_is_made_and_changes_hands_is_so_at_once_on_the_other_machine(machines):
     here, there = (ClaimedNames(proxy.app._services, proxy.app.infos) for proxy in machines)
     for account in ("AUTH_a", "AUTH_b"):
@@ -44,6 +45,7 @@ def registry_drives(names):
     return [node.id for node in names._services.container_place(bucket_names.ACCOUNT, "names-0").members]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("bucket", "account", "owner"),
     [("first-2", "AUTH_b", "AUTH_b"), ("first", "AUTH_a", "AUTH_a"), ("first", "AUTH_b", "AUTH_a")],
@@ -55,6 +57,7 @@ def test_a_claim_takes_one_round(nodes, names, bucket, account, owner):
     assert [claim.account for claim in names._claims(bucket)] == [owner]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("condition", ["healthy", "a drive is away", "servers without CLAIM"])
 def test_one_of_several_concurrent_claimants_gets_the_name(nodes, names, monkeypatch, condition):
     if condition == "a drive is away":
@@ -76,6 +79,7 @@ def test_a_replica_that_missed_a_claim_does_not_change_the_owner(nodes, names, a
     assert [claim.account for claim in names._claims("photos")] == ["AUTH_a"]
 
 
+@pytest.mark.long
 def test_only_the_request_that_creates_a_container_reuses_its_absence(nodes, monkeypatch):
     monkeypatch.setattr(info_cache, "ABSENT_S", 1000.0)
     proxy = nodes.proxy()

@@ -87,7 +87,7 @@ def segments_got(site, path):
     return [seen for seen in site.methods("GET") if seen != path]
 
 
-@pytest.mark.long_except("1000")
+@pytest.mark.long
 @pytest.mark.parametrize("size", [1, 1000, 65536])
 def test_small_segments_come_without_a_get_of_each(nodes, size):
     site = site_of(nodes)
@@ -100,6 +100,7 @@ def test_small_segments_come_without_a_get_of_each(nodes, size):
     assert 0 < len(nodes.asked("object", "COLLECT")) < len(bodies)
 
 
+@pytest.mark.long
 def test_a_range_of_them_is_cut_where_it_was_asked(nodes, large):
     whole = b"".join(BODIES)
     got = site_of(nodes).get(large, {"Range": "bytes=1500-30000"})
@@ -154,6 +155,7 @@ def test_a_reader_who_leaves_larger_segments_leaves_nothing_open(nodes, larger):
     assert drained(site, larger, "transfer") == b"".join(LARGER)
 
 
+@pytest.mark.long
 def test_larger_than_that_they_are_not_collected(nodes):
     site = site_of(nodes)
     bodies = [bytes([index]) * ((1 << 20) + 1) for index in range(3)]
@@ -188,6 +190,7 @@ def test_a_segment_that_changed_ends_the_body_before_it(nodes):
     assert got == b"".join(bytes([index]) * 60_000 for index in range(12))
 
 
+@pytest.mark.long
 def test_a_segment_that_changed_near_the_start_is_a_conflict(nodes):
     site = site_of(nodes)
     path = put_large(site)
@@ -216,6 +219,7 @@ def test_cve_2015_1856_nobody_reads_segments_that_he_may_not(nodes, large):
     assert site_of(nodes).get(large, environ={AUTHORIZE: authorize}).status == 409
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("headers", [{"X-Newest": "true"}, {"X-Backend-Use-Replication-Network": "true"}])
 def test_who_wants_more_than_any_replica_gets_gets(nodes, headers):
     site = site_of(nodes)
@@ -259,6 +263,7 @@ LIES = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("lie", LIES)
 def test_a_lie_is_not_believed(nodes, large, lie):
     headers, body = LIES[lie]
@@ -290,6 +295,7 @@ def test_a_node_that_is_silent_costs_a_moment(fragile):
     assert (got.status, got.body) == (200, b"".join(BODIES))
 
 
+@pytest.mark.long
 def test_a_reader_who_leaves_leaves_nothing_open(nodes):
     site = site_of(nodes)
     path = put_large(site, [bytes([index]) * 65536 for index in range(40)])

@@ -76,7 +76,7 @@ def test_a_write_has_its_usual_effect_in_every_phase(world, write, when):
     bucket.ends_as(expected, "gold" if when == "reversed" else "silver")
 
 
-@pytest.mark.long_except("2+2-post-_verify", "2+2-delete-_copy", "2+2-put-retire")
+@pytest.mark.long
 @pytest.mark.parametrize("before", ["_copy", "_verify", "retire"])
 @pytest.mark.parametrize("write", WRITES)
 def test_a_write_between_two_steps_of_the_conversion_is_kept(world, monkeypatch, write, before):
@@ -116,6 +116,7 @@ def test_an_upload_that_began_before_the_move_is_not_lost(world, outlasts, condi
     bucket.ends_as((b"between", None) if condition == "fails" else (LARGE + b"end", None))
 
 
+@pytest.mark.long
 def test_a_read_that_a_whole_move_overtakes_finds_the_object(world, monkeypatch):
     bucket, services = Bucket(world), world.proxy.app.infos.services
     locate = services.object_place
@@ -130,6 +131,7 @@ def test_a_read_that_a_whole_move_overtakes_finds_the_object(world, monkeypatch)
     assert world.holders(bucket.name, "o") == ["silver"]
 
 
+@pytest.mark.long
 def test_a_write_follows_a_deletion_from_a_clock_that_was_ahead(world):
     bucket = Bucket(world)
     ahead = Timestamp.from_seconds(SystemClock().now().seconds + 100)
@@ -149,6 +151,7 @@ def test_a_follow_up_to_the_original_supersedes_its_copy(world):
     bucket.ends_as((b"new", None))
 
 
+@pytest.mark.long
 def test_the_original_stays_while_its_copy_cannot_be_read_back(world):
     bucket = Bucket(world, LARGE).moving()
     world.nodes.refuses = lambda kind, node, environ: (
@@ -185,6 +188,7 @@ def test_the_expirer_removes_an_object_from_either_policy(world, is_converted):
     bucket.ends_as(None)
 
 
+@pytest.mark.long
 def test_a_moved_bucket_costs_the_requests_of_any_other(world):
     moved, other = Bucket(world), world.proxy.new_container({"x-storage-policy": "silver"})
     world.move(moved.name, "silver")
@@ -209,6 +213,7 @@ def test_a_bucket_can_be_deleted_and_created_again_during_its_move(world):
     bucket.ends_as((b"new", None))
 
 
+@pytest.mark.long
 def test_a_late_daemon_cannot_undo_a_reversal(world):
     bucket = Bucket(world).moving()
     stale = world.service.read(world.environ, ACCOUNT, bucket.name)

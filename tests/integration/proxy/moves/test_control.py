@@ -33,6 +33,7 @@ def refusals(world, bucket, policy="silver"):
     return " ".join(json.loads(answer.body)["plan"]["refusals"])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["GET", "POST"])
 def test_the_owner_of_a_bucket_may_not_move_it(world, method):
     bucket = Bucket(world)
@@ -47,6 +48,7 @@ def test_unknown_names_are_refused(world):
         assert answer.status == 400 and b"expected one of gold, silver" in answer.body
 
 
+@pytest.mark.long
 def test_a_plan_changes_nothing_and_a_move_that_does_not_fit_is_refused(world, monkeypatch):
     bucket = Bucket(world, b"x" * 1000)
     plan = world.report(bucket.name, "silver")["plan"]

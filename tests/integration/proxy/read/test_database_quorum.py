@@ -27,6 +27,7 @@ def names(proxy, query=""):
     return [row["name"] for row in json.loads(proxy.request("GET", CONTAINER, query=query).body)]
 
 
+@pytest.mark.long
 def test_every_listing_has_what_one_replica_missed(strong_nodes, machines, primaries):
     proxy = machines[0]
     for number, missing in enumerate(primaries):
@@ -38,6 +39,7 @@ def test_every_listing_has_what_one_replica_missed(strong_nodes, machines, prima
     assert {tuple(names(proxy)) for _ in range(6)} == {("o0", "o2")}
 
 
+@pytest.mark.long
 def test_a_large_container_is_repaired_only_if_the_page_differs(strong_nodes, machines, primaries, monkeypatch):
     monkeypatch.setattr("objstore.container.handlers.read.EXACT_COUNT_MAX", 0)
     proxy = machines[0]
@@ -54,6 +56,7 @@ def test_a_large_container_is_repaired_only_if_the_page_differs(strong_nodes, ma
     assert {tuple(names(proxy, "limit=2")) for _ in range(6)} == {("o0", "o1")}
 
 
+@pytest.mark.long
 def test_a_listing_waits_for_the_rows_of_a_replica_whose_writer_is_busy(strong_nodes, machines, primaries):
     proxy = machines[0]
     with Away(strong_nodes, primaries[1], "containers"):
@@ -83,6 +86,7 @@ def test_a_listing_waits_for_the_rows_of_the_only_replica_if_its_writer_is_busy(
         assert not [header for header in (*response.headers, *proxy.head(path).headers) if "digest" in header]
 
 
+@pytest.mark.long
 def test_a_replica_without_the_container_hides_nothing(strong_nodes, machines, primaries):
     with Away(strong_nodes, primaries[0], "containers"):
         machines[0].put("/v1/AUTH_a/c2")
@@ -110,12 +114,14 @@ def test_a_replica_that_loses_its_database_after_a_repair_does_not_hide_the_cont
     assert names(machines[0]) == ["o0", "o1", "o2"] and lost
 
 
+@pytest.mark.long
 def test_without_a_majority_there_is_no_listing(strong_nodes, machines, primaries):
     for number in primaries[:2]:
         strong_nodes.unplug(number)
     assert machines[1].get(CONTAINER).status == 503
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["POST", "PUT"])
 def test_what_one_machine_changes_counts_at_once_on_the_other(machines, method):
     first, second = machines
@@ -125,6 +131,7 @@ def test_what_one_machine_changes_counts_at_once_on_the_other(machines, method):
         assert second.head(CONTAINER).headers[COLOUR] == colour
 
 
+@pytest.mark.long
 def test_what_was_told_by_a_server_that_is_gone_counts_no_longer_than_what_others_told(
     strong_nodes, machines, primaries
 ):
@@ -139,6 +146,7 @@ def test_what_was_told_by_a_server_that_is_gone_counts_no_longer_than_what_other
         strong_nodes.start(number)
 
 
+@pytest.mark.long
 def test_a_container_made_deleted_and_made_again_is_so_on_the_other_machine(machines):
     first, second = machines
     assert second.put(f"{CONTAINER}/o", body=b"a").status == 201
@@ -149,6 +157,7 @@ def test_a_container_made_deleted_and_made_again_is_so_on_the_other_machine(mach
     assert second.put(f"{CONTAINER}/o", body=b"a").status == 201
 
 
+@pytest.mark.long
 def test_a_change_waits_only_for_leases_of_other_machines_on_the_same_name(machines):
     first, second = machines
     services = first.app._services
@@ -168,6 +177,7 @@ def test_a_change_waits_only_for_leases_of_other_machines_on_the_same_name(machi
     eventually(is_not_delayed, "the lease that a server assumes after its start has expired")
 
 
+@pytest.mark.long
 def test_listings_of_servers_that_do_not_say_what_they_hold(strong_nodes, machines):
     strong_nodes.unknown_methods |= {"TIMES", "SPREAD"}
     machines[0].put(f"{CONTAINER}/o", body=b"a")

@@ -49,7 +49,7 @@ def several(proxy, method="GET", times=12):
     return {(answer.status, answer.body) for answer in (proxy.request(method, PATH) for _ in range(times))}
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @SIZES
 def test_every_read_has_what_one_replica_missed(nodes, primaries, size):
     proxy = nodes.proxy(**PATIENT)
@@ -65,7 +65,7 @@ def test_every_read_has_what_one_replica_missed(nodes, primaries, size):
     assert several(proxy) == {(404, proxy.get(PATH).body)}
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @SIZES
 def test_with_one_node_down_a_replica_that_missed_the_write_is_repaired(nodes, proxy, primaries, size):
     proxy.put(PATH, body=b"a" * size)
@@ -86,7 +86,7 @@ def test_a_post_reaches_who_missed_the_object(nodes, proxy, primaries):
     assert {proxy.head(PATH).headers.get("x-object-meta-colour") for _ in range(12)} == {"blue"}
 
 
-@pytest.mark.long_except("small")
+@pytest.mark.long
 @SIZES
 def test_without_a_majority_nothing_is_promised(nodes, proxy, primaries, size):
     proxy.put(PATH, body=b"a" * size)
@@ -107,6 +107,7 @@ def unanswered(nodes, proxy, primaries):
     nodes.refuses = accepts
 
 
+@pytest.mark.long
 def test_a_write_without_an_answer_shows_for_good_once_a_read_cannot_do_without_its_copy(nodes, unanswered, primaries):
     proxy = nodes.proxy()
     assert several(proxy) == {(200, b"a")}
@@ -117,6 +118,7 @@ def test_a_write_without_an_answer_shows_for_good_once_a_read_cannot_do_without_
     assert several(nodes.proxy()) == {(200, b"b")}
 
 
+@pytest.mark.long
 def test_a_write_without_an_answer_never_shows_after_the_next_one(nodes, unanswered, primaries):
     stop(nodes, primaries[0])
     proxy = nodes.proxy()
@@ -126,6 +128,7 @@ def test_a_write_without_an_answer_never_shows_after_the_next_one(nodes, unanswe
     assert several(nodes.proxy()) == {(200, b"c")}
 
 
+@pytest.mark.long
 def test_what_was_replaced_before_it_was_brought_is_not_answered(nodes, unanswered, primaries, monkeypatch):
     stop(nodes, primaries[1])
     proxy, written = nodes.proxy(), []
@@ -151,6 +154,7 @@ def three_differ(nodes, proxy, primaries):
         proxy.put(PATH, body=b"nor this")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("under_way_s", "status"), [(600.0, 503), (0.0, 200)])
 def test_where_nothing_can_be_brought_only_what_is_old_is_answered_by_one_copy(
     nodes, proxy, three_differ, monkeypatch, under_way_s, status
@@ -174,11 +178,13 @@ def test_the_link_of_a_slow_upload_is_not_returned_from_one_replica(nodes, proxy
     assert proxy.get(PATH).status == 503
 
 
+@pytest.mark.long
 def test_after_the_last_read_repair_the_version_of_a_majority_is_returned(proxy, three_differ, monkeypatch):
     monkeypatch.setattr(object_quorum, "_REPAIRS_MAX", 0)
     assert proxy.get(PATH).body == b"never acknowledged"
 
 
+@pytest.mark.long
 def test_after_the_last_read_repair_the_repaired_replica_is_not_queried_again(
     nodes, unanswered, primaries, monkeypatch
 ):
@@ -191,12 +197,14 @@ def test_after_the_last_read_repair_the_repaired_replica_is_not_queried_again(
     assert (proxy.get(PATH).body, len(asked)) == (b"b", 1)
 
 
+@pytest.mark.long
 def test_of_three_copies_that_differ_the_one_that_is_answered_is_on_a_majority(nodes, proxy, primaries, three_differ):
     assert several(proxy, times=1) == {(200, b"nor this")}
     nodes.unplug(primaries[2])
     assert several(proxy) == {(200, b"nor this")}
 
 
+@pytest.mark.long
 def test_what_nobody_has_is_not_found(proxy):
     assert [proxy.get(PATH).status, proxy.head(PATH).status, proxy.get(PATH, {"If-Match": "x"}).status] == [
         404,
@@ -216,7 +224,7 @@ def test_what_handoffs_alone_have_is_found(nodes, proxy, primaries, monkeypatch,
     assert nodes.proxy().get(PATH).status == (200 if is_recent else 404)
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("headers", "status"),
     [
@@ -244,6 +252,7 @@ def test_servers_that_do_not_say_how_new_they_are_are_asked_by_head(nodes, proxy
     assert asked.count("/") <= len(primaries) and len(asked) <= 2 * len(primaries)
 
 
+@pytest.mark.long
 def test_reads_share_a_connection_to_each_server(nodes, proxy, primaries):
     proxy.put(PATH, body=b"a")
     wait_until(lambda: several(proxy) and len(proxy.app._services.caller.pool._times._lines._open) == len(primaries))

@@ -54,6 +54,7 @@ def test_a_post_and_a_delete_need_no_http_request(tmp_path, scheme, size):
         assert (http_changes(nodes), async_pendings(nodes)) == ([], [])
 
 
+@pytest.mark.long
 def test_concurrent_posts_of_one_object_leave_one_of_them(nodes):
     proxy, etag = stored(nodes)
     changes = [{"X-Object-Meta-Type": f"a/{number}", "Content-Type": f"a/{number}"} for number in range(4)]
@@ -62,22 +63,26 @@ def test_concurrent_posts_of_one_object_leave_one_of_them(nodes):
     assert listed(proxy) == [(1, etag, headers["x-object-meta-type"])]
 
 
+@pytest.mark.long
 def test_a_post_of_a_missing_object_is_refused(nodes):
     proxy = connected_proxy(nodes)
     assert (proxy.post(PATH, CHANGE).status, listed(proxy)) == (404, [])
 
 
+@pytest.mark.long
 def test_a_post_behind_a_later_timestamp_is_retried(nodes):
     proxy, etag = stored(nodes, headers={"X-Timestamp": f"{time.time() + 100:.5f}"})
     assert (proxy.post(PATH, CHANGE).status, listed(proxy)) == (202, [(1, etag, "new/type")])
 
 
+@pytest.mark.long
 def test_a_post_that_ends_an_expiry_is_left_to_the_request(nodes):
     proxy, _ = stored(nodes, headers={"X-Delete-After": "1000"})
     assert proxy.post(PATH, CHANGE).status == 202
     assert "x-delete-at" not in proxy.get(PATH).headers and http_changes(nodes).count(("object", "POST")) == 3
 
 
+@pytest.mark.long
 def test_servers_that_do_not_know_the_record_get_the_request(nodes, monkeypatch):
     proxy, etag = stored(nodes)
     monkeypatch.setattr(RecordCommits, "_parse_post", lambda *_: None)
@@ -85,7 +90,7 @@ def test_servers_that_do_not_know_the_record_get_the_request(nodes, monkeypatch)
     assert http_changes(nodes).count(("object", "POST")) == 3
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("outdated", range(3))
 def test_the_row_of_an_outdated_replica_does_not_replace_the_current_one(nodes, outdated):
     stored(nodes)

@@ -58,6 +58,7 @@ def async_pendings(nodes):
     return [path for path in nodes.directory.glob("node*/sd*/async_pending/*/*") if path.is_file()]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("body", [b"", b"body", b"x" * PACKED_BYTES_MAX], ids=["empty", "short", "largest"])
 def test_a_put_and_a_delete_need_no_http_request(nodes, body):
     proxy, name = connected_proxy(nodes), 'a "b"/c%41'
@@ -73,6 +74,7 @@ def test_a_put_and_a_delete_need_no_http_request(nodes, body):
     assert (proxy.get(f"{CONTAINER}/{name}").status, listed(proxy), http_writes(nodes)) == (404, [], [])
 
 
+@pytest.mark.long
 def test_concurrent_writes_share_batches(nodes, monkeypatch):
     proxy, sizes, submit = connected_proxy(nodes), [], Lanes.submit
     proxy.put(PATH, body=b"a")
@@ -82,6 +84,7 @@ def test_concurrent_writes_share_batches(nodes, monkeypatch):
     assert sum(sizes) == 20 * 6 and len(sizes) <= 18 and len(listed(proxy)) == 21
 
 
+@pytest.mark.long
 def test_a_small_record_overtakes_the_large_ones_that_wait(nodes, monkeypatch):
     proxy, batches, submit = connected_proxy(nodes), [], Lanes.submit
     proxy.put(PATH, body=b"a")
@@ -98,6 +101,7 @@ def test_a_small_record_overtakes_the_large_ones_that_wait(nodes, monkeypatch):
     assert 1 in of_one_drive[0] + of_one_drive[1] and max(map(sum, of_one_drive)) <= 2 * PACKED_BYTES_MAX + 1
 
 
+@pytest.mark.long
 def test_uploads_are_streamed_while_the_worker_holds_too_many_bodies(nodes, monkeypatch):
     monkeypatch.setattr(body_budget, "HELD_BYTES_MAX", 250_000)
     proxy, body = connected_proxy(nodes), b"x" * 100_000
@@ -125,6 +129,7 @@ def test_an_archive_and_a_bulk_delete_travel_in_batches(nodes, monkeypatch):
     assert sum(sizes) == 2 * 32 * 6 and len(sizes) <= sum(sizes) / 4
 
 
+@pytest.mark.long
 def test_the_keys_of_delete_objects_share_batches(nodes, monkeypatch):
     s3, sizes, submit = S3Site(connected_proxy(nodes)), [], Lanes.submit
     keys = [(str(number), "") for number in range(32)]
@@ -136,6 +141,7 @@ def test_the_keys_of_delete_objects_share_batches(nodes, monkeypatch):
     assert sum(sizes) == 32 * 6 and len(sizes) <= sum(sizes) / 4
 
 
+@pytest.mark.long
 def test_the_deletions_of_lifecycle_rules_share_batches(nodes, monkeypatch):
     world, sizes, submit = LifecycleWorld(nodes), [], Lanes.submit
     bucket = world.bucket(rule(expire(1)))
@@ -147,6 +153,7 @@ def test_the_deletions_of_lifecycle_rules_share_batches(nodes, monkeypatch):
     assert sum(sizes) == 16 * 6 and max(sizes) > 1
 
 
+@pytest.mark.long
 def test_a_write_behind_a_later_timestamp_is_declined_and_retried(nodes):
     proxy = connected_proxy(nodes)
     assert proxy.put(PATH, {"X-Timestamp": f"{time.time() + 100:.5f}"}, body=b"old").status == 201
@@ -155,6 +162,7 @@ def test_a_write_behind_a_later_timestamp_is_declined_and_retried(nodes):
     assert http_writes(nodes) == [("object", "PUT")] * 3
 
 
+@pytest.mark.long
 def test_a_body_that_is_damaged_in_transit_is_sent_again(nodes, monkeypatch):
     proxy = connected_proxy(nodes)
     monkeypatch.setattr(batched_write, "crc32c", lambda body: 1)
@@ -162,6 +170,7 @@ def test_a_body_that_is_damaged_in_transit_is_sent_again(nodes, monkeypatch):
     assert proxy.get(PATH).body == b"body" and http_writes(nodes).count(("object", "PUT")) == 3
 
 
+@pytest.mark.long
 def test_a_malformed_record_costs_the_others_nothing(nodes, monkeypatch):
     proxy, parse = connected_proxy(nodes), RecordCommits._parse
 
@@ -176,6 +185,7 @@ def test_a_malformed_record_costs_the_others_nothing(nodes, monkeypatch):
     assert {environ["PATH_INFO"].split("/")[-1] for environ in nodes.asked("object", "PUT")} == {"bad"}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("old_kind, new_kind", [("object", "container"), ("container", "object")])
 def test_servers_without_the_protocol_get_http_requests(nodes, old_kind, new_kind):
     nodes.refuses = lambda kind, node, environ: kind == old_kind and environ["REQUEST_METHOD"] == "WRITES"
@@ -198,6 +208,7 @@ def test_a_write_does_not_wait_for_a_replica_of_the_container_that_has_failed(no
     assert async_pendings(nodes) == []
 
 
+@pytest.mark.long
 def test_object_servers_keep_the_row_of_a_proxy_that_fails(nodes, monkeypatch):
     proxy = connected_proxy(nodes)
     monkeypatch.setattr(held_rows, "CHECK_S", 0.01)

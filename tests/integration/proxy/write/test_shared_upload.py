@@ -61,7 +61,7 @@ def put_in_pieces(proxy, pieces):
     return proxy.put(PATH, body=BODY, environ={"wsgi.input": IteratorInput(pieces)}).status
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 def test_objects_that_end_anywhere_in_a_block_share_the_same_files(nodes, offered):
     sizes, proxy = [2 * BLOCK, 2 * BLOCK + 1, 3 * BLOCK - 1, 4 * BLOCK - 320, 6 * BLOCK, len(BODY)], nodes.proxy()
     for size in sizes:
@@ -70,7 +70,7 @@ def test_objects_that_end_anywhere_in_a_block_share_the_same_files(nodes, offere
     assert len(set(offered)) == stored_count(nodes) == nodes.node_count
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 def test_servers_whose_memory_is_out_of_reach_get_the_object_through_the_socket(nodes, offered, monkeypatch):
     ways = itertools.cycle([lambda *_: None, shared_sink.open_memory_file])
     monkeypatch.setattr(shared_sink, "open_memory_file", lambda *given: next(ways)(*given))
@@ -96,7 +96,7 @@ def test_a_kernel_without_huge_pages_is_not_asked_for_every_upload(nodes, offere
     assert offered == []
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 def test_progress_within_a_block_is_reported(nodes, monkeypatch):
     reported, line = [], shared_sink.progress_line
     monkeypatch.setattr(shared_sink, "PROGRESS_S", -60.0)
@@ -109,7 +109,7 @@ def test_progress_within_a_block_is_reported(nodes, monkeypatch):
     assert nodes.proxy().get(PATH).body == BODY
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 def test_a_broken_upload_leaves_nothing_and_its_files_are_never_offered_again(nodes, offered):
     assert put_in_pieces(connected_proxy(nodes), [BODY[:-5]]) == 499
     servers = [nodes.server(node, "object") for node in range(3)]

@@ -81,6 +81,7 @@ def await_release(holders):
     eventually(lambda: not any(each._batches for each in holders), "no row is held")
 
 
+@pytest.mark.long
 def test_the_write_and_its_row_are_records_and_the_staged_file_becomes_the_object(nodes, holders, after_staging):
     inodes = set()
     after_staging(lambda: inodes.update(path.stat().st_ino for path in staged_files(nodes) if not path.suffix))
@@ -90,6 +91,7 @@ def test_the_write_and_its_row_are_records_and_the_staged_file_becomes_the_objec
     assert {path.stat().st_ino for path in data_files(nodes)} == inodes and len(inodes) == 3
 
 
+@pytest.mark.long
 def test_a_proxy_without_channels_opens_them_during_the_transfer(nodes, after_staging):
     proxy = nodes.proxy()
     nodes.seen.clear()
@@ -97,13 +99,14 @@ def test_a_proxy_without_channels_opens_them_during_the_transfer(nodes, after_st
     put(proxy)
 
 
+@pytest.mark.long
 def test_servers_without_a_channel_get_a_request_that_names_the_body(nodes):
     nodes.unknown_methods.add("WRITES")
     put(nodes.proxy())
     assert (count(nodes, "STAGE"), count(nodes, "PUT"), len(data_files(nodes)), staged_files(nodes)) == (3, 3, 3, [])
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("size", [0, 10, 300_000])
 def test_a_body_of_unknown_length_is_packed_if_it_is_small(nodes, size):
     proxy = connected_proxy(nodes)
@@ -112,13 +115,14 @@ def test_a_body_of_unknown_length_is_packed_if_it_is_small(nodes, size):
     assert (count(nodes, "STAGE"), len(data_files(nodes)), staged_files(nodes)) == (3, 3 * (size > 10), [])
 
 
+@pytest.mark.long
 def test_servers_of_an_earlier_release_get_a_put_with_footers(nodes):
     nodes.unknown_methods.add("STAGE")
     put(connected_proxy(nodes))
     assert (count(nodes, "PUT"), len(data_files(nodes)), async_pendings(nodes)) == (3, 3, [])
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["put", "delete", "post"])
 def test_an_upload_follows_a_write_from_a_clock_that_is_ahead_without_being_sent_again(nodes, after_staging, method):
     proxy, ahead = connected_proxy(nodes), {"X-Timestamp": "4000000000.00000", "X-Object-Meta-Old": "1"}
@@ -129,6 +133,7 @@ def test_an_upload_follows_a_write_from_a_clock_that_is_ahead_without_being_sent
     assert (count(nodes, "STAGE"), staged_files(nodes)) == (3, [])
 
 
+@pytest.mark.long
 def test_an_attempt_that_one_drive_has_stored_is_repeated_with_a_copy(nodes, after_staging):
     """The first attempt has taken the staged file on the drive that missed the later write."""
     proxy = connected_proxy(nodes)
@@ -145,6 +150,7 @@ def test_an_attempt_that_one_drive_has_stored_is_repeated_with_a_copy(nodes, aft
     assert [path.name[:9] for path in data_files(nodes)] == ["400000000"] * 3 and count(nodes, "STAGE") == 3
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("rival", "status"), [(b"same", 201), (b"other", 412)])
 def test_a_condition_is_evaluated_after_the_transfer(nodes, after_staging, rival, status):
     proxy = connected_proxy(nodes)
@@ -154,6 +160,7 @@ def test_a_condition_is_evaluated_after_the_transfer(nodes, after_staging, rival
     assert (proxy.get(PATH).body, staged_files(nodes)) == (BODY if status == 201 else rival, [])
 
 
+@pytest.mark.long
 def test_a_body_with_the_wrong_etag_leaves_nothing_on_the_drives(nodes):
     proxy = connected_proxy(nodes)
     assert proxy.put(PATH, {"Etag": "0" * 32}, body=BODY).status == 422
@@ -161,6 +168,7 @@ def test_a_body_with_the_wrong_etag_leaves_nothing_on_the_drives(nodes):
     assert list(nodes.directory.glob("node*/sd*/objects/[0-9]*")) == []
 
 
+@pytest.mark.long
 def test_a_body_whose_fixed_timestamp_is_too_old_is_not_transferred(nodes):
     proxy, read = connected_proxy(nodes), []
     proxy.put(PATH, body=b"new")
@@ -169,6 +177,7 @@ def test_a_body_whose_fixed_timestamp_is_too_old_is_not_transferred(nodes):
     assert (read, proxy.get(PATH).body) == ([], b"new")
 
 
+@pytest.mark.long
 def test_a_body_does_not_replace_one_that_has_just_been_stored_with_its_timestamp(tmp_path, monkeypatch):
     resume, stamp, rival = ObjectContext.resume, Timestamp.parse("4000000000.00000"), b"r" * len(BODY)
 
@@ -185,6 +194,7 @@ def test_a_body_does_not_replace_one_that_has_just_been_stored_with_its_timestam
         assert proxy.get(PATH).body == rival
 
 
+@pytest.mark.long
 def test_servers_that_begin_to_convert_the_policy_store_a_body_that_is_already_staged(
     nodes, after_staging, monkeypatch
 ):
@@ -231,6 +241,7 @@ def test_a_drive_that_fails_at_the_end_of_the_body_gets_no_write(tmp_path, monke
         eventually(lambda: not staged_files(nodes), "the bodies are released")
 
 
+@pytest.mark.long
 def test_a_handoff_takes_the_body_of_a_primary_that_refuses_it(tmp_path):
     with StorageNodes(tmp_path, nodes=4) as nodes:
         nodes.proxy().put(CONTAINER)
@@ -243,6 +254,7 @@ def test_a_handoff_takes_the_body_of_a_primary_that_refuses_it(tmp_path):
         assert holders == {f"node{node}" for node in range(4) if node not in refused}
 
 
+@pytest.mark.long
 def test_a_small_write_does_not_wait_for_the_file_of_a_large_one(nodes, monkeypatch):
     proxy, run_batch, waiting, statuses = connected_proxy(nodes), DeviceThreads.run_batch, [], []
 
@@ -260,7 +272,7 @@ def test_a_small_write_does_not_wait_for_the_file_of_a_large_one(nodes, monkeypa
     assert statuses == [201, 201]
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("body", [b"a record", BODY], ids=["record", "upload"])
 def test_a_proxy_that_stops_sends_its_last_confirmations(nodes, holders, monkeypatch, body):
     monkeypatch.setattr(write_channels, "CONFIRM_S", 3600)
@@ -272,6 +284,7 @@ def test_a_proxy_that_stops_sends_its_last_confirmations(nodes, holders, monkeyp
     assert async_pendings(nodes) == []
 
 
+@pytest.mark.long
 def test_a_container_server_without_a_channel_gets_the_row_from_an_object_server(nodes, holders):
     proxy = connected_proxy(nodes)
     address = "127.0.0.1", nodes.port(0, "container")
@@ -283,11 +296,13 @@ def test_a_container_server_without_a_channel_gets_the_row_from_an_object_server
     assert async_pendings(nodes) == []
 
 
+@pytest.mark.long
 def test_the_servers_of_an_object_that_expires_send_both_of_its_rows(nodes):
     put(connected_proxy(nodes), {"X-Delete-After": "1000"})
     assert count(nodes, "STAGE") == 3 and any(".expiring_objects" in path for _, _, _, path, _ in nodes.seen)
 
 
+@pytest.mark.long
 def test_object_servers_keep_the_row_of_a_proxy_that_fails(nodes, monkeypatch):
     def fail(*_):
         raise green.GreenletExit

@@ -136,6 +136,7 @@ def proxy(nodes):
     return nodes.proxy()
 
 
+@pytest.mark.long
 def test_of_many_bodies_at_once_all_replicas_keep_the_same(monkeypatch, nodes, proxy, slow):
     # Chance would have two of them agree once in a while.
     numbers = itertools.count(1)
@@ -152,6 +153,7 @@ def is_of(file, path):
     return path.removeprefix("/v1").encode() in os.getxattr(file, "user.swift.metadata")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("size", [3, 100_000])
 def test_a_write_by_a_slow_clock_counts(proxy, slow, size):
     container = proxy.new_container()
@@ -239,6 +241,7 @@ def strong(tmp_path):
         yield Strong(nodes)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 def test_nobody_finds_a_write_below_the_post_that_it_is_to_follow(strong, method):
     strong.proxy.put(PATH, body=b"old")
@@ -259,7 +262,7 @@ def test_nobody_finds_a_write_below_the_post_that_it_is_to_follow(strong, method
     assert strong.found() == (method == "PUT" and (b"new", None))
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["PUT", "POST", "DELETE"])
 def test_a_write_that_was_read_and_replaced_while_it_was_under_way_does_not_come_back(strong, method):
     strong.proxy.put(PATH, body=b"old")
@@ -285,6 +288,7 @@ def test_a_write_that_was_read_and_replaced_while_it_was_under_way_does_not_come
     assert strong.found() == (b"newer", None)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("size", "attempts"), [(3, 5), (100_000, 5), (100_000, 1)])
 def test_a_put_is_not_lost_to_a_later_write_that_has_failed(strong, monkeypatch, size, attempts):
     monkeypatch.setattr(timestamps, "ATTEMPTS", attempts)
@@ -300,6 +304,7 @@ def test_a_put_is_not_lost_to_a_later_write_that_has_failed(strong, monkeypatch,
     assert status == 503 or strong.found() in ((b"n" * size, None), (b"on one replica", None))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 def test_the_last_attempt_of_an_upload_counts_as_overwritten_by_an_acknowledged_write(strong, monkeypatch, method):
     monkeypatch.setattr(timestamps, "ATTEMPTS", 1)
@@ -307,6 +312,7 @@ def test_the_last_attempt_of_an_upload_counts_as_overwritten_by_an_acknowledged_
     assert strong.slow.put(PATH, body=bytes(100_000)).status == 202
 
 
+@pytest.mark.long
 def test_the_tombstone_of_a_stale_replica_does_not_count_for_a_delete(strong):
     nodes, (lagging, stale, current) = strong.nodes, strong.primaries
     strong.proxy.delete(PATH)
@@ -335,6 +341,7 @@ def is_withdrawal(environ):
     return "HTTP_X_OBJSTORE_WITHDRAWN" in environ
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("says", ["who was brought it", "who has given it"])
 def test_a_write_that_a_read_has_brought_to_who_refused_it_is_not_dated_again(strong, below_a_post, says):
     holder, brought, third = strong.primaries
@@ -369,6 +376,7 @@ def test_a_write_that_a_read_has_repaired_is_not_repeated_however_old_its_timest
         assert strong.found() == (b"newer", None)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("is_primary", "status"), [(False, 201), (True, 503)])
 def test_a_write_is_not_dated_again_where_the_handoff_that_has_it_is_a_primary_by_a_newer_ring(
     strong, below_a_post, monkeypatch, is_primary, status
@@ -381,6 +389,7 @@ def test_a_write_is_not_dated_again_where_the_handoff_that_has_it_is_a_primary_b
     assert strong.slow.put(PATH, body=b"new").status == status
 
 
+@pytest.mark.long
 def test_a_read_waits_for_the_new_date_of_a_write_that_is_withdrawn(strong, below_a_post, monkeypatch):
     monkeypatch.setattr(aborted_writes, "ABORTED_S", 600.0)
     go_on, waiting = strong.hold(
@@ -415,6 +424,7 @@ def test_a_write_that_is_withdrawn_is_not_taken_from_who_has_not_heard_of_that(s
     assert (writing.join().status, strong.found()) == (201, (b"new", None))
 
 
+@pytest.mark.long
 def test_a_post_that_was_read_is_not_answered_with_404(strong):
     """Two replicas lacked the object when the POST arrived. A read repaired both, and then the object was deleted."""
     _, second, third = strong.primaries
@@ -431,6 +441,7 @@ def test_a_post_that_was_read_is_not_answered_with_404(strong):
     assert writing.join().status == 503
 
 
+@pytest.mark.long
 def test_a_write_is_not_dated_again_while_a_silent_copy_may_make_its_majority(strong):
     behind, silent, _ = strong.primaries
     with Away(strong.nodes, behind):
@@ -445,6 +456,7 @@ def test_a_write_is_not_dated_again_while_a_silent_copy_may_make_its_majority(st
     assert slow.get(PATH).body == b"newer"
 
 
+@pytest.mark.long
 def test_a_write_by_a_slow_clock_rules_out_what_one_copy_alone_has(strong):
     first, second, _ = strong.primaries
     with Away(strong.nodes, first), Away(strong.nodes, second):
@@ -466,6 +478,7 @@ def test_a_post_that_found_nothing_does_not_show_on_what_a_slow_clock_puts_there
     assert strong.found() == (b"new", None)
 
 
+@pytest.mark.long
 def test_a_change_of_a_container_that_was_replaced_while_it_was_under_way_does_not_come_back(strong):
     container, colour = "/v1/AUTH_a/d", "x-container-meta-colour"
     strong.slow.put(container)
@@ -486,6 +499,7 @@ def test_a_change_of_a_container_that_was_replaced_while_it_was_under_way_does_n
     assert (writing.join().status, strong.proxy.head(container).headers[colour]) == (204, "red")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["PUT", "POST"])
 def test_a_long_upload_follows_what_was_written_meanwhile(strong, method):
     etag = strong.proxy.put(PATH, body=b"old").headers["etag"]
@@ -506,6 +520,7 @@ def test_a_long_upload_follows_what_was_written_meanwhile(strong, method):
     assert [row["bytes"] for row in json.loads(strong.proxy.get("/v1/AUTH_a/c").body)] == [2]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("was_deleted", [False, True])
 def test_a_post_that_found_nothing_deletes_no_body_that_is_later(strong, was_deleted):
     """As one that was stored while consistency was not strong, and that replication has yet to bring."""

@@ -90,12 +90,14 @@ def object_channel(nodes, node):
     return pool.write_channel(("127.0.0.1", nodes.port(node, "object")), 10)
 
 
+@pytest.mark.long
 def test_a_lone_write_takes_one_sync_for_each_replica_and_each_row(nodes, syncs):
     proxy = warm_proxy(nodes, syncs)
     assert proxy.put(PATH, body=b"a").status == 201
     assert (syncs.count(".v1"), syncs.count(".pending"), len(syncs.paths)) == (3, 3, 6)
 
 
+@pytest.mark.long
 def test_concurrent_writes_take_less_than_one_sync_each(nodes, syncs):
     proxy = warm_proxy(nodes, syncs)
     tasks = [green.spawn(proxy.put, f"{PATH}{number}", body=b"a") for number in range(64)]
@@ -110,6 +112,7 @@ def test_a_replica_whose_sync_fails_does_not_count(nodes, syncs, failing, status
     assert proxy.put(PATH, body=b"a").status == status
 
 
+@pytest.mark.long
 def test_a_hung_drive_holds_up_no_other_drive_on_the_same_channel(nodes, syncs):
     (nodes.device_root(0) / "other").mkdir()
     channel, syncs.hung = object_channel(nodes, 0), ["sd0"]
@@ -124,6 +127,7 @@ def test_a_hung_drive_holds_up_no_other_drive_on_the_same_channel(nodes, syncs):
     eventually(lambda: stuck[0].status == 201, "the record is stored in the end")
 
 
+@pytest.mark.long
 def test_a_draining_server_completes_its_batch_and_takes_no_further_record(nodes, syncs):
     (nodes.device_root(0) / "other").mkdir()
     channel, syncs.hung = object_channel(nodes, 0), ["sd0"]

@@ -49,6 +49,7 @@ def places(location):
     return {path.parts[-3] for path in Path(location.device_path, location.datadir).glob(f"*/*/{location.hash}")}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["account", "container"])
 @pytest.mark.parametrize("steps", [2, 8], ids=["in step", "after an absence"])
 def test_a_drive_moves_its_databases_and_reports_the_state(nodes, kind, steps):
@@ -102,6 +103,7 @@ def test_a_split_continues_when_its_databases_move_after_any_step(nodes, contain
         assert [row["name"] for row in json.loads(proxy.get(path).body)] == [*names, "z"]
 
 
+@pytest.mark.long
 def test_no_write_or_read_fails_or_is_lost_while_the_database_moves(containers):
     location = containers.make(0).database.location
 
@@ -164,6 +166,7 @@ def test_the_link_of_a_synced_container_moves_with_it(containers):
     assert list(sync_links.linked(old.device_path)) == [old.under(PART_POWER + 1)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("power", [PART_POWER - 1, PART_POWER, PART_POWER + 3])
 def test_backfill_finds_exactly_the_databases_of_a_partition_before_they_have_moved(containers, power):
     made = [containers.make(0, f"c{number}").database.location for number in range(12)]

@@ -69,6 +69,7 @@ def test_large_files_are_sent_in_turn_and_once_and_with_the_rows_that_arrive_mea
     assert len(sent) == 1 and containers.names_in(1) == ["a", "b", "late"]
 
 
+@pytest.mark.long
 def test_two_replicas_send_a_large_file_only_once(containers, monkeypatch):
     monkeypatch.setattr(live_copy, "LARGE_BYTES", 0)
     (nodes, partition), brokers, sent = containers.order(), containers.make_all(count=2), []
@@ -86,6 +87,7 @@ def test_two_replicas_send_a_large_file_only_once(containers, monkeypatch):
     assert len(sent) == 1 and containers.names_in(2) == ["a", "b"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way_out", ["the holder ends", "the holder fails", "a client waits"])
 def test_a_large_file_waits_while_the_drive_receives_another(containers, monkeypatch, way_out):
     monkeypatch.setattr(live_copy, "LARGE_BYTES", 0)
@@ -170,6 +172,7 @@ def test_rows_that_a_replica_missed_arrive(containers):
     assert (counts[FAILURES], counts["success"], counts["rows"]) == (0, 2, 2)
 
 
+@pytest.mark.long
 def test_a_second_pass_finds_nothing_to_send(containers):
     first, *_ = containers.make_all()
     first.add_many(rows("a", "b"))
@@ -179,6 +182,7 @@ def test_a_second_pass_finds_nothing_to_send(containers):
     assert [containers.state(position).max_row for position in range(3)] == before
 
 
+@pytest.mark.long
 def test_replicas_that_each_know_something_agree_after_two_rounds(containers):
     for number, broker in enumerate(containers.make_all()):
         broker.add_many(rows(f"only-{number}", "all", at=number + 1))
@@ -230,6 +234,7 @@ def test_rows_still_pending_are_in_the_file_that_is_sent(containers):
     assert containers.names_in(2) == ["pending"]
 
 
+@pytest.mark.long
 def test_one_far_behind_gets_the_file_and_keeps_its_own_rows(containers):
     first, _, third = containers.make_all()
     first.add_many(rows(*(f"o{number:02}" for number in range(20))))
@@ -238,6 +243,7 @@ def test_one_far_behind_gets_the_file_and_keeps_its_own_rows(containers):
     assert len(containers.names_in(2)) == 21
 
 
+@pytest.mark.long
 def test_rows_go_in_batches_and_no_more_than_the_limit_in_one_pass(containers):
     first, second, third = containers.make_all()
     for broker in (second, third):
@@ -251,6 +257,7 @@ def test_rows_go_in_batches_and_no_more_than_the_limit_in_one_pass(containers):
     assert len(containers.names_in(1)) == 32
 
 
+@pytest.mark.long
 def test_a_handoff_goes_home_and_is_removed(containers, nodes):
     containers.make_all()
     handoff = containers.make(3)
@@ -369,6 +376,7 @@ def test_a_policy_conflict_is_settled_alike_on_all(containers):
     assert {containers.state(position).policy_index for position in range(3)} == {2}
 
 
+@pytest.mark.long
 def test_a_long_deleted_container_goes_when_all_replicas_say_so(containers):
     for broker in containers.make_all():
         broker.delete(at(5))
@@ -428,6 +436,7 @@ def test_a_long_deleted_container_that_lives_elsewhere_comes_back(containers):
     assert not containers.state(0).is_deleted
 
 
+@pytest.mark.long
 def test_account_rows_and_totals_arrive(accounts):
     for broker in accounts.make_all()[:2]:
         broker.report(ContainerRow("c", at(1).internal, "0", 3, 30, 0, 0))
@@ -506,6 +515,7 @@ def test_a_node_that_the_ring_does_not_know_touches_nothing(containers):
     assert list(replicator.jobs(EVERYTHING)) == []
 
 
+@pytest.mark.long
 def test_a_server_that_knew_a_removed_handoff_says_that_it_is_gone(containers, nodes):
     """Its files are held open, and its lock is known: a row must not be acknowledged into what was removed."""
     containers.make_all()
@@ -568,7 +578,7 @@ def test_counts_that_a_replica_missed_are_right_again_once_all_were_told(account
     assert len({accounts.state(position).hash for position in range(3)}) == 1
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("missed", "sent"),
     [([], 1), ([0, 7, 590], 4), (range(100, 500), 600)],

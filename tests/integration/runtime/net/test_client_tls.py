@@ -78,5 +78,6 @@ def test_an_unknown_authority_is_refused(authority, tmp_path):
         hello(authority.issue(HOST), client_context(other.ca_file))
 
 
+@pytest.mark.long
 def test_without_verification_any_server_is_accepted(authority):
     assert hello(authority.issue("other.example", until=PAST), client_context(is_insecure=True)) == b"hello"

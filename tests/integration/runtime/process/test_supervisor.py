@@ -91,6 +91,7 @@ def supervised(tmp_path):
     it.close()
 
 
+@pytest.mark.long
 def test_every_process_is_listed_with_pid_role_node_device_and_ports(supervised):
     rows = supervised.start().ready().status()
     assert [(row["role"], row["node"], row["device"], row["ports"]) for row in rows] == [
@@ -104,11 +105,13 @@ def test_every_process_is_listed_with_pid_role_node_device_and_ports(supervised)
         assert file.read().rstrip("\0") == f"objstore store n1 {supervised.directory}"
 
 
+@pytest.mark.long
 def test_the_control_socket_is_for_its_owner_alone(supervised):
     supervised.start().ready()
     assert (supervised.directory / "control.sock").stat().st_mode & 0o777 == 0o600
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("number", "name"), [(signal.SIGKILL, "SIGKILL"), (40, "signal 40")])
 def test_a_worker_that_dies_is_started_again_and_said_so(supervised, number, name):
     pid = supervised.start().ready().pids()[3]
@@ -118,6 +121,7 @@ def test_a_worker_that_dies_is_started_again_and_said_so(supervised, number, nam
     assert supervised.talk(supervised.store)[3] == str(supervised.pids()[3]) != str(pid)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_a_signal_stops_everything_even_a_frozen_process(supervised, number):
     pids = supervised.start().ready().pids()
@@ -129,6 +133,7 @@ def test_a_signal_stops_everything_even_a_frozen_process(supervised, number):
         supervised.status()
 
 
+@pytest.mark.long
 def test_no_process_outlives_a_supervisor_killed_with_9(supervised):
     pids = supervised.start().ready().pids()
     os.kill(pids[3], signal.SIGSTOP)
@@ -137,6 +142,7 @@ def test_no_process_outlives_a_supervisor_killed_with_9(supervised):
     until(lambda: not any(is_alive(pid) for pid in pids), "all gone")
 
 
+@pytest.mark.long
 def test_reload_brings_new_workers_and_drains_the_old(supervised):
     old = supervised.start().ready().pids()
     (supervised.directory / "setting").write_text("new")
@@ -146,6 +152,7 @@ def test_reload_brings_new_workers_and_drains_the_old(supervised):
     assert len(supervised.pids()) == 4
 
 
+@pytest.mark.long
 def test_no_connection_is_refused_while_reloading(supervised):
     old = supervised.start().ready().pids()
     os.kill(old[0], signal.SIGHUP)
@@ -159,6 +166,7 @@ def test_no_connection_is_refused_while_reloading(supervised):
     assert None not in answers
 
 
+@pytest.mark.long
 def test_a_reload_of_one_node_leaves_the_others_alone(supervised):
     old = supervised.start().ready().pids()
     assert send_command(supervised.directory, {"do": "reload", "node": "-"}) == {"ok": True}
@@ -175,6 +183,7 @@ def test_a_reload_of_a_wrong_configuration_changes_nothing(supervised):
     assert supervised.pids() == old
 
 
+@pytest.mark.long
 def test_a_node_held_down_refuses_connections_until_it_is_started(supervised):
     pid = supervised.start().ready().pids()[3]
     reply = send_command(supervised.directory, {"do": "stop-node", "node": "n1", "kill": True})
@@ -186,6 +195,7 @@ def test_a_node_held_down_refuses_connections_until_it_is_started(supervised):
     assert until(lambda: supervised.talk(supervised.store), "answers")[:2] == ["store", "n1"]
 
 
+@pytest.mark.long
 def test_what_is_asked_wrongly_is_refused_with_a_reason(supervised):
     supervised.start().ready()
     assert (
@@ -200,12 +210,14 @@ def test_a_taken_port_is_said_with_the_setting_it_came_from(supervised):
     assert supervised.said() == (f"n1: cannot listen on 127.0.0.1:{supervised.store}: the address is already in use\n")
 
 
+@pytest.mark.long
 def test_a_program_that_refuses_its_configuration_ends_the_first_start(supervised):
     (supervised.directory / "setting").write_text("wrong")
     assert supervised.start().process.wait(timeout=PATIENCE_S) == 78
     assert supervised.said() == "the setting is wrong\nvery wrong\n"
 
 
+@pytest.mark.long
 def test_a_program_that_refuses_its_configuration_ends_a_reload(supervised):
     old = supervised.start().ready().pids()
     (supervised.directory / "setting").write_text("wrong")
@@ -214,6 +226,7 @@ def test_a_program_that_refuses_its_configuration_ends_a_reload(supervised):
     until(lambda: supervised.pids() == old, "the new processes are gone")
 
 
+@pytest.mark.long
 def test_a_process_that_dies_at_every_start_is_tried_ever_more_slowly(supervised):
     supervised.start().ready()
     (supervised.directory / "die").touch()

@@ -76,6 +76,7 @@ def is_version_deletion(environ):
 # The two APIs
 
 
+@pytest.mark.long
 def test_the_s3_api_removes_a_version_only_after_its_retention(nodes, s3, locked):
     version = locked.put(retained())
     assert locked.delete(version).code == locked.delete(version, BYPASS).code == "AccessDenied"
@@ -178,6 +179,7 @@ def test_an_object_whose_content_is_elsewhere_cannot_be_locked(s3, site, locked,
     assert refused.status == 400 and b"cannot be locked" in refused.body
 
 
+@pytest.mark.long
 def test_deleting_a_multipart_object_or_its_upload_keeps_the_parts(nodes, s3, site, locked):
     upload = Upload(s3, locked.name, headers=retained())
     upload.put(1, b"kept")
@@ -192,6 +194,7 @@ def test_deleting_a_multipart_object_or_its_upload_keeps_the_parts(nodes, s3, si
     assert locked.delete(version).status == 204 and len(to_go(s3, locked.name)) == 1
 
 
+@pytest.mark.long
 def test_a_part_that_arrives_after_the_completion_does_not_replace_the_content(s3, locked):
     upload = Upload(s3, locked.name, headers=retained())
     upload.put(1, b"kept")
@@ -225,6 +228,7 @@ def test_the_record_of_an_upload_is_not_protected(s3, site, locked):
 # Buckets and accounts
 
 
+@pytest.mark.long
 def test_the_bucket_cannot_be_deleted(nodes, s3, site, locked):
     version, path = locked.put(HELD), f"{ACCOUNT}/{locked.name}"
     assert s3("DELETE", locked.name, "k").status == 204

@@ -30,7 +30,7 @@ CONDITIONS = {
 }
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("condition", CONDITIONS)
 def test_an_object_goes_only_when_it_is_the_one_that_is_meant(s3, bucket, condition):
     headers, code = CONDITIONS[condition]
@@ -50,6 +50,7 @@ def test_what_is_not_there_has_no_etag_and_any_size(s3, bucket):
     assert s3("DELETE", bucket, "o", headers={"x-amz-if-match-size": "1"}).status == 204
 
 
+@pytest.mark.long
 def test_many_objects_go_by_one_request(s3, bucket):
     for number in range(20):
         s3("PUT", bucket, f"o{number:02}")
@@ -79,6 +80,7 @@ def test_each_object_has_its_own_outcome(s3, site, bucket):
     assert keys(s3, bucket) == ["b", "c"]
 
 
+@pytest.mark.long
 def test_versions_and_markers_say_what_they_were(s3, bucket):
     s3("PUT", bucket, query={"versioning": ""}, body=ENABLED)
     version = s3("PUT", bucket, "a", body=b"a").headers["x-amz-version-id"]
@@ -92,6 +94,7 @@ def test_versions_and_markers_say_what_they_were(s3, bucket):
     assert outcomes(s3.delete_many(bucket, [("a", version)])) == [("Deleted", {"Key": "a", "VersionId": version})]
 
 
+@pytest.mark.long
 def test_a_whole_history_goes_at_once(s3, site, bucket):
     s3("PUT", bucket, "a", body=b"null")
     s3("PUT", bucket, query={"versioning": ""}, body=ENABLED)

@@ -68,6 +68,7 @@ def test_etags_of_objects_that_are_made_of_parts():
     assert texts(root, "^Contents/ETag") == ['"0123-2"', f'"{MD5}-N"']
 
 
+@pytest.mark.long
 def test_pages_of_container_servers_are_read_in_the_quick_way(tmp_path):
     """A key that is added to their rows, or another order, would make every page dearer."""
     names = ["a", "b c/é", "z}"]

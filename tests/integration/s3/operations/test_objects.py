@@ -65,6 +65,7 @@ def overtaken(site):
     return overtake
 
 
+@pytest.mark.long
 @BODIES
 def test_who_writes_an_object_that_is_replaced_at_once_hears_of_his_own(s3, bucket, overtaken, body):
     overtaken("/k")
@@ -83,6 +84,7 @@ def test_a_wrong_body_is_refused_though_it_would_be_replaced_at_once(s3, bucket,
     assert s3.request("PUT", f"/{bucket}/k", headers=said, body=body).code == "BadDigest"
 
 
+@pytest.mark.long
 @BODIES
 def test_so_it_is_with_parts(s3, bucket, overtaken, body):
     upload = Upload(s3, bucket)
@@ -90,6 +92,7 @@ def test_so_it_is_with_parts(s3, bucket, overtaken, body):
     assert upload.put(1, body).headers["etag"] == quoted_md5(body)
 
 
+@pytest.mark.long
 @BODIES
 def test_so_it_is_with_copies(s3, bucket, overtaken, body):
     s3.request("PUT", f"/{bucket}/source", body=body)

@@ -75,7 +75,7 @@ def shown(headers):
     return {name: headers[name] for name in SHOWN}
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("stalls_at", [("PUT", "\0versions\0"), ("PUT", "\0done\0"), ("GET", "\0uploads\0")], ids=str)
 def test_a_slow_completion_reports_its_object(s3, bucket, slowly, stalls_at):
     upload = Upload(s3, bucket, headers=TAGGED | {"x-amz-server-side-encryption": "AES256"})

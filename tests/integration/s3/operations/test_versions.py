@@ -47,6 +47,7 @@ def found(s3, bucket, version=None):
     return answer.body.decode() if answer.status == 200 else answer.code
 
 
+@pytest.mark.long
 def test_versioning_is_what_was_said_last(s3, bucket):
     def state():
         return s3("GET", bucket, query={"versioning": ""}).xml.findtext("Status")
@@ -91,7 +92,7 @@ def test_there_is_one_null_version_and_it_keeps_its_id(s3, bucket, history):
     assert [is_latest for _, _, is_latest, _ in listed] == [True] + [False] * (len(kinds) - 1)
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("history", HISTORIES)
 def test_each_version_that_goes_uncovers_the_one_before(s3, bucket, history):
     play(s3, bucket, HISTORIES[history][0])
@@ -118,7 +119,7 @@ def test_older_versions_go_without_a_trace(s3, bucket, history):
     assert versions(s3, bucket) == listed[:1]
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("steps", "target", "after"),
     [
@@ -155,6 +156,7 @@ def meanwhile(site, method, mark, action):
     site.faults.append(fault)
 
 
+@pytest.mark.long
 def test_an_upload_that_ends_while_the_version_before_is_uncovered_wins(site, s3, bucket):
     *_, newest = play(s3, bucket, ["Enabled", "a", "b"])
     meanwhile(site, "PUT", f"/{bucket}/o", lambda: s3("PUT", bucket, "o", body=b"c"))
@@ -162,6 +164,7 @@ def test_an_upload_that_ends_while_the_version_before_is_uncovered_wins(site, s3
     assert found(s3, bucket) == "c"
 
 
+@pytest.mark.long
 def test_versions_that_go_at_the_same_time_leave_the_newest_that_is_left(site, s3, bucket):
     _, second, third = play(s3, bucket, ["Enabled", "a", "b", "c"])
     meanwhile(site, "PUT", f"/{bucket}/o", lambda: s3("DELETE", bucket, "o", query={"versionId": second}))
@@ -177,7 +180,7 @@ def test_a_version_that_became_current_while_it_went_uncovers_the_one_before(sit
     assert found(s3, bucket) == "a"
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("broken", [("HEAD", "/o"), ("GET", "\0versions\0"), ("PUT", "/o"), ("DELETE", "\0versions\0")])
 def test_a_version_that_cannot_go_safely_stays(site, s3, bucket, broken):
     method, mark = broken
@@ -192,6 +195,7 @@ def test_a_version_that_cannot_go_safely_stays(site, s3, bucket, broken):
     assert found(s3, bucket) == "a"
 
 
+@pytest.mark.long
 def test_an_answer_says_when_a_delete_marker_is_what_is_there(s3, bucket):
     _, marker = play(s3, bucket, ["Enabled", "a", "-"])
     told = {"x-amz-delete-marker": "true", "x-amz-version-id": marker}
@@ -203,6 +207,7 @@ def test_an_answer_says_when_a_delete_marker_is_what_is_there(s3, bucket):
     assert s3("DELETE", bucket, "o", query={"versionId": marker}).headers.items() >= told.items()
 
 
+@pytest.mark.long
 def test_ids_that_name_nothing(s3, bucket):
     switch(s3, bucket, "Enabled")
     s3("PUT", bucket, "o", body=b"a")
@@ -216,6 +221,7 @@ def test_ids_that_name_nothing(s3, bucket):
     assert found(s3, bucket) == "a"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("header", [None, "x-versions-location", "x-history-location"])
 def test_a_bucket_without_versions_has_the_null_version_alone(site, s3, bucket, header):
     if header:
@@ -229,6 +235,7 @@ def test_a_bucket_without_versions_has_the_null_version_alone(site, s3, bucket, 
     assert found(s3, bucket) == "NoSuchKey"
 
 
+@pytest.mark.long
 def test_the_storage_api_knows_null_versions_by_their_time(site, s3, bucket):
     play(s3, bucket, ["a", "Enabled", "b", "Suspended", "-"])
     rows = json.loads(site.get(f"/v1/AUTH_a/{bucket}", query="versions&format=json").body)
@@ -246,6 +253,7 @@ def test_a_key_may_be_as_long_where_versions_are_kept(s3, bucket):
     assert s3("DELETE", bucket, key).headers["x-amz-delete-marker"] == "true"
 
 
+@pytest.mark.long
 def test_a_bucket_with_versions_is_not_empty(s3, bucket):
     play(s3, bucket, ["Enabled", "a", "-"])
     assert s3("DELETE", bucket).code == "BucketNotEmpty"
@@ -273,6 +281,7 @@ def test_what_is_no_configuration_changes_nothing(s3, bucket, why):
     assert s3("GET", bucket, query={"versioning": ""}).xml.findtext("Status") is None
 
 
+@pytest.mark.long
 def test_a_version_that_is_current_again_has_its_own_time_in_listings(s3, bucket):
     *_, newest = play(s3, bucket, ["Enabled", "a", "b"])
     (_, version) = s3("GET", bucket, query={"versions": ""}).xml.findall("Version")
@@ -293,6 +302,7 @@ def test_metadata_of_each_version_can_be_changed(site, s3, bucket):
     assert site.post(path, query="version-id=1234567890.12345", environ=fact).status == 404
 
 
+@pytest.mark.long
 def test_versions_that_cannot_be_listed_fail_nothing_that_is_done_or_sure(site, s3, bucket):
     play(s3, bucket, ["a", "Enabled", "b", "Suspended"])
     assert s3("GET", bucket, "absent").code == "NoSuchKey"

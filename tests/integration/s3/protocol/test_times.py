@@ -128,6 +128,7 @@ def test_every_response_has_the_second_in_which_the_object_was_written(s3, bucke
     assert [response.status for response in deleted] == [412, 204]
 
 
+@pytest.mark.long
 def test_tags_move_only_the_time_of_the_swift_api(s3, bucket, set_clock):
     set_clock(SECOND + 0.2)
     tagged(s3, bucket, set_clock)
@@ -138,6 +139,7 @@ def test_tags_move_only_the_time_of_the_swift_api(s3, bucket, set_clock):
     assert row["last_modified"][:19] == Timestamp.from_seconds(SECOND + 3).isoformat[:19]
 
 
+@pytest.mark.long
 def test_a_tagged_object_keeps_its_time_as_the_null_version(s3, bucket, set_clock):
     set_clock(SECOND + 0.2)
     uncovered_null_version(s3, bucket, set_clock, tagged)

@@ -40,6 +40,7 @@ def test_the_rules_of_a_destination_are_read_if_the_credentials_allow_it(nodes):
     assert expirations_in(bucket.client("alt:owner"), bucket.name) == []
 
 
+@pytest.mark.long
 def test_only_a_resync_restores_what_the_destination_has_expired(world):
     world.replicate(world.rule())
     world.write("logs/old", "lost")

@@ -94,6 +94,7 @@ def exports(own_nodes, site, monkeypatch):
     return Exports(own_nodes, site, monkeypatch)
 
 
+@pytest.mark.long
 def test_a_rule_needs_permission_to_read_its_prefix(exports):
     _, blind = exports.iam.user(STORES_RULES)
     _, partial = exports.iam.user(STORES_RULES, allow("s3:GetObject", exports.arn("public/*")))
@@ -109,6 +110,7 @@ def test_a_rule_needs_permission_to_read_its_prefix(exports):
     assert "s3:GetObjectVersion" in exports.failures()["public/b"]
 
 
+@pytest.mark.long
 def test_the_route_of_the_console_needs_the_same_permission(exports):
     exports.set_policy(deny("s3:GetObject", exports.arn()))
     body = f"<ReplicationConfiguration>{exports.rule()}</ReplicationConfiguration>".encode()
@@ -116,7 +118,7 @@ def test_the_route_of_the_console_needs_the_same_permission(exports):
     assert refused.status == 403 and b"only what its author may read" in refused.body
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["identity policy", "bucket policy"])
 def test_denies_on_prefixes_and_tags_hold_objects_back_and_the_status_says_so(exports, kind):
     denies = deny("s3:GetObject", exports.arn("secret/*")), deny("s3:GetObject", exports.arn(), **IF_SECRET)
@@ -150,7 +152,7 @@ def eventually_refused(exports):
     return until(lambda: not exports.copy(f"later-{next(numbers)}"), "the daemon refuses", 60, 0.1)
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("line", [None, "secret"], ids=["removed", "demoted"])
 def test_a_rule_stops_when_the_auth_filter_no_longer_admits_its_author(exports, line):
     assert exports.store(OWNER) == 200
@@ -167,6 +169,7 @@ def test_a_node_without_auth_filters_uses_the_recorded_decision_and_the_present_
     assert exports.copy("open", "secret") == ["open"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("users", [USERS, None], ids=["with the filter", "without it"])
 def test_a_rule_stops_when_its_author_leaves_the_read_list(exports, users):
     exports.set_users(users)
@@ -180,6 +183,7 @@ def test_a_rule_stops_when_its_author_leaves_the_read_list(exports, users):
     assert exports.copy("after") == []
 
 
+@pytest.mark.long
 def test_conditions_see_the_connection_from_which_the_rule_was_stored(exports, monkeypatch):
     monkeypatch.setattr(exports.site, "address", "127.0.0.9")
     elsewhere = {"NotIpAddress": {"aws:SourceIp": "127.0.0.9/32"}}
@@ -220,6 +224,7 @@ def test_another_user_can_keep_or_disable_a_rule_but_neither_widen_nor_redirect_
     assert [exports.store(editor, rule("theirs/a", each)) for each in ("Disabled", "Enabled")] == [200, 403]
 
 
+@pytest.mark.long
 def test_only_a_reader_can_give_the_target_of_a_rule_another_access_key(exports):
     exports.world.define(replace(exports.world.defined, endpoint="http://127.0.0.1:1"))
     admin = Admin(exports.site)
@@ -232,6 +237,7 @@ def test_only_a_reader_can_give_the_target_of_a_rule_another_access_key(exports)
     assert statuses == [200, 403, 200]
 
 
+@pytest.mark.long
 def test_a_rule_without_an_author_keeps_copying_everything(exports):
     exports.world.replicate(exports.world.rule())
     exports.set_policy(deny("s3:GetObject", exports.arn()))
@@ -247,6 +253,7 @@ def test_container_sync_needs_permission_to_read_every_object(exports):
     assert [set_target("http://127.0.0.1:1/v1/account/other"), set_target("")] == [403, 204]
 
 
+@pytest.mark.long
 def test_an_exported_acl_names_no_user_and_does_not_replace_its_original(exports):
     assert exports.store(OWNER) == 200
     everyone = "uri=http://acs.amazonaws.com/groups/global/AllUsers"

@@ -71,6 +71,7 @@ def state_rows(world):
     return [row["name"] for path in paths for page in world.client.pages(path) for row in page.rows]
 
 
+@pytest.mark.long
 def test_each_kind_of_change_is_sent_once_and_a_restart_repeats_nothing(versioned):
     world = versioned
     world.replicate(world.rule())
@@ -85,6 +86,7 @@ def test_each_kind_of_change_is_sent_once_and_a_restart_repeats_nothing(versione
     assert (world.status().sent_count, world.status().pending_count) == (6, 0)
 
 
+@pytest.mark.long
 def test_rules_select_by_prefix_tags_and_kind(world):
     world.replicate(world.rule("p", prefix="p/", copies_deletions=False), world.rule("t", tags=(("k", "v"),)))
     world.write("p/1", "other", "later")
@@ -95,6 +97,7 @@ def test_rules_select_by_prefix_tags_and_kind(world):
     assert world.copy() == objects("later")
 
 
+@pytest.mark.long
 def test_old_timestamps_are_new_changes_and_existing_objects_are_not(world):
     world.write("existing", "deleted")
     world.delete("deleted")
@@ -130,6 +133,7 @@ def test_a_minority_of_the_replicas_advances_nothing(world):
     assert world.copy() == objects("k")
 
 
+@pytest.mark.long
 def test_stale_replicas_are_sent_but_prove_no_recovery_point(world, monkeypatch):
     world.replicate(world.rule())
     world.copy()
@@ -152,7 +156,7 @@ def test_the_shards_of_a_bucket_are_followed(world):
     assert world.copy() == objects("a", "z") and version_status(world, "z") == COMPLETED
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("body", [b"", b"[]", b'{"cursors": {"a": "b"}}', b"[" * 100_000], ids=range(4))
 def test_a_container_server_refuses_a_malformed_query(world, body):
     feed = world.replication.feed
@@ -160,6 +164,7 @@ def test_a_container_server_refuses_a_malformed_query(world, body):
     assert feed.peers.request(members[0], FEED, path, (), body).status == 400
 
 
+@pytest.mark.long
 def test_a_replica_with_a_new_id_causes_no_second_copy(world):
     world.write("existing")
     world.replicate(world.rule())
@@ -171,7 +176,7 @@ def test_a_replica_with_a_new_id_causes_no_second_copy(world):
         assert world.copy() == []
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("later_count", [1, 5], ids=["below the cursor", "beyond the cursor"])
 def test_restored_databases_that_assign_the_same_rowids_again_are_noticed(world, tmp_path, later_count):
     world.replicate(world.rule())
@@ -186,6 +191,7 @@ def test_restored_databases_that_assign_the_same_rowids_again_are_noticed(world,
     assert world.copy() == objects(*later)
 
 
+@pytest.mark.long
 def test_an_outage_writes_no_backlog_and_keeps_the_rows_of_deletions(world):
     world.replicate(world.rule())
     world.write("old", "k")
@@ -228,6 +234,7 @@ def test_a_row_that_precedes_its_object_waits_for_it_and_then_stands_for_the_row
     assert world.status().pending_count == 0 and world.target.keys == ["never", "other"]
 
 
+@pytest.mark.long
 def test_a_failed_object_blocks_no_other_and_holds_the_recovery_point(world):
     world.replicate(world.rule())
     world.copy()
@@ -246,7 +253,7 @@ def test_a_failed_object_blocks_no_other_and_holds_the_recovery_point(world):
     assert world.status().recovery_point_s > started_s and version_status(world, "bad") == COMPLETED
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("is_linked_later", [False, True])
 def test_a_version_without_its_link_is_no_failure_and_does_not_hold_the_recovery_point(
     versioned, monkeypatch, is_linked_later
@@ -279,6 +286,7 @@ def test_a_version_that_provokes_a_bug_fails_alone_and_counts_once(world):
     assert [each.key for each in world.status().failures] == ["provokes a bug"] and world.status().failed_count == 1
 
 
+@pytest.mark.long
 def test_a_large_object_is_sent_beside_the_others(world):
     world.replicate(world.rule())
     world.copy()
@@ -292,6 +300,7 @@ def test_a_large_object_is_sent_beside_the_others(world):
     assert len(world.target.bodies["large"]) == LARGE_BYTES + 1
 
 
+@pytest.mark.long
 def test_the_recovery_point_needs_no_daemon_while_idle_and_ignores_a_clock_that_is_ahead(world):
     world.replicate(world.rule())
     world.clock.lead_s = 3600
@@ -323,6 +332,7 @@ def test_changes_of_a_disabled_rule_are_sent_when_it_is_enabled(world, has_other
     assert world.copy(world.new_daemon("n0")) == [("own/deleted", "marker"), ("own/new", "object")]
 
 
+@pytest.mark.long
 def test_the_first_copy_has_no_recovery_point_and_sends_no_old_deletion(versioned):
     world = versioned
     world.delete("gone", versionId=world.write("gone"))
@@ -335,6 +345,7 @@ def test_the_first_copy_has_no_recovery_point_and_sends_no_old_deletion(versione
     assert world.status().recovery_point_s and version_status(world, "hidden", version) == COMPLETED
 
 
+@pytest.mark.long
 def test_a_wider_rule_copies_only_what_is_missing(world):
     world.write("a/1", "b/1")
     world.replicate(world.rule(prefix="a/", copies_existing=True))
@@ -344,6 +355,7 @@ def test_a_wider_rule_copies_only_what_is_missing(world):
     assert world.copy() == objects("b/1")
 
 
+@pytest.mark.long
 def test_comparisons_report_and_repair_but_delete_and_revive_nothing(world, monkeypatch):
     monkeypatch.setattr("objstore.container.passes.copier.comparison.PAGE_KEYS", 2)
     world.write("existing")
@@ -396,7 +408,7 @@ def test_a_target_with_another_endpoint_gets_everything_again(world):
     assert world.copy() + world.copy() == objects("k")
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("is_site", [False, True])
 @pytest.mark.parametrize("versioning", [None, "Enabled"])
 def test_lifecycle_waits_for_a_version_and_only_a_site_gets_its_removals(world, versioning, is_site):

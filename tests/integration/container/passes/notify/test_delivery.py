@@ -92,6 +92,7 @@ def test_the_intent_of_a_change_that_failed_has_no_event(world):
     assert (world.deliver(recovery_delay=0), world.queued()) == ([], [])
 
 
+@pytest.mark.long
 def test_nothing_is_changed_while_the_queue_is_unavailable(world):
     bucket = world.bucket()
     world.put(bucket, "old")
@@ -100,6 +101,7 @@ def test_nothing_is_changed_while_the_queue_is_unavailable(world):
     assert world.keys(bucket) == ["old"]
 
 
+@pytest.mark.long
 def test_nothing_is_changed_if_the_filter_cannot_read_the_bucket_although_the_proxy_can(world):
     bucket = world.bucket()
     proxy, unavailable = world.nodes.proxy().app, SimpleNamespace(container=lambda *_: ContainerInfo(503))
@@ -221,6 +223,7 @@ def send(address, timeout_s=20.0):
         sender.close()
 
 
+@pytest.mark.long
 def test_a_webhook_gets_the_token_and_its_redirect_is_not_followed():
     with Webhook() as hook:
         address = TargetAddress(f"{hook.url}/secret-path?secret-query", "token")

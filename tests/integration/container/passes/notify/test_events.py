@@ -32,6 +32,7 @@ def objects(records):
     return [record["s3"]["object"] for record in records]
 
 
+@pytest.mark.long
 def test_a_put_has_the_record_of_amazon_s3(world):
     bucket = world.bucket()
     world.put(bucket, "a b+é/c", b"hello")
@@ -51,6 +52,7 @@ def test_a_put_has_the_record_of_amazon_s3(world):
     assert world.queued() == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("versioning", [None, pytest.param("Enabled", marks=long)])
 def test_every_change_of_a_key_has_an_event_with_a_greater_sequencer(world, versioning):
     bucket = world.bucket(versioning=versioning)
@@ -72,6 +74,7 @@ def test_an_imported_version_after_a_delete_marker_has_a_greater_sequencer(world
     assert events[0]["sequencer"] < events[1]["sequencer"] < events[2]["sequencer"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 def test_a_write_whose_condition_fails_at_its_commit_has_no_event(world, method):
     bucket = world.bucket(versioning="Enabled")
@@ -131,6 +134,7 @@ def test_requests_of_the_swift_api_have_events(world):
     assert [each["size"] for each in objects(records)[:3]] == [70_001] * 3
 
 
+@pytest.mark.long
 def test_versions_and_markers_are_named_and_their_moves_have_no_events(world):
     bucket = world.bucket()
     world.put(bucket, "k")
@@ -180,6 +184,7 @@ def test_a_container_with_legacy_versions_stores_the_intent_before_the_write(wor
     assert world.keys(bucket) == []
 
 
+@pytest.mark.long
 def test_refused_and_unmatched_requests_leave_nothing_in_the_queue(world):
     bucket = world.bucket(prefix="in/", suffix=".jpg")
     world.nodes.seen.clear()

@@ -503,6 +503,7 @@ JSON = st.recursive(
 )
 
 
+@pytest.mark.long
 @given(JSON | st.fixed_dictionaries({"token": st.dictionaries(st.sampled_from(FIELDS), JSON)}))
 @settings(deadline=None, max_examples=60)
 def test_any_answer_is_a_description_or_is_none(document):

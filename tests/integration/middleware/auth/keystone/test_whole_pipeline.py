@@ -54,6 +54,7 @@ def stored_domain(site, account):
     return plain.head(f"/v1/{account}").headers.get("x-account-sysmeta-project-domain-id")
 
 
+@pytest.mark.long
 def test_an_owner_writes_and_reads_and_nobody_else_does(site):
     path = "/v1/AUTH_one-id/c"
     assert site.ask("PUT", path, **owner("one")).status == 201
@@ -86,6 +87,7 @@ def test_a_public_container_is_for_everybody(site):
     assert site.ask("PUT", f"{path}/o", body=b"changed").status == 401
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "first",
     [("PUT", "/c", {}), ("POST", "", {"X-Account-Meta-Color": "red"})],

@@ -463,6 +463,7 @@ def test_a_directory_without_starttls_gets_no_password(authority):
         assert w.directory.questions("bind") == []
 
 
+@pytest.mark.long
 def test_a_process_whose_libraries_have_green_sockets_asks_over_tls(authority):
     """As proxies do: ldap3 is imported after that, and would wait in those sockets without a deadline."""
     context = server_context(authority.issue("127.0.0.1"), None)

@@ -61,7 +61,7 @@ def place(site, request):
     return found
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("is_first", [True, False], ids=["before-versions", "as-a-version"])
 @pytest.mark.parametrize("kind", ["enabled", "history"])
 def test_a_manifest_that_stays_as_a_version_keeps_its_segments(site, kind, is_first):
@@ -83,6 +83,7 @@ def test_a_manifest_that_stays_as_a_version_keeps_its_segments(site, kind, is_fi
         assert site.get(f"{place.versions}/{old}").body == b"ab"
 
 
+@pytest.mark.long
 def test_segments_go_with_the_last_version_that_names_them(site):
     place = Place(site, "enabled")
     site.post(place.root, place.switch_on)
@@ -93,6 +94,7 @@ def test_segments_go_with_the_last_version_that_names_them(site):
     assert (place.left, place.read()) == ("", 404)
 
 
+@pytest.mark.long
 def test_what_an_object_without_a_version_names_stays_with_it(site):
     place = Place(site, "enabled")
     site.post(place.root, place.switch_on)
@@ -105,6 +107,7 @@ def test_what_an_object_without_a_version_names_stays_with_it(site):
     assert (place.left, place.read()) == ("", 404)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("more", ["", "&version-id=null"], ids=["plain", "null"])
 def test_a_name_is_freed_and_its_version_stays_whole_while_versions_are_suspended(site, more):
     place = Place(site, "enabled")
@@ -115,6 +118,7 @@ def test_a_name_is_freed_and_its_version_stays_whole_while_versions_are_suspende
     assert (place.read(), place.read(f"version-id={version}")) == (404, b"ab")
 
 
+@pytest.mark.long
 def test_a_manifest_that_comes_back_has_its_segments(site):
     place = Place(site, "versions")
     site.post(place.root, place.switch_on)
@@ -136,6 +140,7 @@ def test_what_a_manifest_within_another_version_names_stays(site):
     assert place.left == "ab"
 
 
+@pytest.mark.long
 def test_segments_that_are_deleted_later_are_those_that_no_version_names(site, monkeypatch):
     place = Place(site, "versions")
     site.post(place.root, place.switch_on)

@@ -34,7 +34,7 @@ def put_manifest(site, path, entries, headers=()):
     return site.request("PUT", path, headers, body, query="multipart-manifest=put")
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("failing", ["inner", "0"])
 @pytest.mark.parametrize(("failure", "status"), [(404, 409), (500, 409), (503, 503)])
 def test_a_nested_manifest_gets_503_only_while_something_is_unavailable(site, container, failing, failure, status):
@@ -85,6 +85,7 @@ def test_who_may_not_write_has_nothing_looked_at(site, container):
     assert reply.status == 403 and not site.seen and unread.read()
 
 
+@pytest.mark.long
 def test_what_the_cluster_cannot_say_now_is_no_fault_of_the_manifest(site, container):
     entries = put_segments(site, container, [b"a", b"b"])
     site.faults.append(fails("HEAD", container))

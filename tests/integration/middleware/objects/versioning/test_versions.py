@@ -38,6 +38,7 @@ def test_a_first_object_that_cannot_be_kept_is_not_replaced(site, method, broken
     assert site.get(f"{c}/o").body == b"before"
 
 
+@pytest.mark.long
 def test_two_uploads_may_both_keep_the_first_object(site):
     c = site.new_container()
     site.put(f"{c}/o", body=b"before")
@@ -54,6 +55,7 @@ def test_two_uploads_may_both_keep_the_first_object(site):
     assert bodies == [b"second", b"first", b"before"]
 
 
+@pytest.mark.long
 def test_a_version_whose_link_failed_stays(site, kept):
     site.put(f"{kept}/o", body=b"one")
     site.faults.append(
@@ -66,6 +68,7 @@ def test_a_version_whose_link_failed_stays(site, kept):
     assert bodies == {b"one", b"two"}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("headers", "expected"),
     [
@@ -89,6 +92,7 @@ def test_a_marker_that_cannot_be_stored_deletes_nothing(site, kept):
     assert site.get(f"{kept}/o").body == b"one"
 
 
+@pytest.mark.long
 def test_a_version_is_not_removed_while_its_link_is_there(site, kept):
     version = site.put(f"{kept}/o", body=b"one").headers["x-object-version-id"]
     site.faults.append(
@@ -127,6 +131,7 @@ def test_expiry_is_of_what_is_current_and_never_of_a_version(site):
         assert head.status == 200 and "x-delete-at" not in head.headers
 
 
+@pytest.mark.long
 def test_a_forbidden_put_stores_no_version(site, kept):
     site.put(f"{kept}/o", body=b"one")
     assert site.put(f"{kept}/o", {"if-none-match": "*"}, body=b"two").status == 412
@@ -145,6 +150,7 @@ def test_what_cannot_be_copied_is_not_replaced(site, header, broken):
     assert site.get(f"{c}/o").body == b"one"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("broken", [("GET", "/001o"), ("PUT", "/o")])
 def test_a_version_goes_only_when_it_is_current_again(site, broken):
     v = site.new_container()
@@ -169,6 +175,7 @@ def test_versions_that_cannot_be_listed_do_not_mean_that_there_are_none(site):
     assert site.get(f"{c}/o").body == b"two"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("value", ["x", ""])
 @pytest.mark.parametrize("name", ["Versions-Location", "History-Location"])
 def test_a_place_for_versions_is_removed_whatever_the_value(site, name, value):
@@ -205,6 +212,7 @@ def test_a_stack_passes_over_the_delete_markers_of_a_history(site, before, after
     assert json.loads(site.get(v).body) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["x-versions-location", "x-history-location"])
 def test_an_id_of_a_version_never_means_the_current_object(site, name):
     c = site.new_container({name: site.new_container().rpartition("/")[2]})
@@ -246,7 +254,7 @@ def kept_in(site, kind, container):
     return lambda: json.loads(site.get(place).body)
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["enabled", "versions", "history"])
 @pytest.mark.parametrize("why", REFUSED)
 def test_a_put_that_stores_nothing_leaves_no_version(site, kind, why):
@@ -289,6 +297,7 @@ def test_what_takes_long_to_copy_is_copied_before_the_body_comes_and_only_once(s
     assert [site.delete(f"{c}/o").status, site.get(f"{c}/o").body] == [204, LARGE]
 
 
+@pytest.mark.long
 def test_a_copy_whose_original_was_never_replaced_does_not_come_back(site):
     """As a process leaves it that dies after the copy, or a PUT that too few servers took."""
     v = site.new_container()
@@ -301,6 +310,7 @@ def test_a_copy_whose_original_was_never_replaced_does_not_come_back(site):
     assert json.loads(site.get(v).body) == []
 
 
+@pytest.mark.long
 def test_what_came_back_does_so_once_even_if_its_version_stayed(site):
     v = site.new_container()
     c = site.new_container({"x-versions-location": v.rpartition("/")[2]})
@@ -314,6 +324,7 @@ def test_what_came_back_does_so_once_even_if_its_version_stayed(site):
     assert json.loads(site.get(v).body) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["versions", "history"])
 def test_the_quota_of_the_container_for_versions_holds_for_a_put_and_never_for_a_delete(site, kind):
     v = site.new_container({"x-container-meta-quota-bytes": "5"})

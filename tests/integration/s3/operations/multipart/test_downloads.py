@@ -107,7 +107,7 @@ CHANGES = {
 }
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("change", CHANGES)
 def test_a_download_completes_and_then_frees_the_parts(nodes, change):
     store = Store(nodes, is_versioned=change == "delete the version")
@@ -122,6 +122,7 @@ def test_a_download_completes_and_then_frees_the_parts(nodes, change):
     assert store.expire(61) == 0
 
 
+@pytest.mark.long
 def test_parts_outlast_a_download_that_is_too_young_for_a_hold(nodes, monkeypatch):
     monkeypatch.setattr(part_holds, "FIRST_S", 3600)
     store = Store(nodes)
@@ -145,6 +146,7 @@ def test_a_hold_that_is_renewed_lasts(nodes, monkeypatch):
     until(lambda: not store.holds())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("clock_error_s", [-3600, 3600])
 def test_the_hold_of_a_stopped_proxy_ends_whatever_its_clock(nodes, clock_error_s):
     store = Store(nodes)
@@ -162,6 +164,7 @@ def test_parts_stay_while_the_holds_cannot_be_listed(nodes):
     assert store.expire(30) == len(PARTS)
 
 
+@pytest.mark.long
 def test_a_bucket_of_another_policy_takes_uploads_once_the_parts_of_its_predecessor_are_gone(nodes):
     store = Store(nodes)
     assert [store.s3("DELETE", store.bucket, *key).status for key in (["k"], [])] == [204, 204]

@@ -47,6 +47,7 @@ def upload(s3, bucket):
 # Completing
 
 
+@pytest.mark.long
 def test_parts_in_any_order_and_again_become_one_object(s3, bucket, upload):
     upload.put(3, b"cc")
     upload.put(1, b"wrong")
@@ -58,6 +59,7 @@ def test_parts_in_any_order_and_again_become_one_object(s3, bucket, upload):
         assert (got.status, got.body) == (200, b"aaaaabbbbcc")
 
 
+@pytest.mark.long
 def test_the_object_has_what_was_said_when_its_upload_began(s3, bucket):
     upload = Upload(s3, bucket, headers={"x-amz-meta-who": "me", "content-type": "a/b", "cache-control": "no-store"})
     upload.put(1, b"x")
@@ -66,6 +68,7 @@ def test_the_object_has_what_was_said_when_its_upload_began(s3, bucket):
     assert [headers[name] for name in ("x-amz-meta-who", "content-type", "cache-control")] == ["me", "a/b", "no-store"]
 
 
+@pytest.mark.long
 def test_one_etag_everywhere(s3, bucket, upload):
     upload.put(1, b"aaaa")
     upload.put(2, b"b")
@@ -84,13 +87,14 @@ def test_one_etag_everywhere(s3, bucket, upload):
     assert row["s3_etag"] == etag and len(row["hash"]) == 32
 
 
+@pytest.mark.long
 def test_who_completes_again_hears_the_same(s3, bucket, upload):
     upload.put(1, b"x")
     first, second = upload.complete(), upload.complete()
     assert first.status == second.status == 200 and first.body == second.body
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("parts", "code"),
     [
@@ -109,6 +113,7 @@ def test_what_does_not_fit_completes_nothing(s3, bucket, upload, parts, code):
     assert upload.complete({1: md5(b"aaaa"), 2: md5(b"b")}).status == 200
 
 
+@pytest.mark.long
 def test_parts_have_to_be_in_order(s3, upload):
     upload.put(1, b"aaaa")
     upload.put(2, b"b")
@@ -116,7 +121,7 @@ def test_parts_have_to_be_in_order(s3, upload):
     assert s3.request("POST", upload.path, f"uploadId={upload.id}", body=body).code == "InvalidPartOrder"
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize(
     "body", [b"", b"<x/>", wanted({}), b"<CompleteMultipartUpload><Part/></CompleteMultipartUpload>"]
 )
@@ -124,11 +129,13 @@ def test_a_document_that_names_no_parts_is_malformed(s3, upload, body):
     assert s3.request("POST", upload.path, f"uploadId={upload.id}", body=body).code == "MalformedXML"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("number", ["0", "10001", "x", ""])
 def test_a_part_has_a_number_up_to_10000(upload, number):
     assert upload.put(number, b"x").code == "InvalidArgument"
 
 
+@pytest.mark.long
 def test_a_row_that_is_late_is_no_missing_part(s3, bucket, upload):
     upload.put(1, b"aaaa")
     s3.swift.faults.append(
@@ -151,6 +158,7 @@ def test_a_part_that_came_again_counts_before_the_listing_knows_of_it(s3, bucket
     assert s3.request("GET", f"/{bucket}/k").body == b"aaaabbbbc"
 
 
+@pytest.mark.long
 def test_a_part_that_was_replaced_is_not_used_by_its_old_etag(s3, bucket, upload):
     upload.put(1, b"old!")
     old = dict(upload.parts)
@@ -183,6 +191,7 @@ def test_one_replaced_part_of_10000_has_a_few_asked_for(s3, bucket, upload):
     assert len(s3.swift.methods("HEAD")) < 300
 
 
+@pytest.mark.long
 def test_a_part_that_comes_again_as_it_was_has_nothing_asked_for(s3, bucket, upload):
     upload.put(1, b"aaaa")
     upload.put(2, b"b")
@@ -194,6 +203,7 @@ def test_a_part_that_comes_again_as_it_was_has_nothing_asked_for(s3, bucket, upl
     ]
 
 
+@pytest.mark.long
 def test_what_an_earlier_release_noted_has_every_part_asked_for(s3, bucket, upload):
     """Its mark says of no hundred that it has a replaced part, and stays when such a part comes later."""
     for number in (1, 2, 200):
@@ -207,6 +217,7 @@ def test_what_an_earlier_release_noted_has_every_part_asked_for(s3, bucket, uplo
     assert listed == [f'"{md5(body)}"' for body in (b"new!", b"old!", b"new!")]
 
 
+@pytest.mark.long
 def test_a_part_whose_replacement_cannot_be_noted_stays(s3, bucket, upload):
     upload.put(1, b"old!")
     s3.swift.faults.append(fails("PUT", "again"))
@@ -216,6 +227,7 @@ def test_a_part_whose_replacement_cannot_be_noted_stays(s3, bucket, upload):
     assert s3.request("GET", f"/{bucket}/k").body == b"old!"
 
 
+@pytest.mark.long
 def test_conditions_are_about_the_object_that_would_be_replaced(s3, bucket):
     s3.request("PUT", f"/{bucket}/k", body=b"before")
     upload = Upload(s3, bucket)
@@ -286,6 +298,7 @@ def large(s3, bucket, monkeypatch):
     return upload
 
 
+@pytest.mark.long
 def test_a_range_reads_the_manifests_that_it_needs(s3, bucket, large):
     whole = "".join(f"{number:05d}" for number in range(1, 11)).encode()
     assert s3.request("GET", f"/{bucket}/k").body == whole
@@ -321,6 +334,7 @@ def test_an_object_without_parts_is_its_only_one(s3, bucket):
 # Listings
 
 
+@pytest.mark.long
 def test_parts_are_listed_in_pages(s3, upload):
     for number in (1, 2, 10):
         upload.put(number, b"x" * number)
@@ -331,7 +345,7 @@ def test_parts_are_listed_in_pages(s3, upload):
     assert (second.texts("Size"), second.text("IsTruncated")) == (["10"], "false")
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("count", [1, 2, 3, 5])
 def test_parts_and_uploads_are_complete_whatever_the_size_of_a_page(nodes, count):
     s3 = S3Site(nodes.proxy(), min_segment_size="1", max_bucket_listing="2")
@@ -343,6 +357,7 @@ def test_parts_and_uploads_are_complete_whatever_the_size_of_a_page(nodes, count
     assert len(s3.request("GET", f"/{bucket}/k", f"uploadId={uploads[0].id}").texts("PartNumber")) == count
 
 
+@pytest.mark.long
 def test_uploads_are_listed_in_pages_and_by_prefix(s3, bucket):
     ids = {key: Upload(s3, bucket, key).id for key in ("a", "b/1", "b/2", "c")}
     again = Upload(s3, bucket, "a").id
@@ -383,6 +398,7 @@ def test_parts_count_as_the_buckets_bytes(s3, bucket, upload):
     assert s3.swift.head(f"{ACCOUNT}/{bucket}").headers["x-container-bytes-used"] == "1000"
 
 
+@pytest.mark.long
 def test_an_upload_that_is_given_up_takes_its_parts_along(s3, bucket, upload):
     upload.put(1, b"xxxx")
     assert upload.abort().status == 204
@@ -390,6 +406,7 @@ def test_an_upload_that_is_given_up_takes_its_parts_along(s3, bucket, upload):
     assert to_go(s3, bucket) == behind(s3, bucket) != []
 
 
+@pytest.mark.long
 def test_parts_that_are_not_used_go_when_the_upload_is_complete(s3, bucket, upload):
     upload.put(1, b"xxxx")
     upload.put(2, b"yyyy")
@@ -397,7 +414,7 @@ def test_parts_that_are_not_used_go_when_the_upload_is_complete(s3, bucket, uplo
     assert len([name for name in behind(s3, bucket) if name.startswith("\0part")]) == 1
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("how", ["s3-delete", "swift-delete", "s3-put", "swift-put", "with-segments", "by-upload"])
 def test_parts_go_with_their_object(s3, bucket, upload, how):
     upload.put(1, b"xxxx")
@@ -420,6 +437,7 @@ def test_parts_go_with_their_object(s3, bucket, upload, how):
     assert upload.complete().code == "NoSuchUpload"
 
 
+@pytest.mark.long
 def test_parts_stay_as_long_as_a_version_needs_them(s3, bucket):
     s3.swift.post(f"{ACCOUNT}/{bucket}", {"x-versions-enabled": "true"})
     upload = Upload(s3, bucket)
@@ -433,6 +451,7 @@ def test_parts_stay_as_long_as_a_version_needs_them(s3, bucket):
     assert len(to_go(s3, bucket)) == 1
 
 
+@pytest.mark.long
 def test_an_object_that_becomes_a_version_later_keeps_its_parts(s3, bucket, upload):
     upload.put(1, b"xxxx")
     upload.complete()
@@ -442,7 +461,7 @@ def test_an_object_that_becomes_a_version_later_keeps_its_parts(s3, bucket, uplo
     assert to_go(s3, bucket) == []
 
 
-@pytest.mark.sampled
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 def test_parts_go_with_a_null_version_that_is_no_longer_current(s3, bucket, upload, method):
     upload.put(1, b"xxxx")
@@ -458,6 +477,7 @@ def test_parts_go_with_a_null_version_that_is_no_longer_current(s3, bucket, uplo
     assert to_go(s3, bucket)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["versions", "history"])
 def test_parts_stay_with_versions_of_the_older_kind(s3, bucket, upload, kind):
     s3.swift.put(f"{ACCOUNT}/{bucket}-old")
@@ -470,6 +490,7 @@ def test_parts_stay_with_versions_of_the_older_kind(s3, bucket, upload, kind):
     assert s3.swift.get(f"{ACCOUNT}/{bucket}-old/{old}").body == b"xxxx"
 
 
+@pytest.mark.long
 def test_parts_stay_when_nobody_knows_who_needs_them(s3, bucket, upload):
     upload.put(1, b"xxxx")
     upload.complete()
@@ -480,6 +501,7 @@ def test_parts_stay_when_nobody_knows_who_needs_them(s3, bucket, upload):
     assert to_go(s3, bucket) == []
 
 
+@pytest.mark.long
 def test_a_link_that_goes_takes_nothing_along(s3, bucket, upload):
     upload.put(1, b"xxxx")
     upload.complete()
@@ -496,6 +518,7 @@ def test_a_bucket_goes_with_the_uploads_that_go_on(s3, bucket, upload):
     assert s3.request("GET", f"/{bucket}", "uploads").texts("UploadId") == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("has_uploads", [False, True])
 def test_a_write_of_a_plain_object_needs_no_other_request(s3, bucket, has_uploads):
     if has_uploads:
@@ -516,6 +539,7 @@ def test_what_was_cut_off_after_the_object_is_finished_by_who_gives_up(s3, bucke
     assert s3.request("GET", f"/{bucket}/k").body == b"xxxx" and to_go(s3, bucket) == []
 
 
+@pytest.mark.long
 def test_a_completion_that_is_retried_after_its_object_was_overwritten_keeps_its_parts(s3, bucket, upload):
     upload.put(1, b"xxxx")
     s3.swift.faults.append(fails("PUT", "\0done\0"))
@@ -526,6 +550,7 @@ def test_a_completion_that_is_retried_after_its_object_was_overwritten_keeps_its
     assert s3.request("GET", f"/{bucket}/k").body == b"xxxx" and to_go(s3, bucket) == []
 
 
+@pytest.mark.long
 def test_who_gives_up_while_the_object_is_being_stored_leaves_it_whole(s3, bucket, upload, monkeypatch):
     """A client whose own time has run out gives up what the server is about to complete."""
     upload.put(1, b"xxxx")
@@ -570,6 +595,7 @@ def test_an_abort_that_overtakes_a_completion_leaves_a_whole_object(s3, bucket, 
     ] == part + left_to_the_reaper
 
 
+@pytest.mark.long
 def test_a_part_that_arrives_after_the_completion_leaves_the_object_readable(s3, bucket, upload):
     upload.put(1, b"kept")
 
@@ -598,6 +624,7 @@ def test_a_copy_by_the_storage_api_needs_no_part(s3, bucket, upload):
     assert to_go(s3, bucket) == [] and s3.request("GET", f"/{bucket}/k").body == b"xxxx"
 
 
+@pytest.mark.long
 def test_a_part_may_be_some_bytes_of_another_object(s3, bucket, upload):
     s3.request("PUT", f"/{bucket}/source", body=b"0123456789")
     copy = {"x-amz-copy-source": f"/{bucket}/source"}
@@ -681,6 +708,7 @@ def test_the_error_for_a_small_part_states_the_configured_minimum(upload):
     assert (reply.code, reply.body) == ("EntityTooSmall", b"Every part except the last must be at least 4 bytes.")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fault", [fails("PUT", "\0done\0"), fails("DELETE", "\0open\0")], ids=["record", "cleanup"])
 def test_a_completion_that_fails_after_its_object_is_stored_can_be_repeated(s3, bucket, upload, fault):
     upload.put(1, b"xxxx")
@@ -701,6 +729,7 @@ def test_a_filter_of_an_earlier_release_still_reaches_the_hidden_container(s3, b
     assert found.body == b"xxxx"
 
 
+@pytest.mark.long
 def test_each_step_passes_the_outer_filters_once_for_its_reads_and_once_for_each_body(s3, bucket, monkeypatch):
     passes, call = [], Slo.__call__
     monkeypatch.setattr(Slo, "__call__", lambda *given: passes.append(given[1]["REQUEST_METHOD"]) or call(*given))
