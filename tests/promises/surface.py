@@ -70,7 +70,7 @@ _SECTIONS: dict[str, type[Settings]] = {
 """Those that belong to no factory. N: any number."""
 _MODULES = ("objstore.config.sample", "objstore.config.units")
 """Run by `python -m`."""
-_VARIABLE = re.compile(r"(OBJSTORE|OS|ST)_[A-Z_]+|NOTIFY_SOCKET|WATCHDOG_USEC")
+_VARIABLE = re.compile(r"\b(OBJSTORE|OS|ST)_[A-Z_]+|NOTIFY_SOCKET|WATCHDOG_USEC")
 
 
 @dataclass(frozen=True, slots=True)
