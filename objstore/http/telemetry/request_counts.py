@@ -34,9 +34,9 @@ APIS = (SWIFT, S3, OTHER, CLUSTER)
 METHODS = (
     "GET", "HEAD", "PUT", "POST", "DELETE", "COPY", "OPTIONS",
     "REPLICATE", "SSYNC", "UPDATE", "BATCH", "COLLECT", "PROMISE", "PROBE", "SPREAD", "TIMES", "WRITES",
-    "CLAIM", "ROWS", "FEED", "SHARD", "STAGE", "COMMIT", "ABORT", "DISCARD", OTHER,
+    "CLAIM", "ROWS", "FEED", "SHARD", "STAGE", "COMMIT", "ABORT", "DISCARD", "CHECK", OTHER,
 )  # fmt: skip
-"""The values of the label method. Those from REPLICATE to DISCARD occur only between servers."""
+"""The values of the label method. Those from REPLICATE to CHECK occur only between servers."""
 STATUSES = (*map(str, KNOWN), OTHER)
 BOUNDS_S = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0)
 """The histogram bounds. They range from a small object in memory to a large one over a slow link."""
