@@ -60,8 +60,10 @@ def test_each_use_has_its_bytes_and_the_total_is_that_of_the_drives(cluster):
     code, report, _ = check(cluster, "--json")
     assert (code, report["verdict"], report["findings"], report["checked"]["buckets"]) == (0, "ok", [], 4)
     space = space_of(report)
+    # On ext4, each copy of the twelve empty objects takes a block for its attributes.
+    spare = {"current": 3 * 12 * 4 * KIB}
     for use, kib in {"snapshots": 400, "old_versions": 200, "current": 100, "trash": 800, "uploads": 50}.items():
-        assert 3 * kib * KIB <= space[use] < 3 * kib * KIB + 48 * KIB, use
+        assert 3 * kib * KIB <= space[use] < 3 * kib * KIB + 48 * KIB + spare.get(use, 0), use
     assert space["listings"] > 0 == space["unexplained"] == space["quarantine"]
     assert [each["bucket"] for each in report["buckets"]][:3] == ["bin", "photos", "open"]
     drives = [Path(place.path) for place in Drives(cluster).places()]
