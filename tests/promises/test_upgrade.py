@@ -185,12 +185,12 @@ def shows_releases(machine, *versions):
     return any(line.startswith("Release:") and all(it in line for it in versions) for line in output.splitlines())
 
 
-def prepared(machine, has_features, splits_buckets):
+def prepared(machine, has_features, is_brief):
     for kind, section, key, value in (*everything.SETTINGS, *(features.SETTINGS if has_features else ())):
+        if is_brief and section not in ("filter:s3api", "object-replicator"):
+            continue  # The other daemons would take most of the test's CPU time.
         # The features create many more databases, and a pass every second would leave no time for the requests.
         machine.configure(section, key, 10 if has_features and key.endswith("interval") else value, kind=kind)
-    if has_features and not splits_buckets:
-        machine.configure("container-sharder", "shard_size", 0, kind="container")
     # Of a minute: so long proxies leave a node alone that has refused them, and the page has the next one wait.
     machine.configure("app:proxy-server", "error_suppression_interval", 1)
     # Every expirer does all there is. Else they share it, and the oldest release takes nodes that have one port on
@@ -210,14 +210,14 @@ def installed(release, folder):
     return (releases.installed(commit, folder / "earlier"),)
 
 
-def start_three(machines, program, has_features, splits_buckets=True):
+def start_three(machines, program, has_features, is_brief=False):
     """Starts a cluster with the users and the container of these tests, and returns its first machine."""
-    first = prepared(machines.add(program=program, is_started=False), has_features, splits_buckets)
+    first = prepared(machines.add(program=program, is_started=False), has_features, is_brief)
     for user, key in (("later:later", "later"), (Load.USER, "load"), (features.USER, features.KEY)):
         first.add_user(user, key, ".admin")
     first.start()
     for _ in range(2):
-        prepared(machines.add(program=program, is_started=False), has_features, splits_buckets).start()
+        prepared(machines.add(program=program, is_started=False), has_features, is_brief).start()
     machines.wait_for_rings()
     for machine in machines.all:
         machine.reload()  # Else servers look for new rings every 15 s.
@@ -230,7 +230,7 @@ def test_machines_of_the_last_release_are_upgraded_one_at_a_time(tmp_path):
     release = list(releases.COMMITS)[-1]
     records.note("upgrade", f"three machines from {release}, under load")
     with Machines(tmp_path) as machines:
-        first = start_three(machines, installed(release, tmp_path), has_features=True, splits_buckets=False)
+        first = start_three(machines, installed(release, tmp_path), has_features=True, is_brief=True)
         account = features.Features(first)
         account.fill_0_3()
         recorded = answers.settled(first, lambda _: account.questions())
