@@ -24,10 +24,10 @@ GROUPS = {
     "filters": "tests/integration/middleware tests/integration/s3",
     "cluster": "tests/cluster",
     "functional": "tests/functional",
+    "generated": "tests/model tests/sim tests/authorization tests/crash tests/property",
+    "unit": "tests/unit",
     "s3": "tests/s3",
     "proxy": "tests/integration/proxy",
-    "unit": "tests/unit",
-    "generated": "tests/model tests/sim tests/authorization tests/crash tests/property",
     "clients": "tests/clients tests/installation",
     "browser": "tests/browser",
 }

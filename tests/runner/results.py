@@ -80,8 +80,9 @@ class PartRecord:
 
     def begin(self):
         """Starts an attempt. The checkout may have changed since the run began, so its commit is read again."""
-        with self.path.open("a") as file:
-            file.write("\n")  # A power cut may have left half a line.
+        if self.path.exists() and not self.path.read_bytes().endswith(b"\n"):
+            with self.path.open("a") as file:
+                file.write("\n")  # A power cut has left half a line.
         python = "{}.{}".format(*sys.version_info)
         append(self.path, {"commit": commit(), "date": date.today().isoformat(), "python": python})
 

@@ -57,6 +57,10 @@ def append(path, record):
 
 def cpu_s():
     """Returns the CPU time of this process and of its descendants, living or reaped."""
+    return max(_sample_s(), _sample_s())  # A sample can miss a process whose sibling is exiting.
+
+
+def _sample_s():
     reaped = os.times()
     below_s = _ticks_below(os.getpid()) / _TICKS_PER_S
     return time.process_time() + reaped.children_user + reaped.children_system + below_s
