@@ -14,6 +14,7 @@ from objstore.admin.check import listings, scan
 from objstore.admin.check import run as check_run
 from objstore.admin.check.directory import CheckDirectory
 from objstore.cli.cluster import check as command
+from objstore.cluster.recovery.sealed_copy import read_copy
 from objstore.wire.check import CHECK
 from tests.support import small_shards
 from tests.support.cluster import objstore, until
@@ -43,6 +44,8 @@ def cluster(tmp_path_factory):
         for number in range(12):
             files.put(f"{number}", b"")
         Bucket(cluster, "open", "packed").upload(completes=False, count=10)
+        drives = [cluster.device_path(node) for node in cluster.nodes]
+        until(lambda: all(map(read_copy, drives)), "the copies of the configuration take their space")
         yield cluster
         cluster.assert_no_traceback()
 
@@ -108,9 +111,8 @@ def test_only_one_check_runs_on_a_node(cluster):
     assert code == 1 and "another check" in error
 
 
-@pytest.mark.parametrize("stride", [9, pytest.param(1, marks=pytest.mark.long)])
-def test_a_check_with_tiny_pages_that_is_interrupted_again_and_again_has_the_same_result(cluster, monkeypatch, stride):
-    _, whole, _ = check(cluster, "--json", "--read-data")
+def interrupted_check(cluster, monkeypatch, stride):
+    """Returns the report of a check that is interrupted after every so many of its tiny pages."""
     for name, value in {"HOLDINGS_AT_ONCE": 0, "_HOLDINGS_PER_DRIVE_MIN": 10, "OBJECTS_AT_ONCE": 7}.items():
         monkeypatch.setattr(scan, name, value)
     monkeypatch.setattr(scan, "DATABASES_AT_ONCE", 3)
@@ -129,9 +131,20 @@ def test_a_check_with_tiny_pages_that_is_interrupted_again_and_again_has_the_sam
     while (result := objstore("check", cluster.directory.root, "--json", "--read-data"))[0] == 130:
         errors.append(result[2])
         assert len(errors) < 200
-    report = json.loads(result[1])
     assert errors and "continuing the interrupted check" in result[2]
-    assert (report["checked"], report["space"], report["findings"]) == (whole["checked"], whole["space"], [])
+    return json.loads(result[1])
+
+
+@pytest.mark.parametrize("stride", [1, pytest.param(9, marks=pytest.mark.long)])
+def test_a_check_with_tiny_pages_that_is_interrupted_again_and_again_has_the_same_result(cluster, monkeypatch, stride):
+    def has_same_space():  # The servers create and remove the journals of idle databases at any time.
+        _, whole, _ = check(cluster, "--json", "--read-data")
+        with monkeypatch.context() as patch:
+            report = interrupted_check(cluster, patch, stride)
+        assert (report["checked"], report["findings"]) == (whole["checked"], [])
+        return report["space"] == whole["space"]
+
+    until(has_same_space, "both checks measure the same space")
     assert not CheckDirectory.of(cluster.directory).spool.exists()
 
 

@@ -47,7 +47,7 @@ class RingDrive(NamedTuple):
 
 
 class ClusterDrives:
-    """`silent` has the reason for each silent drive, by its label."""
+    """`silent` has the reason for each silent drive, by its label. The constructor raises RingFileError."""
 
     def __init__(self, cluster: Cluster, silent: dict[str, str], node_names: NodeNames) -> None:
         self._node_names = node_names
@@ -59,6 +59,7 @@ class ClusterDrives:
         self._rings = {name: ReloadingRing(cluster.swift_dir / f"{name}.ring.gz") for name in names}
         self._devices: dict[RingDrive, Device] = {}
         self._drives: dict[tuple[str, Device], RingDrive] = {}
+        self.all()  # A resumed check takes drives from its spool, without asking a ring first.
 
     # The rings
 
@@ -100,6 +101,8 @@ class ClusterDrives:
         """Returns the result of an operation as JSON values, or None if the drive is silent."""
         body, is_ping = encode_request(operation, arguments), operation is CheckOperation.PING
         pauses_s = iter(_RETRY_PAUSES_S[:1] if is_ping else _RETRY_PAUSES_S)
+        if drive not in self._devices:
+            self.silent.setdefault(drive.label, "it has been replaced since the check began; use --restart")
         while drive.label not in self.silent:
             reply = self.client.request(
                 self.location(drive), CHECK, "/0", (), body,
