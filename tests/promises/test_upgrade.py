@@ -129,10 +129,9 @@ def wait_until_whole(machines):
 
 
 def last_replication(machine):
-    """When the last whole pass began."""
-    _, output, _ = machine.objstore("status", machine.directory.root, "--json")
-    rows = {row["daemon"]: row for row in json.loads(output)["daemons"]}
-    return rows.get("object-replicator", {}).get("started") or 0
+    """Returns when the last whole pass began. Polling the `status` of an earlier release would occupy a core."""
+    (file,) = machine.directory.root.glob("cache/*/daemons.recon")
+    return json.loads(file.read_text()).get("object-replicator", {}).get("started") or 0
 
 
 def all_agree(machine, recorded):
