@@ -13,8 +13,9 @@ from tests.support import prose
 
 PAGE = parts.ROOT / "doc" / "evidence.md"
 COUNTS = ("seeds", "mutations", "crash states")
+_NAMED = 8
 _NOTES = {
-    "program": ("Programs of other projects", "The tests used these clients, peers and tools:"),
+    "program": ("Programs of other projects", "The tests required these, or an environment that contains them:"),
     "suite": ("Test suites of other projects", "These suites ran:"),
     "upgrade": ("Upgrades", "These upgrades passed:"),
 }
@@ -36,7 +37,7 @@ def page(default, complete):
     ]
     for kind, (title, opening) in _NOTES.items():
         texts = sorted({text for test in passed for text in test.get("notes", {}).get(kind, ())}, key=str.lower)
-        sections += [f"## {title}", f"{opening} {', '.join(texts)}." if texts else "None ran."]
+        sections += [f"## {title}", f"{opening} {'; '.join(texts)}." if texts else "None ran."]
     sections += ["## What did not run or pass", _gaps(default, complete, tests)]
     return prose.wrapped("\n\n".join(sections) + "\n")
 
@@ -80,7 +81,7 @@ def _gaps(default, complete, tests):
             elif not record.has_passed:
                 states["failed" if record.attempts[-1].exit_code else "did not finish"].append(record.part.name)
         for state, names in states.items():
-            lines.append(f"These parts of the {run} run {state}: {', '.join(f'`{name}`' for name in names)}.")
+            lines.append(f"These parts of the {run} run {state}: {_listed(names, records)}.")
     failed = sorted({name for (_, name), test in tests.items() if test["outcome"] == "failed"})
     lines += [f"{_code(name)} failed." for name in failed]
     unstable = sorted({name for record in (*default, *complete) for name in record.unstable()})
@@ -89,6 +90,15 @@ def _gaps(default, complete, tests):
     for reason, number in sorted(reasons.items()):
         lines.append(f"{number} {'test was' if number == 1 else 'tests were'} skipped: {_code(reason)}")
     return "\n".join(f"- {line}" for line in lines) or "Everything ran and passed."
+
+
+def _listed(names, records):
+    """Returns the names of parts, or their number for a suite that has many of them."""
+    here, in_all = (
+        Counter(name.partition(".")[0] for name in each) for each in (names, [r.part.name for r in records])
+    )
+    few = [f"`{name}`" for name in names if here[name.partition(".")[0]] <= _NAMED]
+    return ", ".join(few + [f"{n} of the {in_all[suite]} of `{suite}`" for suite, n in here.items() if n > _NAMED])
 
 
 def _code(text):

@@ -152,7 +152,7 @@ def test_the_evidence_counts_only_what_passed_and_names_the_rest(tmp_path):
     for line in (
         "| `./bin/runtests --all` | cccccccc | 2027-01-01 | 3.11 | 1 of 4 |",
         "| sim | 2 | 2 | 7 |  |  | 4 |",
-        "The tests used these clients, peers and tools: rclone 1.60.",
+        "The tests required these, or an environment that contains them: rclone 1.60.",
         "- These parts of the complete run failed: `broken`.",
         "- These parts of the complete run did not finish: `cut`.",
         "- These parts of the complete run did not start: `old`.",
