@@ -44,7 +44,7 @@ from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.order import Order
 from objstore.object_layer.parts import PartCleanup, UploadedObject, uploaded_object
 from objstore.object_layer.replicas.merge import IncomingReplica, ReplicaMerge
-from objstore.object_layer.request import ObjectRequest, is_enabled
+from objstore.object_layer.request import ObjectRequest, is_enabled, without_id
 from objstore.object_layer.snapshots.reads import list_snapshot
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.subrequests import internal_environ, path_of
@@ -262,6 +262,8 @@ def _listing_of(request: ObjectRequest, ordinary: Operation) -> Operation:
 def _without_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     """Executes a request in a container without version ids, where the current object is the null version."""
     method, version_id = request.environ["REQUEST_METHOD"], request.version_id
+    if version_id == NULL and method == "POST" and request.is_s3:
+        return store.forward({**request.environ, "QUERY_STRING": without_id(request.environ)})
     if version_id and (parse_id(version_id) is not None or method in ("PUT", "POST")):
         raise BadRequest("Versioning is not enabled for this container.")
     response = store.forward(request.environ)

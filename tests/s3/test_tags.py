@@ -197,3 +197,12 @@ def test_tags_of_a_bucket(main, empty_bucket):
     assert tags_of(main, empty_bucket) == {"a": "b"}
     assert main.delete(target).status == 204
     assert main.get(target).code == "NoSuchTagSet"
+
+
+def test_the_null_version_of_a_bucket_without_versioning_takes_tags_and_an_acl(main, key):
+    assert main.put(key, b"x").status == 200
+    assert main.put(f"{key}?tagging&versionId=null", document([("a", "1")])).status == 200
+    assert tags_of(main, key) == {"a": "1"}
+    assert main.put(f"{key}?acl&versionId=null", headers={"x-amz-acl": "private"}).status == 200
+    assert main.delete(f"{key}?tagging&versionId=null").status == 204
+    assert tags_of(main, key) == {} and main.get(key).body == b"x"
