@@ -22,6 +22,7 @@ from tests.support.machines import Machines
 
 pytestmark = pytest.mark.cluster
 CLIENTS = 4
+REPLICATORS = ("object-replicator", "container-replicator", "account-replicator")
 PAUSE_S = 1.0
 """Each client's pause between two objects. Without it, the passes that the test waits for grow ever longer."""
 
@@ -121,17 +122,32 @@ def wait_until_whole(machines):
     since = time.time()
     # The pass that is under way has to end first, and under this load each may take a minute.
     until(
-        lambda: all(last_replication(machine) > since for machine in machines),
+        lambda: all((last_pass(machine, "object-replicator").get("started") or 0) > since for machine in machines),
         "every replicator has had a pass",
         patience_s=5 * PATIENCE_S,
         poll_s=1,
     )
 
 
-def last_replication(machine):
-    """Returns when the last whole pass began. Polling the `status` of an earlier release would occupy a core."""
+def wait_until_in_sync(machines):
+    """Waits until every replica counts towards a majority. Those of a machine that has just joined do not."""
+    since = time.time()
+
+    def is_in_sync(report):
+        return (report.get("started") or 0) > since and not report["counts"].get("without_vote")
+
+    until(
+        lambda: all(is_in_sync(last_pass(machine, name)) for machine in machines for name in REPLICATORS),
+        "every replica is in sync",
+        patience_s=5 * PATIENCE_S,
+        poll_s=1,
+    )
+
+
+def last_pass(machine, daemon):
+    """Returns the report of a daemon's last pass. Polling the `status` of an earlier release would occupy a core."""
     (file,) = machine.directory.root.glob("cache/*/daemons.recon")
-    return json.loads(file.read_text()).get("object-replicator", {}).get("started") or 0
+    return json.loads(file.read_text()).get(daemon, {})
 
 
 def all_agree(machine, recorded):
@@ -186,7 +202,7 @@ def shows_releases(machine, *versions):
 
 def prepared(machine, has_features, is_brief):
     for kind, section, key, value in (*everything.SETTINGS, *(features.SETTINGS if has_features else ())):
-        if is_brief and section not in ("filter:s3api", "object-replicator"):
+        if is_brief and section not in ("filter:s3api", *REPLICATORS):
             continue  # The other daemons would take most of the test's CPU time.
         # The features create many more databases, and a pass every second would leave no time for the requests.
         machine.configure(section, key, 10 if has_features and key.endswith("interval") else value, kind=kind)
@@ -233,10 +249,11 @@ def test_machines_of_the_last_release_are_upgraded_one_at_a_time(tmp_path):
         account = features.Features(first)
         account.fill_0_3()
         recorded = answers.settled(first, lambda _: account.questions())
+        wait_until_in_sync(machines.all)
         with Load(machines.all, clients=1).running() as load:
             for machine in machines.all:
                 replace_release(machine, TODAY, load)
-                wait_until_whole(machines.all)
+                wait_until_in_sync(machines.all)
                 all_agree(machine, recorded)
         account.continue_work()
         load.check(first, more_than=5)
