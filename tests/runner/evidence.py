@@ -16,7 +16,6 @@ COUNTS = ("seeds", "mutations", "crash states")
 _NAMED = 8
 _NOTES = {
     "program": ("Programs of other projects", "The tests required these, or an environment that contains them:"),
-    "suite": ("Test suites of other projects", "These suites ran:"),
     "upgrade": ("Upgrades", "These upgrades passed:"),
 }
 
@@ -31,7 +30,7 @@ def page(default, complete):
     sections = [
         f"# Evidence for release {__version__.rpartition('.')[0]}",
         "`python -m tests.runner.evidence` generates this page from the records of the test runs. "
-        "[Testing](testing.md) describes the suites.",
+        "[Testing](testing.md) describes the suites. All of them are our own; no other project's test suite is run.",
         *_runs({"./bin/runtests": default, "./bin/runtests --all": complete}),
         *_suites(tests),
     ]
