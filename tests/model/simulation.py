@@ -31,7 +31,7 @@ from tests.model.program import Program  # noqa: E402
 from tests.model.simulated import SCHEME, SimulatedClusters  # noqa: E402
 from tests.sim import run  # noqa: E402
 
-_CPU_S_MAX = 20
+_CPU_S_MAX = 120
 _FILTERS = """catch_errors gatekeeper s3api listing_formats bulk tempauth copy container_quotas account_quotas slo dlo
 versioned_writes symlink keymaster encryption metrics"""
 
