@@ -40,7 +40,7 @@ def _rules(bucket: Bucket, name: str, version: Version) -> list[Rule]:
 
 
 def _noncurrent(key: Key) -> Iterator[tuple[Version, Moment, int]]:
-    """Yields each noncurrent version, the time at which it was replaced, and the number of newer noncurrent ones.
+    """Yields each noncurrent version, the time at which it was replaced, and the number of newer noncurrent objects.
 
     If the Swift API has removed the current version without a marker, the newest remaining one is kept.
     """
@@ -48,7 +48,7 @@ def _noncurrent(key: Key) -> Iterator[tuple[Version, Moment, int]]:
     for version in reversed(key.versions):
         if replaced is not None and version is not key.current:
             yield version, replaced, newer_count
-            newer_count += 1
+            newer_count += not version.is_marker
         replaced = version.written
 
 
