@@ -42,10 +42,12 @@ example:
   objstore check ~/cluster --repair
 
 The command checks all nodes of a running cluster. After an interruption, the same command continues the check.
-Exit codes: 0 OK; 3 DEGRADED: all data can be read, but copies or rows are missing; 1 DAMAGED, or the check failed;
-4 INCOMPLETE: a drive did not respond.
+Exit codes: 0 OK; 3 DEGRADED: all data can be read, but copies or rows are missing; 1 DAMAGED;
+4 INCOMPLETE: a drive did not respond, or the check could not run.
 """
 EXIT_CODES = {CheckVerdict.OK: OK, CheckVerdict.DAMAGED: FAILED, CheckVerdict.DEGRADED: 3, CheckVerdict.INCOMPLETE: 4}
+_NO_VERDICT = EXIT_CODES[CheckVerdict.INCOMPLETE]
+"""A check that cannot run must not look like one that has found damage."""
 _SCREEN_S, _FILE_S, _LOG_S = 0.2, 1.0, 30.0
 """The intervals of progress on a terminal, for the console, and on any other standard error."""
 _ERASE_LINE = "\r\x1b[K"
@@ -95,9 +97,9 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         raise CommandError(printable(str(error)), code=USAGE) from None
     except sqlite3.Error as error:
         advice = "free some space there, choose another place with --work-dir, or start again with --restart"
-        raise CommandError(f"{path}: {error}; {advice}", code=FAILED) from None
+        raise CommandError(f"{path}: {error}; {advice}", code=_NO_VERDICT) from None
     except (DomainError, OSError) as error:
-        raise CommandError(printable(str(error)), code=FAILED) from None
+        raise CommandError(printable(str(error)), code=_NO_VERDICT) from None
 
 
 def _node_names(directory: ClusterDirectory) -> NodeNames:
