@@ -20,6 +20,7 @@ from tests.support import small_shards
 from tests.support.cluster import objstore, until
 from tests.support.healing import asked
 from tests.support.planting import BODY, Bucket, Drives, prepared
+from tests.support.rounds import Part, Rounds
 from tests.support.store_check import check_store, problems_in
 
 pytestmark = pytest.mark.cluster
@@ -105,10 +106,18 @@ def test_a_share_must_be_a_percentage(cluster, options, capsys):
     assert "expected a percentage" in capsys.readouterr().err
 
 
+def test_the_records_of_the_auditors_are_no_stray_files(cluster):
+    with Rounds([Part(cluster.directory.root)]) as rounds:
+        rounds.run(["account-auditor", "container-auditor", "object-auditor"])
+    records = cluster.directory.root.glob("**/auditor_status_cycle.json")
+    assert {"accounts", "containers", "objects"} <= {each.parent.name for each in records}
+    assert check(cluster, "--json")[1]["findings"] == []
+
+
 def test_only_one_check_runs_on_a_node(cluster):
     with CheckDirectory.of(cluster.directory).running():
         code, _, error = check(cluster)
-    assert code == 1 and "another check" in error
+    assert code == 4 and "another check" in error
 
 
 def interrupted_check(cluster, monkeypatch, stride):
@@ -188,7 +197,7 @@ def test_the_text_names_a_damaged_key_safely(tmp_path):
 
 
 @pytest.mark.long
-def test_writes_splits_and_a_move_cause_no_false_alarm_and_a_lost_shard_is_found(tmp_path):
+def test_writes_splits_a_move_and_a_new_drive_cause_no_false_alarm_and_a_lost_shard_is_found(tmp_path):
     cluster = prepared(tmp_path / "cluster")
     small_shards.configure(cluster, 10)
     cluster.configure("container-mover", "interval", 1, kind="container")
@@ -201,6 +210,7 @@ def test_writes_splits_and_a_move_cause_no_false_alarm_and_a_lost_shard_is_found
         plain.command(
             "bucket", "move", "plain", "--to", "files", "--no-wait", "-y", "--cluster", cluster.directory.root
         )
+        assert objstore("drive", "add", cluster.directory.root, "n1", "d2", "--yes")[0] == 0
         is_over, written, reports = threading.Event(), [], []
         writers = [threading.Thread(target=_write, args=(each, is_over, written)) for each in (plain, versioned)]
         for writer in writers:

@@ -200,6 +200,13 @@ def shows_releases(machine, *versions):
     return any(line.startswith("Release:") and all(it in line for it in versions) for line in output.splitlines())
 
 
+def checked(machine):
+    """Returns the report of `objstore check`."""
+    _, output, error = machine.objstore("check", machine.directory.root, "--json", "--read-data")
+    assert output, error
+    return json.loads(output)
+
+
 def prepared(machine, has_features, is_brief):
     for kind, section, key, value in (*everything.SETTINGS, *(features.SETTINGS if has_features else ())):
         if is_brief and section not in ("filter:s3api", *REPLICATORS):
@@ -255,6 +262,12 @@ def test_machines_of_the_last_release_are_upgraded_one_at_a_time(tmp_path):
                 replace_release(machine, TODAY, load)
                 wait_until_in_sync(machines.all)
                 all_agree(machine, recorded)
+                if machine is first:
+                    report = checked(first)
+                    assert report["verdict"] == "incomplete", report
+                    assert all("upgrade the node" in each["reason"] for each in report["silent"])
+        report = checked(first)
+        assert report["verdict"] in ("ok", "degraded"), report  # The replicators need not have ended.
         account.continue_work()
         load.check(first, more_than=5)
 
