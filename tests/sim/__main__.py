@@ -95,7 +95,7 @@ def _judge_reads(seeds: Sequence[int], arguments: argparse.Namespace) -> int:
     failed = 0
     with suppress(KeyboardInterrupt):
         for (seed, faults), outcome in _outcomes([(seed, each) for seed in seeds for each in choices], arguments):
-            tally.add(faults, seed, outcome["problems"], outcome["kinds"], outcome["unanswered"])
+            tally.add(faults, seed, outcome["problems"], outcome["kinds"], len(outcome["unanswered"]))
             if arguments.digest:
                 print(f"seed {seed}, {faults}: {_digest(outcome['trace'])}", flush=True)
             if arguments.trace:
@@ -239,7 +239,7 @@ def _result(pid: int, fd: int) -> dict:
         data = file.read()
     _, status = os.waitpid(pid, 0)
     if status or not data:
-        return {"problems": [f"the run ended with status {status}"], "trace": [], "kinds": [], "unanswered": 0}
+        return {"problems": [f"the run ended with status {status}"], "trace": [], "kinds": [], "unanswered": []}
     return json.loads(data)
 
 

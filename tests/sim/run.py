@@ -89,8 +89,8 @@ class Outcome:
     trace: list[str] = field(default_factory=list)
     kinds: list[str] = field(default_factory=list)
     """The kind of each violation."""
-    unanswered: int = 0
-    """The number of requests whose outcome is unknown."""
+    unanswered: list[str] = field(default_factory=list)
+    """The path of each request whose outcome is unknown."""
     rounds: int = 0
     writes: int = 0
 
@@ -245,7 +245,7 @@ def _play(world: World, outcome: Outcome, mix: str, client_count: int, requests:
             if not problems:
                 break
     outcome.writes = len(history.writes)
-    outcome.unanswered = sum(each.fate is Fate.UNKNOWN for each in history.writes)
+    outcome.unanswered = [each.path for each in history.writes if each.fate is Fate.UNKNOWN]
     outcome.problems += history.problems + problems
     for write in history.writes:
         HOST.trace(f"history {write}")
@@ -298,7 +298,7 @@ def _write_versions(
         HOST.trace(f"told {exchange}")
     outcome.problems += problems
     outcome.kinds += [each.partition(":")[0] for each in problems]
-    outcome.unanswered = sum(not each.status for each in clients.exchanges)
+    outcome.unanswered = [each.path for each in clients.exchanges if not each.status]
 
 
 def _run_scenario(world: World, outcome: Outcome, names: Sequence[str], mix: str) -> None:
@@ -307,7 +307,7 @@ def _run_scenario(world: World, outcome: Outcome, names: Sequence[str], mix: str
     for operation in operations:
         HOST.trace(f"told {operation}")
     outcome.problems += problems
-    outcome.unanswered = sum(not each.is_known for each in operations)
+    outcome.unanswered = [each.path for each in operations if not each.is_known]
 
 
 def _converse(world: World, outcome: Outcome, names: Sequence[str], script: Script) -> None:
@@ -335,7 +335,7 @@ def _converse(world: World, outcome: Outcome, names: Sequence[str], script: Scri
     found = violations(operations)
     outcome.problems += map(str, found)
     outcome.kinds += [each.kind.value for each in found]
-    outcome.unanswered = sum(not each.is_known for each in operations)
+    outcome.unanswered = [each.path for each in operations if not each.is_known]
 
 
 def _converse_during_change(world: World, outcome: Outcome, names: Sequence[str], script: Script) -> Conversation:
@@ -381,14 +381,18 @@ def _check(world: World, outcome: Outcome, mix: str) -> list[str]:
     whose only replica a fault has destroyed (doc/known-limits.md).
     """
     ignored = [kind for kind in FindingKind if mix not in _HEALED and kind.severity is not FindingSeverity.DAMAGED]
-    ignored += [FindingKind.LOST] * bool(outcome.unanswered)
+    doubted = {path.rpartition("/")[2] for path in outcome.unanswered}
     node = world.nodes[0]
     for number in range(_CHECK_ROUNDS):
         world.heal()
         if number:
             eventlet.sleep(_PAUSE_S)
             _round(world, number - 1)
-        if not (found := problems_in(Process("check", node).run(check_simulated, node.swift_dir), ignored)):
+        report = Process("check", node).run(check_simulated, node.swift_dir)
+        report["findings"] = [
+            each for each in report["findings"] if each["kind"] != FindingKind.LOST or each["key"] not in doubted
+        ]
+        if not (found := problems_in(report, ignored)):
             break
     return [f"objstore check: {each}" for each in found]
 
