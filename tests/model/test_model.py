@@ -11,6 +11,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support import records
+
 ROOT = Path(__file__).parents[2]
 PROGRAMS = Path(__file__).parent / "programs"
 PATIENCE_S = 1800
@@ -56,12 +58,12 @@ def test_the_model_is_short_and_imports_nothing_from_objstore():
     assert sum(source.count("\n") for source in sources) < 1500
 
 
-def test_a_few_seeds_that_have_every_operation_and_every_invisible_change_pass(record_property):
+def test_a_few_seeds_that_have_every_operation_and_every_invisible_change_pass():
     from tests.model.driver import CHANGES
     from tests.model.spec.store import Store
 
     output = passes("--seeds", SEEDS, "--counts", "--shrink", 0)
-    record_property("seeds", passed_count(output))
+    records.count("seeds", passed_count(output))
 
     helpers = {"tick", "bucket", "version", "upload", "snapshot", "is_replicated"}
     operations = {name for name in vars(Store) if not name.startswith("_")} - helpers
@@ -71,14 +73,14 @@ def test_a_few_seeds_that_have_every_operation_and_every_invisible_change_pass(r
 
 @pytest.mark.long
 @pytest.mark.parametrize("seeds", MORE_SEEDS)
-def test_more_seeds_pass(seeds, record_property):
-    record_property("seeds", passed_count(passes("--seeds", seeds, "--shrink", 0)))
+def test_more_seeds_pass(seeds):
+    records.count("seeds", passed_count(passes("--seeds", seeds, "--shrink", 0)))
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("seed", PROCESS_SEEDS)
-def test_real_processes_agree_with_the_model(seed, record_property):
-    record_property("seeds", passed_count(passes("--processes", "--seeds", seed, "--shrink", 0)))
+def test_real_processes_agree_with_the_model(seed):
+    records.count("seeds", passed_count(passes("--processes", "--seeds", seed, "--shrink", 0)))
 
 
 @pytest.mark.long
@@ -94,14 +96,14 @@ def test_the_programs_that_have_found_faults_pass():
 
 @pytest.mark.long
 @pytest.mark.parametrize("mutation", FOUND_BY)
-def test_the_generator_finds_a_fault_again_when_its_fix_is_reverted(mutation, record_property):
+def test_the_generator_finds_a_fault_again_when_its_fix_is_reverted(mutation):
     features, seeds = FOUND_BY[mutation]
     options = "--only", *features.split(), "--shrink", 0
     code, output = run("--mutation", mutation, "--seeds", seeds, "--failures", 1, *options)
     failed = re.search(r"^seed (\d+): FAILED, (?!crash)", output, re.MULTILINE)
     assert code == 1 and failed, output[-5000:]
     passes("--seeds", failed[1], *options)
-    record_property("mutations", 1)
+    records.count("mutations", 1)
 
 
 def test_every_mutation_is_tried():

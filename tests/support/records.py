@@ -5,8 +5,8 @@ The file gets one line of JSON for each test as soon as it has ended, so an inte
 {"test": "tests/…::test_x[case]", "outcome": "passed", "long": false, "s": 1.2, "cpu_s": 0.9, "setup_cpu_s": 0.1}
 
 CPU time includes the servers that the test or its fixtures have started. Unlike elapsed time, it hardly depends on what
-else the machine does. A skipped test also has its "reason". What a test has reported with count(), note() or pytest's
-record_property is under "counts" and "notes".
+else the machine does. A skipped test also has its "reason". What a test has reported with count() or note() is
+under "counts" and "notes".
 """
 
 import json
@@ -100,8 +100,6 @@ class _Recorder:
         began_s, self._began_cpu_s = time.time(), cpu_s()
         result = yield
         self._record |= {"s": round(time.time() - began_s, 3), "cpu_s": self._used_s()}
-        for name, value in item.user_properties:
-            (count if isinstance(value, int) else note)(name, value)
         if counts := +_counts:
             self._record["counts"] = counts
         if _notes:

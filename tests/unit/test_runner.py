@@ -34,8 +34,8 @@ def log(request):
     with open(HERE / "ran", "a") as file:
         print(request.node.name, file=file)
 
-def test_first(record_property):
-    record_property("seeds", 2)
+def test_first():
+    records.count("seeds", 2)
     records.count("seeds")
     records.note("program", "rclone 1.60")
     subprocess.run([sys.executable, "-c", "import time\\nwhile time.process_time() < 0.2: pass"])
