@@ -5,8 +5,8 @@ The file gets one line of JSON for each test as soon as it has ended, so an inte
 {"test": "tests/…::test_x[case]", "outcome": "passed", "long": false, "s": 1.2, "cpu_s": 0.9, "setup_cpu_s": 0.1}
 
 CPU time includes the servers that the test or its fixtures have started. Unlike elapsed time, it hardly depends on what
-else the machine does. A skipped test also has its "reason". What a test has reported with count() or note() is
-under "counts" and "notes".
+else the machine does. A skipped or failed test also has its "reason". What a test has reported with count() or note()
+is under "counts" and "notes".
 """
 
 import json
@@ -18,6 +18,7 @@ from pathlib import Path
 import pytest
 
 _TICKS_PER_S = os.sysconf("SC_CLK_TCK")
+_REASON_LENGTH = 20_000
 _counts = Counter()
 _notes = defaultdict(set)
 
@@ -112,6 +113,7 @@ class _Recorder:
             self._record["setup_cpu_s"] = self._used_s()
         if report.failed:
             self._record["outcome"] = "failed"
+            self._record.setdefault("reason", report.longreprtext[-_REASON_LENGTH:])
         elif report.skipped and not hasattr(report, "wasxfail") and self._record["outcome"] == "passed":
             self._record |= {"outcome": "skipped", "reason": report.longrepr[2].removeprefix("Skipped: ")}
 
