@@ -34,6 +34,8 @@ PLAIN, DEFLATED, NAMED = "ftk", "zftk", "tk"
 _BINDING = ".key:"
 _STEPS_PER_LIFE = 8
 _PLAINTEXT_BYTES = 65536
+_CLOCK_ERROR_S = 900
+"""How far ahead the clock of the issuing proxy may be, as for S3's signatures. Fernet would allow only a minute."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,11 +122,11 @@ class TokenKeys:
             return None
         for fernet in self._fernets:
             try:
-                data = fernet.decrypt_at_time(token, self.life_s, int(now))
-                issued = fernet.extract_timestamp(token)
+                data, issued = fernet.decrypt(token), fernet.extract_timestamp(token)
             except InvalidToken:
                 continue
-            return _claims(data, deflated, issued + self.life_s)
+            is_current = issued - _CLOCK_ERROR_S <= int(now) <= issued + self.life_s
+            return _claims(data, deflated, issued + self.life_s) if is_current else None
         return None
 
 

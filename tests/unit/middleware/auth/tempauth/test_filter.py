@@ -149,6 +149,12 @@ def test_a_token_ends_when_its_life_is_over():
     assert world.status(token) == 401 and World(world.clock, token_life="600").status(token) == 401
 
 
+@pytest.mark.parametrize(("behind_s", "status"), [(90, 200), (900, 200), (901, 401)])
+def test_a_proxy_whose_clock_is_behind_accepts_a_new_token(behind_s, status):
+    now_s = 1_800_000_000 - 1_800_000_000 % 10800
+    assert World(SimClock(now_s - behind_s)).status(World(SimClock(now_s)).token()) == status
+
+
 def test_keys_can_be_rotated():
     old = World().token()
     assert World(fernet_keys=f"{OTHER_KEY}, {KEY}").status(old) == 200
