@@ -110,6 +110,14 @@ def test_a_delete_marker_is_no_object(main, empty_bucket):
         assert (answer.headers["x-amz-delete-marker"], answer.headers["x-amz-version-id"]) == ("true", id)
 
 
+@minio_differs("405", "MinIO responds with 405. The API reference of UploadPartCopy has 400 for such a source.")
+def test_a_delete_marker_cannot_be_copied(main, empty_bucket):
+    do(main, empty_bucket, ["Enabled", "a", "-"])
+    source = f"{empty_bucket}/k?versionId={listed(main, empty_bucket)[0][0]}"
+    answer = main.put(f"{empty_bucket}/copy", headers={"x-amz-copy-source": source})
+    assert (answer.status, answer.code) == (400, "InvalidRequest")
+
+
 @pytest.mark.parametrize("method", ["GET", "HEAD", "DELETE"])
 @pytest.mark.parametrize("id", ["", "x"])
 @minio_differs(

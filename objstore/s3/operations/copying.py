@@ -13,7 +13,7 @@ from objstore.core.http.headers import header_name, title
 from objstore.core.names import quoted, wsgi_of
 from objstore.core.snapshots import parse_alias
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import UPLOAD_FOOTERS
+from objstore.http.wsgi.environ import DELETE_MARKER, UPLOAD_FOOTERS
 from objstore.http.wsgi.hooks import COPY_OBSERVER
 from objstore.http.wsgi.request_notes import NotedItem, notes_of
 from objstore.http.wsgi.response import Response
@@ -103,6 +103,8 @@ class CopySource:
         if response.status == HTTPStatus.NOT_FOUND:
             if self.version is None:
                 raise S3Error("NoSuchKey", fields={"Key": self.key})
+            if DELETE_MARKER in response.headers:
+                raise S3Error("InvalidRequest", "The source's version is a delete marker, which cannot be copied.")
             raise S3Error("NoSuchVersion", fields={"Key": self.key, "VersionId": self.version})
         if not response.is_success:
             raise call.failure(response)
