@@ -41,7 +41,7 @@ from tests.support.ports import PortBlock
 from tests.support.proof import proven
 
 T = TypeVar("T")
-PATIENCE_S = 60.0
+PATIENCE_S = 120.0
 """The timeout for work that normally takes a second. It is long enough for a very busy machine."""
 _POLL_S = 0.02
 _DEFAULT = InitPlan()
