@@ -42,8 +42,8 @@ class Key:
         return next((each for each in self.versions if each.is_null), None)
 
     def latest(self, api: str) -> Version | None:
-        """If no version is current, the newest delete marker is the latest, or else in S3 the newest version."""
-        markers = [each for each in self.versions if each.is_marker]
+        """Without a current version, S3 prefers the newest delete marker. Swift needs that to be the newest of all."""
+        markers = [each for each in (self.versions if api == S3 else self.versions[-1:]) if each.is_marker]
         return self.current or next(reversed(markers or self.versions * (api == S3)), None)
 
     @property
@@ -115,11 +115,14 @@ class Bucket:
             if key.null:
                 key.remove(key.null, version.written, is_expiry=is_expiry)
             version.is_null, version.is_plain = True, not version.is_marker
-        if self.default_retention and not version.is_marker and version.retention is None:
-            mode, days = self.default_retention
-            version.retention = Retention(mode, Moment(version.written.day + days, version.written.tick))
+        self.retain_by_default(version)
         key.versions.append(version)
         key.promote()
+
+    def retain_by_default(self, version: Version) -> None:
+        if self.default_retention and not (version.is_marker or version.retention or "retention" in version.changed):
+            mode, days = self.default_retention
+            version.retention = Retention(mode, Moment(version.written.day + days, version.written.tick))
 
     def unlink(self, key: Key, api: str, now: Moment) -> None:
         """Ends the time of the current version, which stays as a version if the bucket keeps it."""

@@ -34,7 +34,7 @@ def deliver(flow: Flow, source: Bucket, target: Bucket, now: Moment) -> None:
                 _remove(theirs, version, at)
         for version in key.versions:
             if _is_wanted(flow, version):
-                _merge(theirs, version)
+                _merge(target, theirs, version)
         if [each.label for each in theirs.versions] != before:
             theirs.promote()
             for each in theirs.versions:
@@ -44,6 +44,8 @@ def deliver(flow: Flow, source: Bucket, target: Bucket, now: Moment) -> None:
 
 def _is_wanted(flow: Flow, version: Version) -> bool:
     """A replica is not passed on, but a change of its attributes is. An existing object is sent once it changes."""
+    if version.is_expiry:
+        return False
     if version.is_replica:
         return max(version.changed.values(), default=NEVER) > max(flow.sent, flow.since)
     changed = max([version.written, version.archived, *version.changed.values()])
@@ -59,7 +61,7 @@ def _remove(key: Key, version: Version, at: Moment) -> None:
         key.remove(found, at)
 
 
-def _merge(key: Key, version: Version) -> None:
+def _merge(bucket: Bucket, key: Key, version: Version) -> None:
     if (known := key.find(version.label)) is not None:
         for name, at in version.changed.items():
             if at > known.changed.get(name, NEVER):
@@ -78,6 +80,7 @@ def _merge(key: Key, version: Version) -> None:
         return
     is_plain = version.is_null and not version.is_marker
     key.versions.append(replace(version, is_replica=True, is_plain=is_plain, changed=dict(version.changed)))
+    bucket.retain_by_default(key.versions[-1])
     key.versions.sort(key=lambda each: each.written)
 
 

@@ -436,14 +436,14 @@ class Store:
         return {}
 
     def restore(self, at: Place, version: int, adds: bool = False) -> dict:
-        """The Swift API's PUT ?version-id. With `adds`, or in a replicated bucket, it adds a new version."""
+        """The Swift API's PUT ?version-id. With `adds`, replication or a default retention, it adds a version."""
         named, bucket = self.version(at, version), self.bucket(at, writes=True)
         key = bucket.key(at.key)
         if key.find(named.label) is None or named.is_marker or named.is_plain or named is key.current:
             raise Unspecified
         if bucket.versioning != ENABLED:
             raise Unspecified
-        if adds or self.is_replicated(at):
+        if adds or self.is_replicated(at) or bucket.default_retention:
             self._add_again(at, named)
         else:
             _require_room(bucket, at.key, named.size)
@@ -501,7 +501,7 @@ class Store:
 
     def _lifecycle_marker(self) -> Version:
         self.tick()
-        return self._new()
+        return self._new(is_expiry=True)
 
     # The second cluster
 

@@ -57,6 +57,7 @@ class Version:
     changed: When each attribute that replication merges was last set.
     archived: When it ceased to be plain.
     shares_body: It was restored without a copy of its body.
+    is_expiry: It is a delete marker that a lifecycle rule has added.
     """
 
     label: str
@@ -72,6 +73,7 @@ class Version:
     is_plain: bool = False
     is_replica: bool = False
     shares_body: bool = False
+    is_expiry: bool = False
     archived: Moment = NEVER
     restores: str | None = None
     changed: dict[str, Moment] = field(default_factory=dict)
