@@ -34,6 +34,7 @@ from objstore.core.uploads import (
 from objstore.core.version_names import legacy_prefix, version_name, versions_container
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import DeletionService, Environ
+from objstore.http.wsgi.listing_rows import Row
 from objstore.object_layer.errors import StoreUnavailable
 from objstore.object_layer.legacy import container_named, location_of
 from objstore.object_layer.store import ObjectStore, is_gone
@@ -74,25 +75,25 @@ class PartCleanup:
         Returns whether the parts were deleted.
         """
         # List first, because a completion removes its marker after it has stored the object.
-        parts = None if is_over else self.parts(environ, path, made.upload)
-        if parts is not None and commit_marker_name(made.upload) in parts[1]:
+        parts = None if is_over else self.listed_parts(environ, path, made.upload)
+        if parts is not None and any(row["name"] == commit_marker_name(made.upload) for row in parts[1]):
             return False
         if self.object_using_parts(environ, path, info, made) is not None:
             return False
-        self.delete_later(environ, *(parts or self.parts(environ, path, made.upload)))
+        self.delete_listed(environ, *(parts or self.listed_parts(environ, path, made.upload)))
         self.delete_now(environ, _hidden(path), [upload_name(UploadState.DONE, path.obj or "", made.upload)])
         return True
 
     def clear(self, environ: Environ, path: ClientPath) -> None:
         """Deletes the hidden container of a deleted bucket, with its contents."""
         hidden = _hidden(path)
-        names = [row["name"] for row in self.store.rows(environ, hidden, "")]
-        uploads = {name: parsed[2] for name in names if (parsed := parse_upload(name)) is not None}
+        rows = list(self.store.rows(environ, hidden, ""))
+        uploads = {row["name"]: parsed[2] for row in rows if (parsed := parse_upload(row["name"])) is not None}
         known = set(uploads.values())
         # Delete the records immediately, so that a new bucket of the same name does not inherit the uploads.
         self.delete_now(environ, hidden, list(uploads))
         # The parts of other uploads are already queued for the expirer.
-        self.delete_later(environ, hidden, [name for name in names if upload_of_part(name) in known])
+        self.delete_listed(environ, hidden, [row for row in rows if upload_of_part(row["name"]) in known])
         self.store.delete(environ, hidden)
 
     # Finding objects that need the parts
@@ -138,16 +139,30 @@ class PartCleanup:
 
     def parts(self, environ: Environ, path: ClientPath, upload: str) -> tuple[ClientPath, list[str]]:
         """Returns the container and the names of an upload's parts, manifests and markers."""
+        container, rows = self.listed_parts(environ, path, upload)
+        return container, [row["name"] for row in rows]
+
+    def listed_parts(self, environ: Environ, path: ClientPath, upload: str) -> tuple[ClientPath, list[Row]]:
+        """Works like parts(), but returns the rows."""
         if is_id(upload):
             container, prefix = _hidden(path), parts_prefix(upload)
         else:
             container = path._replace(container=swift_upload_container(path.container or ""))
             prefix = swift_upload_prefix(path.obj or "", upload)
-        return container, [row["name"] for row in self.store.rows(environ, container, prefix)]
+        return container, list(self.store.rows(environ, container, prefix))
 
-    def delete_later(self, environ: Environ, container: ClientPath, names: Sequence[str]) -> None:
+    def delete_listed(self, environ: Environ, container: ClientPath, rows: Sequence[Row]) -> None:
+        """Queues the objects of these rows, even if a proxy whose clock is ahead has written them."""
+        if rows:
+            newest = Timestamp.from_isoformat(max(row["last_modified"] for row in rows))
+            self.delete_later(environ, container, [row["name"] for row in rows], newest)
+
+    def delete_later(
+        self, environ: Environ, container: ClientPath, names: Sequence[str], after: Timestamp | None = None
+    ) -> None:
         deletions: DeletionService = environ[keys.DELETIONS]
-        if names and not deletions.delete_later(environ, container.account or "", container.container or "", names):
+        account, name = container.account or "", container.container or ""
+        if names and not deletions.delete_later(environ, account, name, names, after):
             self.delete_now(environ, container, names)
 
     def delete_now(self, environ: Environ, container: ClientPath, names: Sequence[str]) -> None:

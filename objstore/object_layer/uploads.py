@@ -341,7 +341,8 @@ class StoredUpload:
             elif is_committing:
                 raise StoreUnavailable("A request may be completing the upload.")
             else:
-                self._cleanup.delete_later(self._environ, *self._cleanup.parts(self._environ, self._key, self.id))
+                parts = self._cleanup.listed_parts(self._environ, self._key, self.id)
+                self._cleanup.delete_listed(self._environ, *parts)
         except StoreUnavailable as error:
             why = "the parts remain until the upload reaper deletes them after a day"
             _log.warning("path=%r upload=%s: %s: %s", path_of(self._key), self.id, why, error)

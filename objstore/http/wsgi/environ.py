@@ -14,6 +14,7 @@ from typing import Any, Protocol
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
 from objstore.core.names import ClientPath, client_path
 from objstore.core.policy import Policy
+from objstore.core.timestamp import Timestamp
 from objstore.http.body import TransferBody
 
 Environ = dict[str, Any]
@@ -209,8 +210,12 @@ class InfoService(Protocol):
 class DeletionService(Protocol):
     """The interface through which middleware adds to the expirer's queue."""
 
-    def delete_later(self, environ: Environ, account: str, container: str, objects: Sequence[str]) -> bool:
+    def delete_later(
+        self, environ: Environ, account: str, container: str, objects: Sequence[str], after: Timestamp | None = None
+    ) -> bool:
         """Queues the objects, in their current state, for deletion. This method performs no authorization.
+
+        after: The timestamp of the newest of them, which may come from a clock that is ahead.
 
         Returns whether a quorum of the queue's replicas has every entry.
         """

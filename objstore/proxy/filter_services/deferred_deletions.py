@@ -12,6 +12,7 @@ from collections.abc import Mapping, Sequence
 
 from objstore.core.http.headers import title
 from objstore.core.names import quoted
+from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import Environ
 from objstore.peers.exchange import BackendRequest
@@ -34,11 +35,14 @@ class DeferredDeletions:
         self._queue = services.expiry_queue
         self._entry_count = 0
 
-    def delete_later(self, environ: Environ, account: str, container: str, objects: Sequence[str]) -> bool:
+    def delete_later(
+        self, environ: Environ, account: str, container: str, objects: Sequence[str], after: Timestamp | None = None
+    ) -> bool:
         now = self._services.clock.now()
+        as_of = now if after is None else max(now, Timestamp(after.ticks + 1))
         spread, self._entry_count = self._entry_count // ROWS_PER_TURN, self._entry_count + len(objects)
         rows = [
-            self._queue.deletion(now, (account, container, obj), now, spread + index // ROWS_PER_TURN)
+            self._queue.deletion(as_of, (account, container, obj), now, spread + index // ROWS_PER_TURN)
             for index, obj in enumerate(objects)
         ]
         batches = [rows[start : start + ROWS_PER_TURN] for start in range(0, len(rows), ROWS_PER_TURN)]
