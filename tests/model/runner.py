@@ -17,7 +17,7 @@ from tests.model.driver import CHANGES, POLICIES, Driver, Hold
 from tests.model.facts import Ids, difference
 from tests.model.program import HELD, Program, Step, step
 from tests.model.spec.store import Place, Store
-from tests.model.spec.values import COMPLIANCE, ENABLED, S3, SWIFT, Id, Refused, Unspecified
+from tests.model.spec.values import ANY_ID, COMPLIANCE, ENABLED, S3, SWIFT, Id, Refused, Unspecified
 
 BUCKETS = ("one", "two")
 RETENTION_DAYS_MAX = 5
@@ -150,6 +150,8 @@ class Runner:
         if sent.get("version") is not None:
             origin = at._replace(bucket=sent["source"][0], key=sent["source"][1]) if name == "copy" else at
             version = model.version(origin, sent["version"]).id(at.api)
+            if version == ANY_ID:
+                raise Unspecified
             if isinstance(version, Id) and self.ids.get(at.site, version) is None:
                 self._at(origin, "list_versions", api=at.api)
             sent["version"] = self.ids.get(at.site, version) if isinstance(version, Id) else version

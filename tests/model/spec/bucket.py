@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
+from typing import NamedTuple
 
 from tests.model.spec.values import (
     ENABLED,
@@ -24,18 +25,26 @@ _MANIFEST_BYTES_MAX = 2000
 """The manual does not say whether the list of an object's parts counts towards a quota."""
 
 
+class Removal(NamedTuple):
+    """A permanent deletion. covers: The time up to which it deletes the null version of another site too."""
+
+    version: Version
+    at: Moment
+    covers: Moment
+    is_expiry: bool = False
+
+
 @dataclass
 class Key:
     """versions: Oldest first.
     current: The version that a read returns, which is never a marker.
     restored: When the Swift API made an old version current without adding one.
-    removed: The permanently deleted versions, each with the time and whether a lifecycle rule did it.
     """
 
     versions: list[Version] = field(default_factory=list)
     current: Version | None = None
     restored: Moment | None = None
-    removed: list[tuple[Version, Moment, bool]] = field(default_factory=list)
+    removed: list[Removal] = field(default_factory=list)
 
     @property
     def null(self) -> Version | None:
@@ -60,9 +69,9 @@ class Key:
         found = next((each for each in reversed(self.versions) if each.written <= moment), None)
         return None if found is None or found.is_marker else found
 
-    def remove(self, version: Version, now: Moment, *, is_expiry: bool = False) -> None:
+    def remove(self, version: Version, now: Moment, *, is_expiry: bool = False, covers: Moment | None = None) -> None:
         self.versions.remove(version)
-        self.removed.append((version, now, is_expiry))
+        self.removed.append(Removal(version, now, covers or now, is_expiry))
         if version is self.current:
             self.current = self.restored = None
 
@@ -133,6 +142,8 @@ class Bucket:
         elif current and current.is_plain and self.versioning == ENABLED:
             current.is_plain, current.archived = False, now
             current.is_null = api != SWIFT or bool(self.snapshots) or self.is_replicated
+        if current:
+            current.may_be_plain = False
         key.current = key.restored = None
 
     def restored_copy(self, source: Version, label: str, written: Moment) -> Version:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from copy import deepcopy
 from dataclasses import dataclass, replace
 
-from tests.model.spec.bucket import Bucket, Key
+from tests.model.spec.bucket import Bucket, Key, Removal
 from tests.model.spec.values import NEVER, Moment, Version
 
 
@@ -28,10 +28,10 @@ def deliver(flow: Flow, source: Bucket, target: Bucket, now: Moment) -> None:
             continue
         theirs = target.key(name)
         before = [each.label for each in theirs.versions]
-        for version, at, is_expiry in key.removed:
+        for version, at, covers, is_expiry in key.removed:
             is_replaced = version.is_null and key.null is not None and key.null.written >= at
             if flow.deletions and at > max(flow.sent, flow.since) and not is_expiry and not is_replaced:
-                _remove(theirs, version, at)
+                _remove(theirs, version, at, covers)
         for version in key.versions:
             if _is_wanted(flow, version):
                 _merge(target, theirs, version)
@@ -52,13 +52,13 @@ def _is_wanted(flow: Flow, version: Version) -> bool:
     return changed > flow.sent and (flow.existing or changed > flow.since) and (flow.markers or not version.is_marker)
 
 
-def _remove(key: Key, version: Version, at: Moment) -> None:
+def _remove(key: Key, version: Version, at: Moment, covers: Moment) -> None:
     """The id null is a register in which the later write or deletion wins."""
     found = key.null if version.is_null else key.find(version.label)
     if found is None:
-        key.removed.append((version, at, False))
-    elif found.written < at:
-        key.remove(found, at)
+        key.removed.append(Removal(version, at, covers))
+    elif found.written <= covers:
+        key.remove(found, at, covers=covers)
 
 
 def _merge(bucket: Bucket, key: Key, version: Version) -> None:
@@ -71,14 +71,14 @@ def _merge(bucket: Bucket, key: Key, version: Version) -> None:
             known.is_null = known.is_plain = False
         return
     if version.is_null:
-        ended = max((at for each, at, _ in key.removed if each.is_null), default=NEVER)
-        if max(ended, key.null.written if key.null else NEVER) > version.written:
+        ended = max((each.covers for each in key.removed if each.version.is_null), default=NEVER)
+        if max(ended, key.null.written if key.null else NEVER) >= version.written:
             return
         if key.null:
             key.remove(key.null, version.written)
-    elif any(each.label == version.label for each, _, _ in key.removed):
+    elif any(each.version.label == version.label for each in key.removed):
         return
-    is_plain = version.is_null and not version.is_marker
+    is_plain = version.is_null and not version.is_marker and not bucket.versioning
     key.versions.append(replace(version, is_replica=True, is_plain=is_plain, changed=dict(version.changed)))
     bucket.retain_by_default(key.versions[-1])
     key.versions.sort(key=lambda each: each.written)
@@ -94,3 +94,5 @@ def follow(active: dict[str, Bucket], standby: dict[str, Bucket]) -> None:
         standby[name] = replace(deepcopy(bucket), snapshots=own.snapshots, uploads=own.uploads)
         for _, version in standby[name].all_versions():
             version.storage_class = classes.get(version.label, version.storage_class)
+        for version in standby[name].current_objects().values():
+            version.may_be_plain = version.is_null and bool(bucket.versioning)

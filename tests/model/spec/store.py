@@ -81,7 +81,7 @@ class Store:
     def version(self, at: Place, number: int) -> Version:
         key = self._existing(at).key(at.key)
         if number == GONE:
-            gone = [each for each, _, _ in key.removed if not each.is_null]
+            gone = [each.version for each in key.removed if not each.version.is_null]
             return _nth(gone, 0)
         return _nth(key.versions, number)
 
@@ -263,6 +263,7 @@ class Store:
     def _set(self, version: Version, name: str, value: object) -> dict:
         setattr(version, name, value)
         version.changed[name] = self.now
+        version.is_plain &= name not in ("hold", "retention")  # A lock needs a version.
         return {}
 
     # Deleting
@@ -287,6 +288,8 @@ class Store:
 
     def _unlink(self, at: Place, bucket: Bucket, key: Key) -> None:
         """Frees a name through the Swift API. A replicated bucket records that with a delete marker."""
+        if key.current.may_be_plain:
+            raise Unspecified
         if key.current.is_plain:
             key.remove(key.current, self.now)
         elif self.is_replicated(at):
@@ -307,7 +310,7 @@ class Store:
         if bucket.is_protected(at.key, named, self.now, bypass=bypass):
             raise Refused(*_DENIED)
         was_latest = named is key.current or (key.current is None and named is key.versions[-1] and named.is_marker)
-        key.remove(named, self.now)
+        key.remove(named, self.now, covers=named.written if bucket.versioning and at.api == S3 else None)
         if was_latest and (at.api == S3 or self.is_replicated(at)):
             key.promote()
         return {"is_marker": named.is_marker} if at.api == S3 else {}
