@@ -161,6 +161,8 @@ class SimulatedClusters:
             cluster.finish_moves()
         self.link("cut")
         eventlet.sleep(days * DAY_S + _LATER_EACH_DAY_S)
+        for cluster in self.clusters:
+            cluster.catch_up()
         if state != "cut":
             self.link("hurried")  # Lifecycle rules wait for replication.
             eventlet.sleep(4.0)

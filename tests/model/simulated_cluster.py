@@ -186,6 +186,10 @@ class SimCluster:
                 eventlet.sleep(_ERROR_LIMIT_S / 2)
                 self.run(("object-updater", *REPLICATORS))
 
+    def catch_up(self) -> None:
+        """Replicas that no replicator has compared for days do not count as in sync."""
+        self.run(REPLICATORS * (len(self.world.nodes) > 1))
+
     def finish_moves(self) -> None:
         """Transitions wait while a bucket moves."""
         self.recover()
