@@ -31,7 +31,7 @@ _NEED_BOTH_SITES = (
 _DEPEND_ON_TIME = ("mark", "set_trash", "set_versioning", "replicate", "pair", "fail_over", "create_bucket")
 """The store compares the time of these steps with that of versions, so they wait for wrong clocks."""
 _ADD_ONLY = ("put", "copy", "begin_upload", "put_part", "complete", "tag", "post")
-_SYNC_POLLS = 150
+_SYNC_POLLS = 70
 
 
 class Mismatch(Exception):
