@@ -309,11 +309,20 @@ class Store:
             return {}
         if bucket.is_protected(at.key, named, self.now, bypass=bypass):
             raise Refused(*_DENIED)
+        if (flow := self.flows.get((at.site, at.bucket))) and flow.deletions:
+            self._require_removable(at._replace(site=1 - at.site), named)
         was_latest = named is key.current or (key.current is None and named is key.versions[-1] and named.is_marker)
         key.remove(named, self.now, covers=named.written if bucket.versioning and at.api == S3 else None)
         if was_latest and (at.api == S3 or self.is_replicated(at)):
             key.promote()
         return {"is_marker": named.is_marker} if at.api == S3 else {}
+
+    def _require_removable(self, at: Place, version: Version) -> None:
+        """A deletion that the destination refuses would hold the recovery point back."""
+        bucket = self.bucket(at)
+        replica = bucket.key(at.key).find(version.label)
+        if bucket.is_protected(at.key, replica, self.now, bypass=True) if replica else bucket.default_retention:
+            raise Unspecified
 
     def delete_many(self, at: Place, keys: list[str]) -> dict:
         self.bucket(at, writes=True)
