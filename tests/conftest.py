@@ -7,7 +7,7 @@ import sys
 import pytest
 from hypothesis import HealthCheck, settings
 
-from tests.support import idle_clock, records, small_shards, tiers
+from tests.support import idle_clock, ports, records, small_shards, tiers
 from tests.support.packages import programs
 
 idle_clock.install()
@@ -92,6 +92,13 @@ def pytest_runtest_makereport():
 def idle_time():
     """Makes timeouts count only idle time, for tests whose peers are green threads of this process."""
     with idle_clock.running():
+        yield
+
+
+@pytest.fixture
+def directory_ports():
+    """Reserves the ports of the cluster directories in tests/vectors, which all have the same ones."""
+    with ports.directory_ports():
         yield
 
 

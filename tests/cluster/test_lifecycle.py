@@ -77,7 +77,7 @@ def test_a_daemon_that_is_killed_during_a_pass_loses_nothing_and_its_successor_r
         assert metric("expired") <= len(names) and metric("buckets") >= 1 and metric("failures") == 0
 
 
-def test_a_directory_of_a_release_without_the_daemon_gains_it(tmp_path):
+def test_a_directory_of_a_release_without_the_daemon_gains_it(tmp_path, directory_ports):
     root = directories.unpack(releases.OLDEST, tmp_path)
     assert not any("lifecycle" in path.read_text() for path in root.rglob("*.conf"))
     with Cluster(root) as cluster:

@@ -19,7 +19,7 @@ CENTURY_S = 100 * 365 * 86_400
 
 @pytest.mark.long_except(releases.OLDEST, f"{list(releases.COMMITS.values())[-1]}-features")
 @pytest.mark.parametrize("name", NAMES)
-def test_a_directory_of_an_earlier_release_opens_whole(name, tmp_path):
+def test_a_directory_of_an_earlier_release_opens_whole(name, tmp_path, directory_ports):
     records.note("upgrade", f"the directory `{name}`")
     recorded = directories.recorded(name)
     cluster = Cluster(directories.unpack(name, tmp_path))

@@ -12,22 +12,23 @@ import os
 import random
 import socket
 import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 BLOCK = 100
 _FIRST, _LAST = 10_000, 30_000
 _EPHEMERAL = Path("/proc/sys/net/ipv4/ip_local_port_range")
-_TAKEN = {17_300}
-"""Ports that a cluster directory in tests/vectors uses."""
+_DIRECTORIES = 17_300
+"""The block that the cluster directories in tests/vectors use."""
 
 
 class PortBlock:
     """A reservation of BLOCK ports starting at `first`, which lasts until release()."""
 
     def __init__(self) -> None:
-        folder = Path(tempfile.gettempdir()) / f"objstore-test-ports-{os.getuid()}"
-        folder.mkdir(mode=0o700, exist_ok=True)
-        firsts = [first for first in range(_FIRST, _last(), BLOCK) if first not in _TAKEN]
+        folder = _lock_folder()
+        firsts = [first for first in range(_FIRST, _last(), BLOCK) if first != _DIRECTORIES]
         random.shuffle(firsts)
         for first in firsts:
             fd = os.open(folder / str(first), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -46,6 +47,23 @@ class PortBlock:
         if self._fd >= 0:
             os.close(self._fd)
             self._fd = -1
+
+
+@contextmanager
+def directory_ports() -> Iterator[None]:
+    """Waits until no other test on this machine runs a directory of tests/vectors, and reserves its ports."""
+    with (_lock_folder() / str(_DIRECTORIES)).open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        try:
+            yield
+        finally:
+            fcntl.flock(lock, fcntl.LOCK_UN)  # A process that was forked meanwhile has the file open too.
+
+
+def _lock_folder() -> Path:
+    folder = Path(tempfile.gettempdir()) / f"objstore-test-ports-{os.getuid()}"
+    folder.mkdir(mode=0o700, exist_ok=True)
+    return folder
 
 
 def _require_free(first: int) -> None:
