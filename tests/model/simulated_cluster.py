@@ -204,7 +204,8 @@ class SimCluster:
             counts = self.run([LIFECYCLE])
             if not {name.partition(" ")[2] for name in counts} - {"buckets", "scanned", "protected", "examined"}:
                 return
-            eventlet.sleep(1.0)
+            # A version that has just received a shared body must be replicated again before it can be removed.
+            eventlet.sleep(10.0 if f"{LIFECYCLE} unreplicated" in counts else 1.0)
 
     def leftovers(self) -> list[str]:
         """Returns what `objstore check` finds after the daemons have had their time. Everything has been deleted."""
