@@ -198,7 +198,7 @@ def test_writers_and_hashers_at_once_end_with_true_digests(tmp_path, are_few):
 
     def write(address):
         for n in range(10):
-            put(engine, address, at=1_700_000_000.0 + n)
+            put(engine, address, at=1_700_000_001.0 + n)
 
     put(engine, addresses[0])
     hasher = threading.Thread(target=hash_all_the_time)
