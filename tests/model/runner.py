@@ -231,7 +231,10 @@ class Runner:
         if name in _NEED_BOTH_SITES or (name == "delete_bucket" and sends):
             self._sync()
         elif model.is_paired:
-            if at.site != model.active:
+            # The Swift API follows the rules for replicated buckets only once the pair has found the bucket.
+            bucket = model.sites[at.site].get(at.bucket)
+            is_unfound = bucket and bucket.versioning and at.bucket not in model.sites[1 - at.site]
+            if at.site != model.active or (is_unfound and at.api == SWIFT and name not in _READS):
                 self._sync()
         elif not self._is_cut:
             may_lose = sends and not (sends.deletions and sends.markers) and name not in _READS
