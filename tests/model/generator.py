@@ -48,6 +48,9 @@ class _Generator:
                 name for name in FEATURES if name in only and (name in self._on or chance.random() < 3 / len(only))
             }
             self._link = chance.choice([name for name in LINKS if name in only] or [""])
+        # Two clusters of several nodes take ten times as long as an average program, so three in four are left out.
+        self._is_small_pair = bool(self._link) and not only and random.Random(f"size {seed}").random() < 0.75
+        self._on -= {"grow", "lose_drive", "kill"} if self._is_small_pair else set()
         self._on -= set() if has_calendar else {"skew"}
         self._keys = chance.sample(_KEYS, len(_KEYS) if "split" in self._on else chance.choice((1, 1, 2, 3, 5)))
         self._buckets = BUCKETS[: chance.choice((1, 1, 1, 2))]
@@ -59,7 +62,7 @@ class _Generator:
         setup = {"seed": self._seed, "engine": chance.choice(("packed", "packed", "files"))}
         setup |= self._some(0.2, encrypts=True)
         # Most faults lie above the replicas, and one node finds them in a third of the time.
-        is_small = not self._has("grow|lose_drive|kill") and chance.random() < 0.9
+        is_small = not self._has("grow|lose_drive|kill") and (chance.random() < 0.9 or self._is_small_pair)
         setup |= {"small": True} if is_small else self._some(0.25, erasure=True)
         setup |= self._some(0.6 * bool(self._link), eager=True)
         kinds = {
