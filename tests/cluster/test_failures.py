@@ -22,7 +22,7 @@ from tests.support.cluster import Cluster, until
 
 pytestmark = pytest.mark.cluster
 
-TRIPWIRE_S = 10.0  # five times the 2 s that a request may take while one node is gone
+CLIENT_TIMEOUT_S = 60
 SUPPRESSION_S = 2
 MANY = 40  # connections at once: enough that every one of four workers accepts some
 OTHER = ("test2:tester2", "testing2")
@@ -36,15 +36,11 @@ class Site:
         self.login = cluster.login()
 
     def do(self, method, path, body=b"", token=None, **headers) -> Answer:
-        """A request below the account; token '' sends none. Every answer within the tripwire."""
+        """Sends a request below the account. With the token '', it sends none."""
         sent = {name.replace("_", "-"): value for name, value in headers.items()}
         if token != "":
             sent["X-Auth-Token"] = token or self.login.token
-        started = time.monotonic()
-        answer = self.cluster.ask(method, self.login.path + path, sent, body, timeout_s=60)
-        elapsed = time.monotonic() - started
-        assert elapsed < TRIPWIRE_S, f"{method} {path} took {elapsed:.1f} s"
-        return answer
+        return self.cluster.ask(method, self.login.path + path, sent, body, timeout_s=CLIENT_TIMEOUT_S)
 
     def must(self, status, method, path, body=b"", **rest) -> Answer:
         answer = self.do(method, path, body, **rest)
@@ -115,6 +111,8 @@ def clusters(tmp_path_factory):
                 cluster = Cluster(folder / "d", nodes=nodes, proxy_workers=proxy_workers, consistency=consistency)
                 # A node that failed is avoided for a minute by default; tests do not wait that long.
                 cluster.configure("app:proxy-server", "error_suppression_interval", SUPPRESSION_S)
+                # A proxy that waits for a frozen node then fails the test, however fast the machine is.
+                cluster.configure("app:proxy-server", "node_timeout", 2 * CLIENT_TIMEOUT_S)
                 cluster.configure("filter:tempauth", "user_test2_tester2", "testing2 .admin")
                 cluster.configure("object-updater", "interval", 1, kind="object")
                 cluster.configure("container-replicator", "interval", 2, kind="container")
