@@ -21,6 +21,11 @@ def apply(bucket: Bucket, now: Moment, today: float, new_marker: Callable[[], Ve
     for name, key in sorted(bucket.keys.items()):
         while _remove_versions(bucket, name, key, now, today) or _expire(bucket, name, key, now, today, new_marker):
             pass
+    apply_transitions(bucket, today)
+
+
+def apply_transitions(bucket: Bucket, today: float) -> None:
+    for name, key in bucket.keys.items():
         _transition(bucket, name, key, today)
 
 

@@ -85,7 +85,7 @@ def _merge(bucket: Bucket, key: Key, version: Version) -> None:
 
 
 def follow(active: dict[str, Bucket], standby: dict[str, Bucket]) -> None:
-    """The standby gets all buckets with their settings and versions, but no snapshots, uploads or transitions."""
+    """The standby gets all buckets with their settings and versions, but has its own snapshots, uploads and classes."""
     before = dict(standby)
     standby.clear()
     for name, bucket in active.items():

@@ -12,7 +12,7 @@ from hashlib import md5
 from typing import NamedTuple
 
 from tests.model.spec import lifecycle, listings, replication
-from tests.model.spec.bucket import Bucket, Key
+from tests.model.spec.bucket import Bucket, Key, Removal
 from tests.model.spec.replication import Flow
 from tests.model.spec.values import (
     COMPLIANCE,
@@ -303,14 +303,16 @@ class Store:
         """In the S3 API the previous version becomes current, and in the Swift API only in a replicated bucket."""
         named, bucket = self.version(at, version), self.bucket(at, writes=True)
         key = bucket.key(at.key)
+        flow = self.flows.get((at.site, at.bucket))
+        if flow and flow.deletions:
+            self._require_removable(at._replace(site=1 - at.site), named)
         if key.find(named.label) is None:
             if at.api == SWIFT:
-                raise Refused(404)
+                raise Unspecified if flow and flow.deletions else Refused(404)
+            key.removed.append(Removal(named, self.now, self.now))  # A destination may still have the version.
             return {}
         if bucket.is_protected(at.key, named, self.now, bypass=bypass):
             raise Refused(*_DENIED)
-        if (flow := self.flows.get((at.site, at.bucket))) and flow.deletions:
-            self._require_removable(at._replace(site=1 - at.site), named)
         was_latest = named is key.current or (key.current is None and named is key.versions[-1] and named.is_marker)
         key.remove(named, self.now, covers=named.written if bucket.versioning and at.api == S3 else None)
         if was_latest and (at.api == S3 or self.is_replicated(at)):
@@ -504,11 +506,15 @@ class Store:
     # Time
 
     def pass_days(self, at: Place, days: int | None) -> dict:
-        """The lifecycle daemon runs afterwards, except at a standby. With None, its days take no time."""
+        """The lifecycle daemon runs afterwards, and only makes transitions at a standby. None takes no time."""
         self.now = Moment(self.now.day + (days or 0), self.now.tick)
-        for site in [self.active] if self.is_paired else (0, 1):
-            for bucket in self.sites[site].values():
-                lifecycle.apply(bucket, self.now, self.now.day if days else math.inf, self._lifecycle_marker)
+        today = self.now.day if days else math.inf
+        for site, buckets in enumerate(self.sites):
+            for bucket in buckets.values():
+                if self.is_paired and site != self.active:
+                    lifecycle.apply_transitions(bucket, today)
+                else:
+                    lifecycle.apply(bucket, self.now, today, self._lifecycle_marker)
         return {}
 
     def _lifecycle_marker(self) -> Version:
