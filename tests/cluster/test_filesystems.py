@@ -1,4 +1,4 @@
-"""Runs the object engine's test suites on a fresh mount of each supported file system."""
+"""Runs the object engine's test suites on a fresh mount of each supported file system. They usually run on tmpfs."""
 
 import os
 import subprocess
@@ -31,10 +31,7 @@ def mounted(tmp_path):
     def mount(kind):
         point = tmp_path / kind
         point.mkdir()
-        if kind == "tmpfs":
-            command = ["mount", "-t", "tmpfs", "-o", "size=1g", "none", point]
-        else:
-            command = ["mount", "-o", "loop", image_of(kind, tmp_path / "image"), point]
+        command = ["mount", "-o", "loop", image_of(kind, tmp_path / "image"), point]
         done = subprocess.run(command, capture_output=True, text=True)
         if done.returncode != 0:
             pytest.skip(f"{kind} cannot be mounted, as it can on a machine of one's own: {done.stderr.strip()}")
@@ -56,7 +53,7 @@ def image_of(kind, path):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("kind", ["xfs", "ext4", "tmpfs"])
+@pytest.mark.parametrize("kind", MAKERS)
 def test_the_engine_keeps_its_contract(mounted, kind):
     if os.geteuid() != 0:
         pytest.skip("only root may mount file systems: run this as root")
