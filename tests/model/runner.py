@@ -228,11 +228,12 @@ class Runner:
         """Runs what must precede a step."""
         model, name, other = self.model, of.name, at._replace(site=1 - at.site)
         sends, receives = model.flows.get((at.site, at.bucket)), (other.site, at.bucket) in model.flows
-        if name in _NEED_BOTH_SITES or (name == "delete_bucket" and sends):
+        bucket = model.sites[at.site].get(at.bucket)
+        # A standby keeps the locked versions of a deleted bucket unless it has received the end of their locks.
+        if name in _NEED_BOTH_SITES or (name == "delete_bucket" and (sends or (bucket and bucket.has_lock))):
             self._sync()
         elif model.is_paired:
             # The Swift API follows the rules for replicated buckets only once the pair has found the bucket.
-            bucket = model.sites[at.site].get(at.bucket)
             is_unfound = bucket and bucket.versioning and at.bucket not in model.sites[1 - at.site]
             if at.site != model.active or (is_unfound and at.api == SWIFT and name not in _READS):
                 self._sync()
