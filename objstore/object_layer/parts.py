@@ -162,7 +162,9 @@ class PartCleanup:
     ) -> None:
         deletions: DeletionService = environ[keys.DELETIONS]
         account, name = container.account or "", container.container or ""
-        if names and not deletions.delete_later(environ, account, name, names, after):
+        # A filter may have replaced the service with one that lacks this parameter, which is rarely needed.
+        ahead = () if after is None or after < self.store.clock.now() else (after,)
+        if names and not deletions.delete_later(environ, account, name, names, *ahead):
             self.delete_now(environ, container, names)
 
     def delete_now(self, environ: Environ, container: ClientPath, names: Sequence[str]) -> None:
