@@ -155,16 +155,11 @@ class PartCleanup:
         """Queues the objects of these rows, even if a proxy whose clock is ahead has written them."""
         if rows:
             newest = Timestamp.from_isoformat(max(row["last_modified"] for row in rows))
-            self.delete_later(environ, container, [row["name"] for row in rows], newest)
+            self.delete_later({**environ, keys.DELETE_AFTER: newest}, container, [row["name"] for row in rows])
 
-    def delete_later(
-        self, environ: Environ, container: ClientPath, names: Sequence[str], after: Timestamp | None = None
-    ) -> None:
+    def delete_later(self, environ: Environ, container: ClientPath, names: Sequence[str]) -> None:
         deletions: DeletionService = environ[keys.DELETIONS]
-        account, name = container.account or "", container.container or ""
-        # A filter may have replaced the service with one that lacks this parameter, which is rarely needed.
-        ahead = () if after is None or after < self.store.clock.now() else (after,)
-        if names and not deletions.delete_later(environ, account, name, names, *ahead):
+        if names and not deletions.delete_later(environ, container.account or "", container.container or "", names):
             self.delete_now(environ, container, names)
 
     def delete_now(self, environ: Environ, container: ClientPath, names: Sequence[str]) -> None:

@@ -66,8 +66,8 @@ class _Recorded:
         self._deletions = deletions
         self._seen = seen
 
-    def delete_later(self, environ, account, container, objects, after=None):
-        is_queued = self._deletions.delete_later(environ, account, container, objects, after)
+    def delete_later(self, environ, account, container, objects):
+        is_queued = self._deletions.delete_later(environ, account, container, objects)
         if is_queued:
             self._seen += [(container, name) for name in objects]
         return is_queued

@@ -14,7 +14,6 @@ from typing import Any, Protocol
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
 from objstore.core.names import ClientPath, client_path
 from objstore.core.policy import Policy
-from objstore.core.timestamp import Timestamp
 from objstore.http.body import TransferBody
 
 Environ = dict[str, Any]
@@ -43,6 +42,8 @@ INFO = "objstore.info"
 """The InfoService. It is set before the first filter of a pipeline runs (config.loader.load_app)."""
 DELETIONS = "objstore.deletions"
 """The DeletionService. It is set before the first filter runs."""
+DELETE_AFTER = "objstore.delete_after"
+"""In a call of the DeletionService: the Timestamp of its newest object, which may come from a clock that is ahead."""
 PART_HOLDS = "objstore.part_holds"
 """The PartHoldService. It is set before the first filter runs."""
 BUCKET_NAMES = "objstore.bucket_names"
@@ -210,12 +211,8 @@ class InfoService(Protocol):
 class DeletionService(Protocol):
     """The interface through which middleware adds to the expirer's queue."""
 
-    def delete_later(
-        self, environ: Environ, account: str, container: str, objects: Sequence[str], after: Timestamp | None = None
-    ) -> bool:
+    def delete_later(self, environ: Environ, account: str, container: str, objects: Sequence[str]) -> bool:
         """Queues the objects, in their current state, for deletion. This method performs no authorization.
-
-        after: The timestamp of the newest of them, which may come from a clock that is ahead.
 
         Returns whether a quorum of the queue's replicas has every entry.
         """

@@ -14,7 +14,7 @@ from objstore.core.http.headers import title
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
-from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.environ import DELETE_AFTER, Environ
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.headers import trace_headers
 from objstore.proxy.services import Services
@@ -35,10 +35,8 @@ class DeferredDeletions:
         self._queue = services.expiry_queue
         self._entry_count = 0
 
-    def delete_later(
-        self, environ: Environ, account: str, container: str, objects: Sequence[str], after: Timestamp | None = None
-    ) -> bool:
-        now = self._services.clock.now()
+    def delete_later(self, environ: Environ, account: str, container: str, objects: Sequence[str]) -> bool:
+        now, after = self._services.clock.now(), environ.get(DELETE_AFTER)
         as_of = now if after is None else max(now, Timestamp(after.ticks + 1))
         spread, self._entry_count = self._entry_count // ROWS_PER_TURN, self._entry_count + len(objects)
         rows = [

@@ -292,7 +292,7 @@ def test_a_manifest_is_deleted_without_segments_that_its_writer_may_not_delete(s
     queued = []
     monkeypatch.setattr(
         "objstore.proxy.filter_services.deferred_deletions.DeferredDeletions.delete_later",
-        lambda self, environ, account, container, names, *_: not queued.extend(f"{container}/{it}" for it in names),
+        lambda self, environ, account, container, names: queued.extend(f"{container}/{each}" for each in names) or True,
     )
     store.remove(store.ref, query)
     assert store.read(f"/{store.folder}key") == b"shared"
