@@ -48,7 +48,7 @@ class _Generator:
                 name for name in FEATURES if name in only and (name in self._on or chance.random() < 3 / len(only))
             }
             self._link = chance.choice([name for name in LINKS if name in only] or [""])
-        # Two clusters of several nodes take ten times as long as an average program, so three in four are left out.
+        # Two clusters of several nodes take three times as long as an average program, so most are left out.
         self._is_small_pair = bool(self._link) and not only and random.Random(f"size {seed}").random() < 0.75
         self._on -= {"grow", "lose_drive", "kill"} if self._is_small_pair else set()
         self._on -= set() if has_calendar else {"skew"}
