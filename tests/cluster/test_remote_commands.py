@@ -119,7 +119,6 @@ def test_what_cannot_be_done_says_why_and_changes_nothing(cluster, run, words, c
 def test_who_is_not_let_in_gets_one_line(cluster, run):
     cluster.add_user("photos:owner", "k", ".admin")
     as_owner = {"ST_USER": "photos:owner", "ST_KEY": "k"}
-    until(lambda: "login failed" not in run("user", "list", "DIR", environ=as_owner)[2], "the proxy knows the user")
     for environ, code, text in (
         (as_owner, 1, "only a cluster administrator"),
         ({**as_owner, "ST_KEY": "wrong"}, 1, "login failed for user photos:owner (status 401)"),

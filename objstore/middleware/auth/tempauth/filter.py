@@ -177,13 +177,14 @@ class Tempauth:
     def _call(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         """Handles a request. UserDirectoryUnavailable can only be raised before the application is called."""
         if environ["PATH_INFO"].startswith(self._auth_prefix):
+            self._live.refresh(at_once=True)
             return self._log_in(environ)(environ, start_response)
         token = environ.get("HTTP_X_AUTH_TOKEN", environ.get("HTTP_X_STORAGE_TOKEN"))
         if token and self._is_ours(token):
-            groups = self._groups(environ, token)
-            if groups is not None:
-                self._identify(environ, groups)
-            elif not self._identify_iam_user(environ, token):
+            # Another process may have issued the token from a newer file.
+            if not self._identify_by_token(environ, token) and not (
+                self._live.refresh(at_once=True) and self._identify_by_token(environ, token)
+            ):
                 return refusal(environ)(environ, start_response)
             if key_tokens.is_limited(environ):
                 start_response = _without_secrets(start_response)
@@ -216,7 +217,7 @@ class Tempauth:
             member = self._members.get(key_id)
             secret = member.user.key if member is not None else ""
         if member is None:
-            return None
+            return self.find(key_id) if self._live.refresh(at_once=True) else None
         is_permanent = pair is None or pair.until_s is None
         known = self._access_key_cache.get(key_id)
         if known is None or known[0] != (member, secret, is_permanent):
@@ -254,6 +255,14 @@ class Tempauth:
 
     def _is_ours(self, token: str) -> bool:
         return token.startswith(self._prefixes)
+
+    def _identify_by_token(self, environ: Environ, token: str) -> bool:
+        """Identifies the request, and returns whether the token is valid."""
+        groups = self._groups(environ, token)
+        if groups is None:
+            return self._identify_iam_user(environ, token)
+        self._identify(environ, groups)
+        return True
 
     def _identify_iam_user(self, environ: Environ, token: str) -> bool:
         """Identifies the request by the token of an IAM access key, and returns whether that token is valid."""

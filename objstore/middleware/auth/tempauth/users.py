@@ -197,7 +197,7 @@ def _signature(path: Path) -> FileFingerprint:
 
 
 class LiveSection:
-    """A section that is reloaded when its file changes. The file is checked on demand, at most once per second.
+    """A section that is reloaded when its file changes. The file is checked on demand, normally once a second.
 
     If the file is unreadable or invalid, the last valid options stay in effect and the reason is logged once.
     """
@@ -218,14 +218,15 @@ class LiveSection:
         self._seen = None if source is None else source.seen
         self._checked = float("-inf") if self._seen is None else now()
 
-    def refresh(self) -> None:
+    def refresh(self, *, at_once: bool = False) -> bool:
+        """Returns whether the file had changed. With `at_once`, it is checked even if the last check was recent."""
         now = self._now()
-        if self._source is None or 0 <= now - self._checked < CHECK_INTERVAL_S:
-            return
+        if self._source is None or (not at_once and 0 <= now - self._checked < CHECK_INTERVAL_S):
+            return False
         self._checked = now
         signature = self._signature()
         if signature is None or signature == self._seen:
-            return
+            return False
         self._seen = signature
         try:
             self._apply(self._source.pairs())
@@ -238,6 +239,7 @@ class LiveSection:
             )
         else:
             self._logger.info("file=%s section=%s: users reloaded", self._source.path, self._source.section)
+        return True
 
     def _signature(self) -> FileFingerprint | None:
         if self._source is None:

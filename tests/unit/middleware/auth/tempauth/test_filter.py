@@ -609,8 +609,6 @@ def test_users_follow_the_file_while_the_server_runs(tmp_path, caplog):
     world = World(source=SectionSource.find(str(path), {"fernet_keys": KEY, **USERS}))
     token = world.token()
     write(path, {**USERS, "user_new_one": "k .admin"}, 2)
-    assert world.login("new:one", "k").status == 401, "looked at once a second"
-    world.clock.advance(1)
     assert world.login("new:one", "k").status == 200 and world.status(token) == 200
     del (changed := dict(USERS))["user_test_tester"]
     write(path, changed, 3)
@@ -628,6 +626,21 @@ def test_users_follow_the_file_while_the_server_runs(tmp_path, caplog):
     path.unlink()
     world.clock.advance(1)
     assert world.login("test:tester3", "testing3").status == 200
+
+
+@pytest.mark.parametrize("use", ["login", "token", "access key"])
+def test_every_process_accepts_a_new_user_at_once(tmp_path, use):
+    path = tmp_path / "proxy-server.conf"
+    write(path, USERS, 1)
+    one, other = (World(source=SectionSource.find(str(path), {"fernet_keys": KEY, **USERS})) for _ in range(2))
+    write(path, {**USERS, "user_test_new": "k .admin"}, 2)
+
+    if use == "login":
+        assert other.login("test:new", "k").status == 200
+    elif use == "token":
+        assert other.status(one.token("test:new", "k")) == 200
+    else:
+        assert other.auth.find("test:new").secret == "k"
 
 
 def test_a_section_is_found_by_its_content(tmp_path):
