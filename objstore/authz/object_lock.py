@@ -20,6 +20,9 @@ MERGED_LOCK = "objstore.merged_lock"
 """The VersionLock that this POST stores for another cluster. Its condition requires the lock that was merged."""
 BYPASSES = "objstore.bypasses_governance"
 """Present if the client has asked to bypass governance mode and is permitted to."""
+LIFTED_HOLD = "objstore.lifted_hold"
+"""The HOLD_CHANGED of a legal hold that another cluster has lifted before this DELETE. It is "" for a hold that has
+never been changed, and None if no hold was lifted."""
 ROLLS_BACK = "objstore.rolls_back"
 """Present if this DELETE removes a version that its own request has stored, and whose PUT is being refused."""
 

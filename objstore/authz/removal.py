@@ -25,12 +25,13 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Protocol
 
-from objstore.authz.object_lock import BYPASSES, ROLLS_BACK
+from objstore.authz.object_lock import BYPASSES, LIFTED_HOLD, ROLLS_BACK
 from objstore.authz.snapshots import PinsUnavailable, snapshot_objection
 from objstore.core.errors import ClocksUnavailable, DomainError
 from objstore.core.info import ContainerInfo
 from objstore.core.names import VERSIONS_PREFIX
-from objstore.core.object_lock import LOCK, Now, lock_of
+from objstore.core.object_lock import LOCK, Now, VersionLock, lock_of
+from objstore.core.replicas import HOLD_CHANGED
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import INFO, Environ, InfoService, client_path_of
 from objstore.http.wsgi.response import Response, page, response_for_error
@@ -99,7 +100,10 @@ class ObjectLockRule:
         environ = removal.environ or {}
         if ROLLS_BACK in environ or _has_been_moved(removal):
             return None
-        return lock_of(removal.headers).objection(removal.now, bypasses=BYPASSES in environ)
+        lock = lock_of(removal.headers)
+        if environ.get(LIFTED_HOLD) == removal.headers.get(HOLD_CHANGED, ""):
+            lock = VersionLock(lock.retention)
+        return lock.objection(removal.now, bypasses=BYPASSES in environ)
 
 
 class SnapshotRule:

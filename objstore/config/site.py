@@ -6,6 +6,7 @@ Servers and daemons read the node's copy in DIR/etc/config.json, and notice a ch
 from __future__ import annotations
 
 import json
+import math
 import os
 import time
 from collections.abc import Mapping
@@ -31,6 +32,7 @@ class SitePairing:
     active_epoch: The latest epoch in which this site was active, or 0.
     until_s: The end of an invitation, or of a standby's request that the active site pause.
     diverged_s: If set, either site may have objects from this time on that the other has never had.
+    lost_s: The value of diverged_s when this site last became the standby.
     keys: By cluster ID, the keys from which other clusters derive access keys. They outlast the pairing.
     hurry_until_s: The end of a standby's request that both sites run their rounds without rest, before a switch.
     """
@@ -51,6 +53,7 @@ class SitePairing:
     diverged_s: float | None = None
     keys: Mapping[str, Mapping[str, str]] = field(default_factory=dict, repr=False)
     hurry_until_s: float = 0.0
+    lost_s: float | None = None
 
     @property
     def is_paired(self) -> bool:
@@ -59,6 +62,13 @@ class SitePairing:
     @property
     def refuses_writes(self) -> bool:
         return self.role in (JOINING, PAUSED, STANDBY)
+
+    @property
+    def shared_before_s(self) -> float:
+        """The other site had all that this one accepted before this time when it began to accept changes itself."""
+        if self.role != STANDBY:
+            return 0.0
+        return min((each for each in (self.diverged_s, self.lost_s) if each is not None), default=math.inf)
 
     @property
     def target(self) -> str:

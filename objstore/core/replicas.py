@@ -19,12 +19,16 @@ TAGS_CHANGED, ACL_CHANGED, RETENTION_CHANGED, HOLD_CHANGED = (
     f"x-object-transient-sysmeta-s3-changed-{name}" for name in ("tags", "acl", "retention", "hold")
 )
 """The time at which an attribute was last changed. Object servers preserve these headers in every POST."""
+HOLD_RECEIVED = "x-object-transient-sysmeta-s3-received-hold"
+"""The value of HOLD_CHANGED, a colon and the SENDER, if that change of the legal hold has come from another cluster."""
 METADATA_CHANGED = "x-object-transient-sysmeta-objstore-changed-metadata"
 """The same for all other metadata. A client's POST drops this header, and its own timestamp then applies."""
 NULL_DELETION = ZERO
 """The version id whose tombstone has the time of the newest null version that was permanently deleted."""
 SITE_PEER = "objstore.site_peer"
 """The environ key of a request that comes from the paired site, which needs no permissions."""
+SHARED_BEFORE = "objstore.site_shared_before"
+"""The environ key, in such a request, of SitePairing.shared_before_s."""
 
 JITTER_OFFSETS = 1 << 24
 """The offsets below this one distinguish concurrent writes with the same time."""

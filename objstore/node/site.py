@@ -19,7 +19,7 @@ from objstore.config.inifile import IniFile
 from objstore.config.site import ACTIVE, LEAVING, SITE_PATH, STANDBY, SiteFile, SitePairing
 from objstore.core.errors import ClientDisconnected, DomainError
 from objstore.core.http.headers import environ_key
-from objstore.core.replicas import SITE_PEER
+from objstore.core.replicas import SHARED_BEFORE, SITE_PEER
 from objstore.core.site import SIGNATURE_HEADER, site_signature
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import AUTHORIZE_OVERRIDE, Environ, StartResponse, WSGIApp
@@ -54,9 +54,10 @@ class SiteGuard:
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         if _SIGNATURE in environ:
-            if not _is_signed(environ, self._file.current()):
+            if not _is_signed(environ, pairing := self._file.current()):
                 return Response(HTTPStatus.FORBIDDEN, {"content-type": _XML}, _UNSIGNED)(environ, start_response)
             environ[SITE_PEER] = environ[AUTHORIZE_OVERRIDE] = True
+            environ[SHARED_BEFORE] = pairing.shared_before_s
             return self._app(environ, start_response)
         if environ["REQUEST_METHOD"] in _READS:
             return self._app(environ, start_response)

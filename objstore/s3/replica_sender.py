@@ -16,7 +16,7 @@ from objstore.authz.reasons import PolicyRefusal
 from objstore.authz.request_parser import operation_of
 from objstore.core.names import ClientPath, quoted, wsgi_of
 from objstore.core.reference_limits import Scope
-from objstore.core.replicas import SITE_PEER
+from objstore.core.replicas import SHARED_BEFORE, SITE_PEER
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
@@ -57,7 +57,7 @@ class ReplicaSender:
         route = AccessRoute.SITE if self.is_site else AccessRoute.SENDER
         user = quoted(next((name for name in names_of(self._environ, bucket.owner) if ":" in name), ""))
         access = VersionAccess(VersionEffect.CREATE, route, bucket, caller=user, now_s=time.time())
-        return SenderTerms(access, partial(self._check, key))
+        return SenderTerms(access, partial(self._check, key), self.call.environ.get(SHARED_BEFORE, 0.0))
 
     def denial(self, key: str | None, action: str) -> Response | None:
         """Returns the response that refuses an action on a key, or on the bucket."""

@@ -229,8 +229,7 @@ class Runner:
         model, name, other = self.model, of.name, at._replace(site=1 - at.site)
         sends, receives = model.flows.get((at.site, at.bucket)), (other.site, at.bucket) in model.flows
         bucket = model.sites[at.site].get(at.bucket)
-        # A standby keeps the locked versions of a deleted bucket unless it has received the end of their locks.
-        if name in _NEED_BOTH_SITES or (name == "delete_bucket" and (sends or (bucket and bucket.has_lock))):
+        if name in _NEED_BOTH_SITES or (name == "delete_bucket" and sends):
             self._sync()
         elif model.is_paired:
             # The Swift API follows the rules for replicated buckets only once the pair has found the bucket.

@@ -88,7 +88,6 @@ def test_two_sites_of_real_processes_agree_with_the_model():
     assert passed_count(passes("--processes", "--replay", PROGRAMS.parent / "tour.txt", "--shrink", 0)) == 1
 
 
-@pytest.mark.long
 def test_the_programs_that_have_found_faults_pass():
     paths = sorted(PROGRAMS.iterdir())
     assert passed_count(passes("--replay", *paths, "--shrink", 0)) == len(paths)

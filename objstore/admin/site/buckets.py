@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 from objstore.admin.reports.stored_buckets import cluster_buckets
 from objstore.admin.site.ledger import FieldValues
 from objstore.admin.site.store import SiteConflict, SiteError, SiteStore
+from objstore.authz.object_lock import BYPASSES, LIFTED_HOLD
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.core.names import RESERVED
 from objstore.core.object_lock import BUCKET_LOCK, VERSIONS_LOCKED
@@ -21,6 +22,7 @@ from objstore.core.uploads import hidden_container
 from objstore.core.version_names import versions_container
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import BUCKET_NAMES, BucketNames
+from objstore.object_layer.replicas.holds import lifted_hold
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire import container_info
@@ -66,6 +68,7 @@ class BucketItems:
 
     infos: What read() has last found for each bucket that exists.
     purge_before_s: If the other site has deleted a bucket, the objects from before this time are deleted with it.
+    shared_before_s: As in SitePairing.
     standby_period: Names the time since this site was last active, or is "" while it is. A bucket that it has received
     in this time has no objects of its own, so all of them are deleted with it.
     keep_lease: Is called during long work, and raises if this node may not go on.
@@ -76,7 +79,7 @@ class BucketItems:
         self._keep_lease = keep_lease
         self._names: BucketNames = green.in_hub(store.client.services)[BUCKET_NAMES]
         self.infos: dict[str, ContainerInfo] = {}
-        self.purge_before_s = 0.0
+        self.purge_before_s = self.shared_before_s = 0.0
         self.standby_period = ""
 
     def names(self, account: str) -> list[str]:
@@ -192,7 +195,9 @@ class BucketItems:
             return not found.is_success
         # A tombstone of the present would hide the objects of a new bucket of this name, which arrive later.
         stamp = {"x-timestamp": Timestamp(changed.ticks + 1).internal}
-        if self._store.send("DELETE", path, stamp, 403, 404, 409) == HTTPStatus.FORBIDDEN:
+        # The other site has deleted the version before its bucket, so the same locks yield as to that deletion.
+        lifted = {BYPASSES: True, LIFTED_HOLD: lifted_hold(found.headers, "", self.shared_before_s)}
+        if self._store.send("DELETE", path, stamp, 403, 404, 409, facts=lifted) == HTTPStatus.FORBIDDEN:
             if math.isinf(before_s):
                 raise SiteConflict("the other site has deleted it, but object lock still protects versions here")
             return False

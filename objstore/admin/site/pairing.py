@@ -81,7 +81,14 @@ def join(directory: ClusterDirectory, text: str, url: str, authorities: str, aut
         _change(directory, pairing, author, role="", secret="")
         raise
     del keys[pairing.cluster]
-    standby = {"role": STANDBY, "is_primary": False, "active_epoch": 0, "until_s": 0.0, "diverged_s": 0.0}
+    standby = {
+        "role": STANDBY,
+        "is_primary": False,
+        "active_epoch": 0,
+        "until_s": 0.0,
+        "diverged_s": 0.0,
+        "lost_s": 0.0,
+    }
     _change(directory, pairing, author, keys=keys, **standby)
 
 

@@ -34,7 +34,8 @@ def role_changes(own: SitePairing, other: SiteRole, other_received_s: float | No
     if own.role != STANDBY and is_superseded(own, other):
         is_planned = own.role == PAUSED and other.diverged_s is None
         lost_from_s = (other_received_s or 0.0) if other.diverged_s is None else other.diverged_s
-        changes |= {"role": STANDBY, "until_s": 0.0, "diverged_s": None if is_planned else lost_from_s}
+        lost_s = None if is_planned else lost_from_s
+        changes |= {"role": STANDBY, "until_s": 0.0, "diverged_s": lost_s, "lost_s": lost_s}
     elif own.role != STANDBY and other.role == STANDBY:
         changes["role"] = PAUSED if other.wants_pause else ACTIVE
         if other.epoch == own.epoch and other.diverged_s is None:

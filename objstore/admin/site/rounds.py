@@ -109,6 +109,7 @@ class SiteRounds:
         result = RoundResult(began_s)
         default_s = math.inf if pairing.role == STANDBY else 0.0
         self._buckets.purge_before_s = default_s if pairing.diverged_s is None else pairing.diverged_s
+        self._buckets.shared_before_s = pairing.shared_before_s
         self._buckets.standby_period = f"{pairing.id} {pairing.active_epoch}" if pairing.role == STANDBY else ""
         current = self._observe(pairing, result, is_first)
         self._listed_s, self.item_count = result.point_s, len(current)

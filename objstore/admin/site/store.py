@@ -112,9 +112,16 @@ class SiteStore:
     def close(self) -> None:
         green.in_hub(lambda: shutdown.run(self._hooks))
 
-    def send(self, method: str, path: str, headers: Mapping[str, str], *expected: int) -> int:
+    def send(
+        self,
+        method: str,
+        path: str,
+        headers: Mapping[str, str],
+        *expected: int,
+        facts: Mapping[str, object] | None = None,
+    ) -> int:
         """Sends a request without a body from the hub, and returns its status, which is a success or expected."""
-        response = self.client.request(method, f"/v1/{path}", headers=headers)
+        response = self.client.request(method, f"/v1/{path}", headers=headers, facts=facts)
         response.discard()
         if not response.is_success and response.status not in expected:
             kind = SiteConflict if response.status in (HTTPStatus.BAD_REQUEST, HTTPStatus.FORBIDDEN) else SiteError

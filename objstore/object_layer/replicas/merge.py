@@ -26,7 +26,7 @@ from objstore.authz.admission import REPLICATE_OBJECT as REPLICATE_OBJECT
 from objstore.authz.admission import REPLICATE_TAGS as REPLICATE_TAGS
 from objstore.authz.admission import AccessRoute, Admission, VersionAccess, VersionEffect, VersionState
 from objstore.authz.admission_check import bucket_terms
-from objstore.authz.object_lock import BYPASS_ACTION, BYPASSES, MERGED_LOCK
+from objstore.authz.object_lock import BYPASS_ACTION, BYPASSES, LIFTED_HOLD, MERGED_LOCK
 from objstore.authz.operation import GrantedBy
 from objstore.authz.removal import REMOVAL_HEADER
 from objstore.authz.request_parser import VERSION_PARAMETER
@@ -34,7 +34,16 @@ from objstore.copying.version import ObjectVersion, VersionKind
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath, wsgi_of
-from objstore.core.object_lock import BUCKET_LOCK, LOCK_KEY, ON, DefaultRetention, LockRefused, VersionLock, lock_of
+from objstore.core.object_lock import (
+    BUCKET_LOCK,
+    LOCK_KEY,
+    OFF,
+    ON,
+    DefaultRetention,
+    LockRefused,
+    VersionLock,
+    lock_of,
+)
 from objstore.core.replicas import NULL_DELETION, REPLICA, SENDER, SITE_PEER, deletion_time, is_follow_up
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL, NULL_MARK, NULL_WRITTEN
@@ -50,6 +59,7 @@ from objstore.object_layer.order import Exactly, Replicating
 from objstore.object_layer.replicas.attributes import content_rank, merged
 from objstore.object_layer.replicas.current import settle_link, version_plain
 from objstore.object_layer.replicas.headers import attribute_headers, described, replica_mark
+from objstore.object_layer.replicas.holds import hold_mark
 from objstore.object_layer.replicas.terms import SenderTerms, state_of, stored_state
 from objstore.object_layer.request import ObjectRequest, is_enabled, version_of
 from objstore.object_layer.store import Applied, NameState, ObjectStore, Refused, WriteResult
@@ -265,12 +275,19 @@ class ReplicaMerge:
             found = self._store.head(self._environ, name)
         if found.is_there:
             self._admit(VersionEffect.REMOVE, None, self._state(name, found))
-            self._delete_version(at)
+            self._delete_version(at, lifted_hold=self._lifted_hold(name, found))
         elif not found.changed.is_set() and not (self._version.is_withdrawn and self._denial(REPLICATE_DELETE)):
             self._leave_tombstone(name, at)
         # The version may have arrived meanwhile, or an earlier merge may have ended before it corrected the link.
         if key.current().version == at or found.is_there or self._outcome is MergeOutcome.APPLIED:
             promotion.after_removal(key, at, revives=True)
+
+    def _lifted_hold(self, name: ClientPath, found: NameState) -> str | None:
+        """Admits the end of a legal hold that the deletion stands for (holds.py), and returns LIFTED_HOLD or None."""
+        lifted, stored = self._terms.lifted_hold(found.headers), self._state(name, found)
+        if lifted is not None and stored is not None:
+            self._admit(VersionEffect.CHANGE, replace(stored, lock=VersionLock(stored.lock.retention, OFF)), stored)
+        return lifted
 
     def _remove_null(self) -> None:
         key, time = self._key, self._version.time
@@ -310,12 +327,13 @@ class ReplicaMerge:
             raise OperationRefused(refused)
         return refused is None
 
-    def _delete_version(self, at: Timestamp, *, is_replaced: bool = False) -> None:
+    def _delete_version(self, at: Timestamp, *, is_replaced: bool = False, lifted_hold: str | None = None) -> None:
         """Deletes a version as a client would, with its event, the removal check and the release of its parts."""
         request = self._request
         delete = internal_environ(self._environ, "DELETE", path_of(request.path), f"{VERSION_PARAMETER}={at.normal}")
         if request.info.has_object_lock and self._may_bypass():
             delete[BYPASSES] = True
+        delete[LIFTED_HOLD] = lifted_hold
         response = self._rules.delete(request._replace(environ=delete, version_id=at.normal))
         if is_replaced and REMOVAL_HEADER in response.headers:
             response.discard()  # It is protected. As after a client's write, the newer null version counts.
@@ -350,6 +368,7 @@ class ReplicaMerge:
             environ[environ_key(SENDER)] = self._terms.sender
         if version.kind is VersionKind.OBJECT and (lock := self._initial_lock()) != VersionLock():
             environ[LOCK_KEY] = lock.dump()
+            environ |= {environ_key(header): text for header, text in hold_mark(version, self._terms.sender).items()}
         return self._store.write(environ, name, content, order)
 
     def _initial_lock(self) -> VersionLock:
@@ -408,6 +427,8 @@ class ReplicaMerge:
         headers = attribute_headers(wanted, found.headers) | {READ_AT: timestamp_in(found.headers, WRITTEN).normal}
         if wanted.headers.get("content-type") != own.headers["content-type"]:
             headers["content-type"] = wsgi_of(wanted.headers.get("content-type", ""))
+        if wanted.hold != own.hold:
+            headers |= hold_mark(wanted, self._terms.sender)
         facts = {
             keys.CONDITION: self._unchanged(name, found, is_needed=True),
             MERGED_LOCK: VersionLock(wanted.retention.value, wanted.hold.value),

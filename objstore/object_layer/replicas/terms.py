@@ -16,6 +16,7 @@ from objstore.core.version_names import NULL
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response, response_for_error
 from objstore.object_layer.replicas.headers import described, posted_entries
+from objstore.object_layer.replicas.holds import lifted_hold
 
 _NOT_ITS_OWN = "The sender has not replicated the object that the target has under this key."
 
@@ -24,15 +25,19 @@ class SenderTerms:
     """What one sender may do to one key.
 
     access: The route, the bucket, the caller and the time, which all effects have in common.
+    shared_before_s: The sender has what clients of this cluster have changed before this time.
     """
 
-    def __init__(self, access: VersionAccess, check: CallerCheck) -> None:
-        self._access, self._check = access, check
+    def __init__(self, access: VersionAccess, check: CallerCheck, shared_before_s: float = 0.0) -> None:
+        self._access, self._check, self._shared_before_s = access, check, shared_before_s
 
     @property
     def sender(self) -> str:
         """The value of the header SENDER, or '' for the paired site."""
         return self._access.caller
+
+    def lifted_hold(self, headers: Mapping[str, str]) -> str | None:
+        return lifted_hold(headers, self.sender, self._shared_before_s)
 
     def refusal(
         self, effect: VersionEffect, wanted: VersionState | None, stored: VersionState | None = None

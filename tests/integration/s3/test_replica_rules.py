@@ -1,6 +1,7 @@
 """What a bucket accepts from another cluster: changed attributes, locks, permissions, quotas and invalid requests."""
 
 import json
+import math
 import time
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -10,7 +11,7 @@ import pytest
 from objstore.copying.peer_messages import SUBRESOURCE, ReplicaEntry, encode_entry, list_digest
 from objstore.copying.portable_acl import portable_acl
 from objstore.copying.version import ObjectVersion, Stamped, VersionKind
-from objstore.core.replicas import SITE_PEER
+from objstore.core.replicas import SHARED_BEFORE, SITE_PEER
 from objstore.core.timestamp import Timestamp
 from tests.support.replicas import OWNER, ReplicaBucket, site_with_own_secrets, texts
 
@@ -160,6 +161,68 @@ def test_a_sender_weakens_a_lock_only_with_a_clients_permission(pair):
     allow(b, *replicate, "BypassGovernanceRetention")
 
     assert b.take(a, removal, who=GUEST) == ["applied"] and b.history() == ([], None)
+
+
+@pytest.mark.parametrize("placed", ["with the upload", "before the copy", "after the copy"])
+def test_a_deletion_ends_the_hold_that_its_sender_has_placed_and_lifted(pair, placed):
+    a, b = pair("Locked")
+    allow(b, "ReplicateObject", "ReplicateDelete")
+    version = a.put(x_amz_object_lock_legal_hold="ON") if placed == "with the upload" else a.put()
+    if placed == "after the copy":
+        b.take(a, who=GUEST)
+    if placed != "with the upload":
+        hold(a, version, "ON")
+    assert b.take(a, who=GUEST) == ["applied"]
+    b.tag(version, "a later change")
+    removal = a.delete(hold(a, version, "OFF"))
+    assert b.take(a, removal, who=GUEST) == ["refused"] and "s3:PutObjectLegalHold" in b.reasons[0]
+
+    allow(b, "ReplicateObject", "ReplicateDelete", "PutObjectLegalHold")
+
+    assert b.take(a, removal, who=GUEST) == ["applied"] and b.history() == ([], None)
+
+
+@pytest.mark.parametrize("case", ["only here", "placed again", "sent back", "by another sender", "of an original"])
+def test_a_deletion_leaves_a_hold_that_is_not_its_senders(pair, case):
+    a, b = pair("Locked")
+    allow(b, "*")
+    version = b.put(x_amz_object_lock_legal_hold="ON") if case == "of an original" else a.put()
+    exchange(a, b)
+    if case in ("placed again", "by another sender"):
+        b.take(a, hold(a, version, "ON"), who=GUEST if case == "by another sender" else OWNER)
+    if case in ("only here", "placed again", "sent back"):
+        hold(b, version, "ON")
+    if case == "sent back":
+        exchange(a, b)
+    removal = a.delete(hold(a, version, "OFF"))
+
+    assert b.take(a, removal) == ["refused"] and "legal hold" in b.reasons[0] and b.content() == b"body"
+    hold(b, version, "OFF")
+    assert b.take(a, removal) == ["applied"]
+
+
+def test_a_deletion_that_ends_a_hold_leaves_a_retention(pair):
+    a, b = pair("Locked")
+    version = hold(a, a.put(), "ON")
+    b.take(a)
+    retain(b, version, "COMPLIANCE", 1)
+    assert b.take(a, a.delete(hold(a, version, "OFF"))) == ["refused"] and "compliance" in b.reasons[0]
+
+
+@pytest.mark.parametrize(("shared_before_s", "outcome"), [(math.inf, "applied"), (TODAY_S - 1, "refused")])
+def test_a_standby_keeps_only_the_holds_that_it_had_not_sent_before_a_failover(site, shared_before_s, outcome):
+    b = ReplicaBucket(site, "Locked")
+    version = hold(b, b.put(), "ON")
+    removal = ObjectVersion("k", version.id, Timestamp.from_seconds(time.time()), VersionKind.REMOVAL)
+    text = b"[" + encode_entry(ReplicaEntry(removal)) + b"]"
+    of_site = {SITE_PEER: True, SHARED_BEFORE: shared_before_s}
+
+    response = site.post(
+        f"/v1/AUTH_main/{b.name}", body=text, query=f"{SUBRESOURCE}={list_digest(text)}", environ=of_site
+    )
+
+    assert json.loads(response.body)[0]["outcome"] == outcome
+    assert b.content() == (None if outcome == "applied" else b"body")
 
 
 def test_a_locked_version_keeps_its_content_and_its_metadata(pair):
