@@ -381,7 +381,7 @@ def _check(world: World, outcome: Outcome, mix: str) -> list[str]:
     whose only replica a fault has destroyed (doc/known-limits.md).
     """
     ignored = [kind for kind in FindingKind if mix not in _HEALED and kind.severity is not FindingSeverity.DAMAGED]
-    doubted = {path.rpartition("/")[2] for path in outcome.unanswered}
+    doubted = {(FindingKind.LOST, *path.split("/")[-2:]) for path in outcome.unanswered}
     node = world.nodes[0]
     for number in range(_CHECK_ROUNDS):
         world.heal()
@@ -390,7 +390,7 @@ def _check(world: World, outcome: Outcome, mix: str) -> list[str]:
             _round(world, number - 1)
         report = Process("check", node).run(check_simulated, node.swift_dir)
         report["findings"] = [
-            each for each in report["findings"] if each["kind"] != FindingKind.LOST or each["key"] not in doubted
+            each for each in report["findings"] if (each["kind"], each["bucket"], each["key"]) not in doubted
         ]
         if not (found := problems_in(report, ignored)):
             break
