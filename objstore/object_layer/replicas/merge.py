@@ -134,6 +134,9 @@ class ReplicaMerge:
 
     def run(self) -> SubResponse:
         version, request = self._version, self._request
+        if version.kind is VersionKind.REMOVAL and version.id != NULL and not request.has_versions:
+            # The bucket has no such version. It may have replaced a bucket of the same name that had.
+            return request.respond(Response(HTTPStatus.OK, {MERGED: MergeOutcome.PRESENT.value}))
         self._check()
         if not request.has_versions:
             self._merge_unversioned()

@@ -201,6 +201,12 @@ def test_a_deletion_leaves_a_hold_that_is_not_its_senders(pair, case):
     assert b.take(a, removal) == ["applied"]
 
 
+def test_the_deletion_of_a_version_changes_nothing_in_a_bucket_without_versions(pair):
+    a, b = pair("Enabled", "")
+    b.put(b"of a new bucket")
+    assert b.take(a, a.delete(a.put())) == ["present"] and b.content() == b"of a new bucket"
+
+
 def test_a_deletion_that_ends_a_hold_leaves_a_retention(pair):
     a, b = pair("Locked")
     version = hold(a, a.put(), "ON")
