@@ -136,6 +136,7 @@ class SiteFollower:
             if pairing.role == ACTIVE or changes.get("role") == ACTIVE:
                 self._save(quiet_s=None)
             if "role" in changes:
+                self._save(other_role=other.role)  # Status would otherwise find two standbys until the round ends.
                 _log.warning("this site is now %s, because the other is %s", changes["role"], other.role)
             pairing, unreached = change_pairing(self._directory, pairing, _AUTHOR, **changes)
             wait_s, self._due_s = wait_s if unreached else 2 * CHECK_INTERVAL_S, 0.0

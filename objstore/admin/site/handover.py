@@ -22,7 +22,7 @@ CATCH_UP_S = 10.0
 _POLL_S, _SPARE_S = 0.2, 30.0
 """A request outlasts the command's own deadline, so the other site does not resume during the switch."""
 _PROBLEMS_SHOWN = 3
-_ADVICE = "repeat the command later, or allow more time with --timeout"
+TIMEOUT_ADVICE = "repeat the command later, or allow more time with --timeout"
 
 
 class _Contact(NamedTuple):
@@ -60,7 +60,7 @@ class Handover:
             raise SiteError("the first copy is not complete, as objstore site status shows")
         with self._requesting("hurry_until_s", limit_s):
             if not any(received_s > began_s for _, received_s in self._polls(limit_s, began_s)):
-                raise SiteError(f"this site has not caught up within {limit_s:g} s ({self._problem}); {_ADVICE}")
+                raise SiteError(f"this site has not caught up within {limit_s:g} s ({self._problem}); {TIMEOUT_ADVICE}")
 
     def _polls(self, limit_s: float, began_s: float) -> Iterator[tuple[_Contact, float]]:
         """Yields the other site's state and this one's recovery point, for as long as the limit can be met."""
@@ -77,7 +77,7 @@ class Handover:
                 self._problem = "; ".join(problems) or "the other site is still sending"
                 if theirs.measured_s > began_s and theirs.backlog_s > limit_s:
                     needs = f"needs up to {theirs.backlog_s:.0f} s to send the rest"
-                    raise SiteError(f"at its bandwidth limit, the other site {needs}; {_ADVICE}")
+                    raise SiteError(f"at its bandwidth limit, the other site {needs}; {TIMEOUT_ADVICE}")
             time.sleep(_POLL_S)
 
     def _contact(self) -> _Contact:

@@ -11,7 +11,7 @@ from dataclasses import asdict
 from typing import Any
 
 from objstore.admin.site.channel import Message
-from objstore.admin.site.handover import CATCH_UP_S, Handover
+from objstore.admin.site.handover import CATCH_UP_S, TIMEOUT_ADVICE, Handover
 from objstore.admin.site.objects import SiteObjects
 from objstore.admin.site.pairing import answer_invited, invite, join, leave, unpair
 from objstore.admin.site.roles import SiteRole
@@ -100,7 +100,8 @@ def _switch(
             if not is_forced:
                 raise SiteError(f"{error}; nothing was switched. With failover --force, {loss}") from None
             epoch, diverged_s = pairing.epoch, min(received_s or 0.0, time.time())
-            warnings = [f"{error}, so {loss}", "it becomes the standby when it reaches this site; keep clients off it"]
+            reason = str(error).removesuffix(f"; {TIMEOUT_ADVICE}")
+            warnings = [f"{reason}, so {loss}", "it becomes the standby when it reaches this site; keep clients off it"]
         warnings += map(lacking_text, store.report(pairing).lacking)
         pairing = read_pairing(directory)
         epoch = max(epoch, pairing.epoch) + 1

@@ -23,7 +23,7 @@ from objstore.cluster.local.self_signed import SelfSignedFiles
 from objstore.config.site import ACTIVE, CHECK_INTERVAL_S, INVITING, JOINING, LEAVING, STANDBY, SitePairing
 from objstore.core.rate_limits import is_limit_entry
 from objstore.core.site import json_digest
-from objstore.middleware.auth.tempauth.access_keys import CLUSTER_OWNER, cluster_key
+from objstore.middleware.auth.tempauth.access_keys import CHOSEN_LINE, CLUSTER_OWNER, cluster_key
 from objstore.middleware.auth.tempauth.users import option_for
 from objstore.wire.identity import cluster_id
 
@@ -212,6 +212,11 @@ def _inventory(store: SiteStore) -> dict[str, str]:
 def _refuse_conflicts(ours: dict[str, str], theirs: dict[str, str]) -> None:
     if names := sorted(name for name in ours if theirs.get(name, ours[name]) != ours[name]):
         more = f" and {len(names) - _NAMES_SHOWN} more" if len(names) > _NAMES_SHOWN else ""
+        if names == [CHOSEN_LINE]:
+            raise SiteError(
+                "the clusters' owners have different access keys; start this cluster with the OBJSTORE_ACCESS_KEY and "
+                "OBJSTORE_SECRET_KEY of the other, and repeat the command"
+            )
         raise SiteError(
             f"both clusters have different things under the same name: {', '.join(names[:_NAMES_SHOWN])}{more}; "
             "remove them from one cluster, and repeat the command"

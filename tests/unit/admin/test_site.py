@@ -8,6 +8,7 @@ import pytest
 from objstore.admin.site import channel
 from objstore.admin.site.identities import fill_directory, iam_fields
 from objstore.admin.site.ledger import merged, observed, values_of
+from objstore.admin.site.pairing import _refuse_conflicts
 from objstore.admin.site.roles import SiteRole, role_changes
 from objstore.admin.site.store import SiteError
 from objstore.authz.iam.directory import (
@@ -135,3 +136,9 @@ def test_unknown_settings_follow_and_the_state_of_one_cluster_does_not():
     sysmeta = dict.fromkeys(["objstore-later", "objstore-keep-0a39", "objstore-replication-1", "objstore-site"], "x")
     info = ContainerInfo(204, read_acl=".r:*", sync_to="//realm/a/b/c", sysmeta=sysmeta)
     assert followed_headers(info) == {"x-container-sysmeta-objstore-later": "x", "x-container-read": ".r:*"}
+
+
+@pytest.mark.parametrize(("name", "advice"), [("owner_key", "OBJSTORE_ACCESS_KEY"), ("bucket a/b", "a/b; remove them")])
+def test_a_conflict_between_two_clusters_names_its_remedy(name, advice):
+    with pytest.raises(SiteError, match=advice):
+        _refuse_conflicts({name: "one", "same": "x"}, {name: "other", "same": "x"})
