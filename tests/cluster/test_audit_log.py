@@ -204,14 +204,15 @@ def test_losses_are_a_metric(cluster):
 
 
 def test_recent_records_are_searched_with_a_directory_and_through_the_console(cluster):
-    for key in "123":
-        assert s3(cluster).get(f"/box/searched/{key}").status == 404
     remote = {"ST_USER": "cluster:admin", "ST_KEY": cluster.key("cluster:admin")}
 
     def search(place, *words):
         return objstore("trace", place, "--path", "box/searched/", "--last", 2, *words, environ=remote)[1].splitlines()
 
-    until(lambda: len(found := search(cluster.directory.root, "--last", 9)) == 3 and found, "all have been recorded")
+    # --last follows the order of the writes, and each worker writes its records after a delay of its own.
+    for count in (1, 2, 3):
+        assert s3(cluster).get(f"/box/searched/{count}").status == 404
+        until(lambda count=count: len(search(cluster.directory.root, "--last", 9)) == count, "the request is recorded")
     assert search(cluster.console_url, "--errors", "--user", "user") == search(cluster.directory.root)
     assert "s3.GetObject box/searched/3 by ann:user from 127.0.0.1 NoSuchKey" in search(cluster.directory.root)[-1]
     assert search(cluster.console_url, "--status", "5xx") == []
