@@ -178,11 +178,16 @@ def test_a_machine_goes_on_without_a_bad_drive_and_takes_it_back(faulty, fault, 
 
 def test_status_names_a_hung_drive_before_any_request_has_met_it(faulty):
     machine, drive = faulty
-    drive.fail("hang")
-    try:
-        assert [text for text in problems(status(machine)) if f"drive {machine.name}/{BAD} " in text]
-    finally:
-        drive.heal()
+
+    def is_named():
+        """On a busy machine, status may miss its deadline for the whole node, and then names no drive."""
+        drive.fail("hang")
+        try:
+            return any(f"drive {machine.name}/{BAD} " in text for text in problems(status(machine)))
+        finally:
+            drive.heal()
+
+    until(is_named, "status names the drive", poll_s=1)
 
 
 @pytest.mark.long

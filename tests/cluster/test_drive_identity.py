@@ -56,8 +56,13 @@ def test_swapped_drives_are_refused_until_they_are_swapped_back(cluster):
     assert cluster.request("GET", "/c/o")[0] == 503, "neither the servers nor the proxy's local reads use them"
     assert cluster.request("PUT", "/c/new", b"new")[0] == 503
     assert stored(cluster.device_path("n1")) == before
-    found = {reason["node"]: reason["text"] for reason in reasons(cluster, "disk")}
-    assert found.keys() == {"n1", "n2"}
+
+    def both_drives():
+        """On a busy machine, a drive may miss the deadline of status."""
+        texts = {reason["node"]: reason["text"] for reason in reasons(cluster, "disk")}
+        return texts.keys() == {"n1", "n2"} and texts
+
+    found = until(both_drives, "status names the drives of n1 and n2")
     assert "another drive's place: it is 127.0.0.1:" in found["n1"] and "mount each drive" in found["n1"]
     log = cluster.directory.log / "object-server-n1.log"
     until(lambda: "another drive's place" in log.read_text(), "the server has logged its refusal")

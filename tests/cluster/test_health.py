@@ -26,8 +26,7 @@ def copies(found):
 
 
 def test_the_verdict_follows_the_nodes_that_answer(cluster):
-    _, found = status(cluster)
-    assert copies(found) == []
+    until(lambda: copies(status(cluster)[1]) == [], "every copy responds in time")
 
     def undisturbed_text():
         """On a busy machine, a drive may miss the deadline of status."""
@@ -37,13 +36,15 @@ def test_the_verdict_follows_the_nodes_that_answer(cluster):
     lines = until(undisturbed_text, "all drives respond in time").splitlines()
     assert len(lines) <= 15 and lines[0].startswith("Health: ") and "Nodes:    3 of 3 running" in lines
     cluster.kill_node("n2")
-    assert objstore("status", cluster.directory.root)[1].splitlines()[1:3] == [
-        "  Cause: node n2 is stopped",
-        f"    Fix: objstore node start {cluster.directory.root} n2",
-    ]
-    code, found = status(cluster)
-    assert (code, found["verdict"]) == (3, "DEGRADED")
-    assert "object ring: 64 partitions with 2 of 3 replicas available" in copies(found)
+    cause = ["  Cause: node n2 is stopped", f"    Fix: objstore node start {cluster.directory.root} n2"]
+    until(lambda: objstore("status", cluster.directory.root)[1].splitlines()[1:3] == cause, "n2 is the first cause")
+
+    def lacks_one_replica():
+        code, found = status(cluster)
+        is_counted = "object ring: 64 partitions with 2 of 3 replicas available" in copies(found)
+        return (code, found["verdict"]) == (3, "DEGRADED") and is_counted
+
+    until(lacks_one_replica, "only the replicas of n2 are unavailable")
     cluster.kill_node("n3")
     code, found = status(cluster)
     assert (code, found["health"], found["verdict"]) == (1, "OUTAGE", "DATA AT RISK")

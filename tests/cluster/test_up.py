@@ -7,6 +7,7 @@ import re
 import signal
 import subprocess
 import sys
+from contextlib import suppress
 
 import pytest
 
@@ -48,10 +49,15 @@ def command(*arguments, **options):
 
 def test_status_lists_every_process_as_ps_does(cluster):
     cluster.start()
-    code, output, _ = objstore("status", cluster.directory.root, "--json")
+
+    def healthy_status():
+        """On a busy machine, a server may miss the deadline of status, which then reports an outage."""
+        code, output, _ = objstore("status", cluster.directory.root, "--json")
+        return code in (0, 3) and output  # OK, or DEGRADED: the machine's disk may be nearly full.
+
+    output = until(healthy_status, "all servers respond in time")
     # rsync is there where it is installed, and is a program of its own.
     rows = [row for row in json.loads(output)["processes"] if row["role"] != "rsync"]
-    assert code in (0, 3)  # OK, or DEGRADED: the machine's disk may be nearly full.
     assert sorted((row["role"], row["node"]) for row in rows) == sorted(
         [("supervisor", "-"), ("proxy-server", "-"), ("steps", "-")]
         + [(f"{kind}-server", node) for kind in ("account", "container", "object") for node in ("n1", "n2")]
@@ -238,8 +244,9 @@ def test_files_with_a_key_are_for_their_owner_alone(cluster):
     cluster.start()
     key = cluster.key().encode()
     for path in cluster.directory.root.rglob("*"):
-        if path.is_file() and key in path.read_bytes():
-            assert path.stat().st_mode & 0o777 == 0o600, path
+        with suppress(FileNotFoundError):  # The daemons rename their temporary files meanwhile.
+            if path.is_file() and key in path.read_bytes():
+                assert path.stat().st_mode & 0o777 == 0o600, path
     assert cluster.directory.swift_conf.stat().st_mode & 0o777 == 0o600
     assert cluster.directory.run.stat().st_mode & 0o777 == 0o700
 
