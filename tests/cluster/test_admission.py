@@ -10,12 +10,13 @@ import json
 import re
 import socket
 from contextlib import suppress
+from functools import partial
 
 import pytest
 
 from objstore.cluster.state import members
-from tests.support.cluster import objstore, until
-from tests.support.http import PATIENCE_S
+from tests.cluster.test_join import body_unless_503
+from tests.support.cluster import PATIENCE_S, objstore, until
 from tests.support.machines import Machine
 from tests.support.namespaces import Network, why_not
 from tests.support.packages import ToolsMissing, programs
@@ -125,18 +126,25 @@ def test_rsync_serves_members_and_listed_proxies_and_denies_a_foreign_address(si
 def test_objects_are_stored_listed_and_counted_and_a_stranger_is_named_in_the_log(site):
     until(lambda: site.second.request("PUT", "/c")[0] in (201, 202), "a container is made")
     until(lambda: site.second.request("PUT", "/c/o", b"x")[0] == 201, "an object is stored")
-    assert site.first.request("GET", "/c/o")[2] == b"x"
+    # The servers of n1 load the new rings some seconds after the join. Until then, a read may get 503.
+    assert until(partial(body_unless_503, site.first, "/c/o"), "the object is read") == [b"x"]
     until(lambda: site.first.request("GET", "/c")[2].split() == [b"o"], "it is listed")
     until(lambda: site.first.request("GET", "")[2].split() == [b"c"], "its container is listed")
     assert not site.is_served("stranger", "object")
     until(lambda: f"address={site.network.address('stranger')}" in site.first.logs(), "the stranger is named")
-    assert "status=400" not in site.first.logs() and " 400 " not in site.first.logs()
+    messages = [line.split(" ", 4)[-1] for line in site.first.logs().splitlines()]  # The fourth field is a pid.
+    assert not [each for each in messages if "status=400" in each or " 400 " in each]
 
 
 def test_what_commands_say_of_the_nodes(site, rsync_program):
     network, root = site.network, site.second.directory.root
-    code, output, error = network.call("n2", objstore, "status", root, "--json")
-    assert not [reason for reason in json.loads(output)["reasons"] if "other nodes" in reason["text"]], output + error
+
+    def knows_the_other_node():
+        """On a busy machine, the local agent may miss the deadline of status."""
+        reasons = json.loads(network.call("n2", objstore, "status", root, "--json")[1])["reasons"]
+        return not any("other nodes" in reason["text"] for reason in reasons)
+
+    until(knows_the_other_node, "status knows the state of n1", poll_s=1)
     code, output, error = network.call("n2", objstore, "ring", "status", root)
     assert code == 0 and network.address("n1") in output, output + error
     code, output, error = network.call("n2", objstore, "drive", "add", root, "n1", "d2", "--plan")
