@@ -185,6 +185,7 @@ def test_with_two_of_three_nodes_gone_writes_are_refused_and_nothing_acknowledge
     site = whole(3, consistency=consistency)
     site.must((201, 202), "PUT", "/gone")
     written = site.upload("gone", 10)
+    site.settle("gone", written.keys())  # A write does not wait for the row of a slow third replica.
     gone = site.cluster.nodes[:2]
     for node in gone:
         site.cluster.kill_node(node)

@@ -51,6 +51,7 @@ def test_a_directory_of_an_earlier_release_opens_whole(name, tmp_path, directory
             assert not answers.described(answers.unlike(cluster, unchanged))
         assert cluster.request("PUT", "/new")[0] == 201
         assert cluster.request("PUT", "/new/object", b"today")[0] == 201
-        assert cluster.request("GET", "/new")[2] == b"object\n"
+        # The oldest directories lack strong consistency, so a listing may come from a replica whose row is late.
+        until(lambda: cluster.request("GET", "/new")[2] == b"object\n", "the new object is listed")
         assert cluster.request("GET", "/new/object")[2] == b"today"
         until(lambda: all(read_copy(cluster.device_path(node)) for node in cluster.nodes), "the drives gain copies")
