@@ -96,6 +96,7 @@ def relay_results(tmp_path_factory):
     plain = [name for name in names if name not in ("keymaster", "encryption")]
     cluster.configure("pipeline:main", "pipeline", " ".join(plain))
     cluster.wait_for_slow_nodes()  # The recording knows no handoffs.
+    cluster.wait_for_slow_rows()  # The updater would repeat a late row during another operation.
     for ring in sorted(cluster.directory.etc.glob("*.ring.gz")):
         put_taps_into(ring, taps)
     with cluster:

@@ -308,6 +308,10 @@ class Cluster:
         for patience in ("concurrency_timeout", "lend_timeout", "post_quorum_timeout"):
             self.configure("app:proxy-server", patience, 8)
 
+    def wait_for_slow_rows(self) -> None:
+        """Raises the object servers' timeout for rows, so that a slow container server causes no async pending."""
+        self.configure("app:object-server", "container_update_timeout", 8, kind="object")
+
     def configure_cluster(self, section: str, key: str, value: object) -> None:
         """Sets a key in swift.conf."""
         file = self.init().directory.swift_conf

@@ -41,6 +41,7 @@ def prepared(directory, **options):
     policies = [f"{name}:{scheme}" for name, scheme in POLICIES.items()]
     cluster = Cluster(directory, part_power=4, policies=policies, **options).init()
     cluster.wait_for_slow_nodes()  # A copy on a handoff would make up for one that a test removes.
+    cluster.wait_for_slow_rows()  # No updater would deliver a row that is left to it.
     cluster.configure("filter:s3api", "min_segment_size", 1)
     cluster.configure_cluster("storage-policy:1", "storage_classes", "COLD")
     return cluster
