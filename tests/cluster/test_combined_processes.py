@@ -89,6 +89,12 @@ def test_with_prefer_repair_the_daemons_have_the_priority_of_the_servers(cluster
     def niceness(role):
         return {os.getpriority(os.PRIO_PROCESS, pid) for pid in cluster.pids(role=role)}
 
+    def have_one_priority():
+        try:
+            return niceness("daemons") | niceness("rsync") == niceness("object-server")
+        except ProcessLookupError:  # A process that the reload has replaced has just ended.
+            return False
+
     code, _, error = cluster.objstore("config", "set", cluster.directory.root, "prefer", "repair")
     assert code == 0, error
-    until(lambda: niceness("daemons") | niceness("rsync") == niceness("object-server"), "the daemons do not yield")
+    until(have_one_priority, "the daemons do not yield")
