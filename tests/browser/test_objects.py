@@ -23,7 +23,7 @@ TEXT = "return document.body.textContent"
 
 
 def test_up_says_where_the_console_is(cluster):
-    assert f"console    {cluster.console_url} " in cluster.output()
+    until(lambda: f"console    {cluster.console_url} " in cluster.output(), "the banner names the console")
 
 
 def test_a_wrong_key_is_said_and_the_right_one_works(person, cluster):

@@ -10,7 +10,7 @@ import pytest
 
 from objstore.runtime.net.server_certificate import read_certificate
 from tests.support.certificates import make_authority
-from tests.support.cluster import Cluster, objstore, until
+from tests.support.cluster import PATIENCE_S, Cluster, objstore, until
 
 
 def small_cluster(path):
@@ -26,7 +26,10 @@ def https_get(address, path, ca_file, name, headers=None, method="GET"):
     context = ssl.create_default_context(cafile=ca_file)
     context.verify_flags |= ssl.VERIFY_X509_STRICT
     connection = http.client.HTTPConnection(name, address[1])
-    with socket.create_connection(address, 30) as plain, context.wrap_socket(plain, server_hostname=name) as sock:
+    with (
+        socket.create_connection(address, PATIENCE_S) as plain,
+        context.wrap_socket(plain, server_hostname=name) as sock,
+    ):
         connection.sock = sock
         connection.request(method, path, headers=headers or {})
         with connection.getresponse() as response:
@@ -43,7 +46,7 @@ def all_serve(cluster, ca_file, name):
 def assert_commands_work(cluster, tmp_path):
     root, file = cluster.directory.root, tmp_path / "hello.txt"
     file.write_text("hello")
-    assert objstore("ready", root, "--wait", 30) == (0, "ready\n", "")
+    assert objstore("ready", root, "--wait", PATIENCE_S) == (0, "ready\n", "")
     assert objstore("cp", "--cluster", root, file, "objstore:box/")[0] == 0
     assert "hello.txt" in objstore("ls", "--cluster", root, "box")[1]
 
@@ -55,7 +58,7 @@ def test_a_self_signed_certificate_covers_the_api_and_the_console(tmp_path):
         for name in ("127.0.0.1", "localhost", "store.example", "192.0.2.1"):
             assert all_serve(cluster, cluster.directory.etc / "tls/ca.crt", name)
         assert_commands_work(cluster, tmp_path)
-        assert objstore("ready", environ={"OBJSTORE_PORT": str(cluster.address[1])})[0] == 0
+        assert objstore("ready", "--wait", PATIENCE_S, environ={"OBJSTORE_PORT": str(cluster.address[1])})[0] == 0
         until(lambda: "https://{}:{}".format(*cluster.address) in cluster.output(), "the banner")
     finally:
         cluster.close()

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from tests.support.cluster import Cluster, objstore, until
+from tests.support.cluster import PATIENCE_S, Cluster, objstore, until
 
 LIVE = ("/health/live", "/minio/health/live")
 WRITABLE = ("/health/ready", "/minio/health/ready", "/minio/health/cluster")
@@ -21,7 +21,7 @@ def statuses(cluster, paths):
 def expect(cluster, *, writable, readable):
     expected = [{200}, {200 if writable else 503}, {200 if readable else 503}]
     until(lambda: [statuses(cluster, paths) for paths in (LIVE, WRITABLE, READABLE)] == expected, f"{expected}")
-    assert objstore("ready", cluster.directory.root, "--wait", 20 * writable)[0] == (0 if writable else 1)
+    assert objstore("ready", cluster.directory.root, "--wait", PATIENCE_S * writable)[0] == (0 if writable else 1)
     assert (cluster.request("PUT", "/box/object", b"data")[0] == 201) is writable
 
 

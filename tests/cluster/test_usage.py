@@ -71,7 +71,7 @@ class Bucket:
             return [int(headers[f"{prefix}-{name}"]) for name in ("container-count", "object-count", "bytes-used")]
 
         assert self.command("stat", self.name)["headers"]["x-container-bytes-used"] == str(size)
-        until(lambda: (listed(), totals("x-account")) == ([(size, listed_count)], expected), "the account agrees", 20)
+        until(lambda: (listed(), totals("x-account")) == ([(size, listed_count)], expected), "the account agrees")
         assert self.command("ls") == {"name": self.name, "bytes": size, "objects": listed_count}
         policy = self.swift("HEAD", f"/{self.name}")[1]["x-storage-policy"].lower()
         assert totals(f"x-account-storage-policy-{policy}") == expected
@@ -114,5 +114,5 @@ def test_last_modified_of_a_container_moves_with_a_post(bucket):
         return parsedate_to_datetime(bucket.swift(method, path)[1]["last-modified"])
 
     created = modified("HEAD")
-    until(lambda: bucket.swift("POST", path)[0] == 204 and modified("HEAD") > created, "it moves", 10, poll_s=0.2)
+    until(lambda: bucket.swift("POST", path)[0] == 204 and modified("HEAD") > created, "it moves", poll_s=0.2)
     assert modified("GET") == modified("HEAD")
