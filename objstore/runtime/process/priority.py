@@ -49,10 +49,8 @@ def background(configured: Sequence[Priority], niceness: int) -> Priority:
     """
     least, io_class, io_level = BACKGROUND.niceness, BACKGROUND.io_class, BACKGROUND.io_level
     assert least is not None and io_class is not None and io_level is not None
-    if any(each.niceness is not None for each in configured):
-        niceness = min(least if each.niceness is None else each.niceness for each in configured)
-    else:
-        niceness = max(least, niceness)
+    default = max(least, niceness)
+    niceness = min((default if each.niceness is None else each.niceness for each in configured), default=default)
     ios = [(each.io_class or io_class, io_level if each.io_level is None else each.io_level) for each in configured]
     return Priority(niceness, *min(ios, default=(io_class, io_level)))
 

@@ -36,8 +36,9 @@ def _show(call, *, more=0):
         ([Priority(io_class=3)], 0, Priority(5, 3, 6)),
         ([Priority(io_class=3), Priority(io_class=2, io_level=7)], 0, Priority(5, 2, 7)),
         ([Priority(io_level=0), Priority()], 0, Priority(5, 2, 0)),
+        ([Priority(niceness=10), Priority()], 10, Priority(10, 2, 6)),
     ],
-    ids=["nobody", "nicer already", "in front", "nicest", "one alone", "both", "idle disk", "differ", "level"],
+    ids=["nobody", "nicer already", "in front", "nicest", "one alone", "both", "idle disk", "differ", "level", "kept"],
 )
 def test_the_most_urgent_daemon_of_a_process_counts(told, started, expected):
     assert background(told, started) == expected
