@@ -224,7 +224,7 @@ class Store:
         if at.bucket not in self.sites[at.site] or origin.bucket not in self.sites[at.site]:
             raise Unspecified
         self.bucket(at, writes=True)
-        if version is not None and self.version(origin, version).is_marker:
+        if version not in (None, GONE) and self.version(origin, version).is_marker:
             raise Refused(400, "InvalidRequest") if at.api == S3 else Refused(404)
         found = self._named(origin, version)
         copy = self._new(found.body, meta=found.meta, tag=found.tag, storage_class=storage_class)
