@@ -19,7 +19,7 @@ from objstore.proxy.nodes.order import ReadCandidates, Timings
 from objstore.proxy.read.plan import ReadPlan, ReplicaResponse
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
-from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.consistency.times import PRIMARIES, STALE, primaries_in, timestamp_in
 from objstore.wire.object_read import CHANGED
 
 
@@ -54,6 +54,7 @@ class FirstResponseRead:
     ) -> None:
         """strong_count: With strong consistency, the number of primaries in this proxy's ring."""
         self._strong_count = strong_count
+        self._needs_more_replicas = False
         self._caller = caller
         self._faults = faults
         self._times = times
@@ -139,16 +140,28 @@ class FirstResponseRead:
             return
         if self._timings is not None:
             self._timings.record(node, green.monotonic() - exchange.started_s)
-        sole = node if self._strong_count == 1 and not is_handoff else None
         if head.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             self._faults.refused(node, head.status)
-        elif self._strong_count and is_ring_outdated(self._strong_count, head.headers, sole):
+        elif self._strong_count and self._refutes_ring(node, head.headers):
             self._faults.outdated_ring(node)
         else:
             self._consider(exchange, head, is_alone=is_alone)
             return
         self.plan.fail(is_handoff)
         self._let_go(exchange)
+
+    def _refutes_ring(self, node: ReplicaLocation, headers: dict[str, str]) -> bool:
+        """Returns whether a response must be ignored because this proxy's ring is outdated.
+
+        Servers begin to require a ring with more replicas at different times, so the first that does decides the read.
+        """
+        self._needs_more_replicas |= is_ring_outdated(self._strong_count, headers)
+        if self._needs_more_replicas or self._strong_count > 1:
+            return self._needs_more_replicas
+        if node.index is not None:
+            return is_ring_outdated(1, headers, node)
+        # What this proxy takes for a handoff may be a new replica that has not been filled yet.
+        return STALE in headers and node.id in primaries_in(headers.get(PRIMARIES, ""))
 
     def _consider(self, exchange: BackendExchange, head: ResponseHead, *, is_alone: bool) -> None:
         is_handoff = exchange.node.index is None

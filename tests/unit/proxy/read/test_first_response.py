@@ -9,6 +9,7 @@ from objstore.proxy.nodes.order import ReadCandidates
 from objstore.proxy.read.first_response import FirstResponseRead, ReadTimeouts
 from objstore.proxy.read.plan import ReadPlan
 from objstore.runtime import green
+from objstore.wire.consistency.times import STALE_HEADERS, primaries_header
 from tests.support.limits import Frozen, limiter
 from tests.support.peers import REFUSES, SILENT, Breaks, Says
 from tests.support.rings import make_ring
@@ -32,6 +33,25 @@ def read_with(peers, required=1, times=TIMES, nodes=(*PRIMARIES, *HANDOFFS), err
     )
     read.run(ReadCandidates(iter(nodes), doubtful), required)
     return read
+
+
+@pytest.mark.parametrize("case", ["required elsewhere", "stale", "moved", "in sync"])
+def test_a_ring_with_one_replica_reads_no_replica_that_a_later_ring_has_just_added(peers, case):
+    sole, other = PRIMARIES[0], HANDOFFS[0]
+    both, stale = [sole.id, other.id], STALE_HEADERS
+    of_sole, of_other, status = {
+        "required elsewhere": (Says(200, primaries_header(both, 2)), primaries_header(both), 503),
+        "stale": (REFUSES, primaries_header(both) | stale, 503),
+        "moved": (Says(404, primaries_header([sole.id]) | stale), primaries_header([sole.id]) | stale, 200),
+        "in sync": (Says(404, primaries_header([other.id])), primaries_header([other.id]), 200),
+    }[case]
+    peers.on(sole, of_sole).on(other, Says(200, of_other))
+    caller, faults = BackendCaller(peers, 0.1, 0.1), FaultLog(limiter(), logging.getLogger("test"))
+    read = FirstResponseRead(caller, faults, TIMES, BackendRequest("GET", "/0/a/c", []), ReadPlan(1), strong_count=1)
+
+    read.run(ReadCandidates(iter([sole, other]), ()))
+
+    assert read.status == status
 
 
 def test_one_node_is_asked_when_it_answers(peers):
