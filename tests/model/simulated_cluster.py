@@ -18,7 +18,7 @@ from tests.model.driver import DAY_S
 from tests.model.spec.store import PART_BYTES_MIN
 from tests.sim.host import HOST, Process
 from tests.sim.network import SimServer
-from tests.sim.nodes import LIFECYCLE, MOVER, RECONCILER, REPLICATORS, SHARDER, Node
+from tests.sim.nodes import LIFECYCLE, MOVER, RECONCILER, REPLICATORS, SHARDER, UPLOAD_REAPER, Node
 from tests.sim.power import StepwiseGrowth
 from tests.sim.run import start_strong
 from tests.sim.world import Proxy, World
@@ -213,6 +213,8 @@ class SimCluster:
         node = self.world.nodes[0]
         for number, pause_s in enumerate(_FINAL_PAUSES_S):
             eventlet.sleep(pause_s)
+            if pause_s == DAY_S:  # An abort leaves the parts to the reaper if a completion has failed before.
+                self.run((UPLOAD_REAPER,))
             self.run(("object-expirer", LIFECYCLE, LIFECYCLE, *self.daemons))
             if self._growth is not None and not self._growth.is_complete:
                 self._growth.advance()

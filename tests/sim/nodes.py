@@ -61,9 +61,10 @@ _TRANSPORT = ("rsync", "rsyncd")
 """The additional processes that rsync.py uses."""
 RECONCILER, MOVER, SHARDER = "container-reconciler", "container-mover", "container-sharder"
 RECONSTRUCTOR, LIFECYCLE, COPIER = "object-reconstructor", "container-lifecycle", "container-copier"
+UPLOAD_REAPER = "account-upload-reaper"
 _PASSES = {
     name: installed().load(DAEMON_GROUP, name)
-    for name in (*DAEMONS, RECONCILER, MOVER, SHARDER, RECONSTRUCTOR, LIFECYCLE, COPIER)
+    for name in (*DAEMONS, RECONCILER, MOVER, SHARDER, RECONSTRUCTOR, LIFECYCLE, COPIER, UPLOAD_REAPER)
 }
 """The daemons are loaded at import time, so that every run starts with the same modules in memory."""
 PROXY_SETTINGS = {"account_autocreate": "yes", "allow_account_management": "yes", "sorting_method": "shuffle"}

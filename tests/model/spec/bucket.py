@@ -120,7 +120,7 @@ class Bucket:
         """Makes a new version or delete marker the latest one."""
         key = self.key(name)
         self.unlink(key, api, version.written)
-        if self.versioning != ENABLED:
+        if self.versioning != ENABLED and not (version.is_marker and api == SWIFT):
             if key.null:
                 key.remove(key.null, version.written, is_expiry=is_expiry)
             version.is_null, version.is_plain = True, not version.is_marker
