@@ -136,7 +136,7 @@ class Bucket:
     def unlink(self, key: Key, api: str, now: Moment) -> None:
         """Ends the time of the current version, which stays as a version if the bucket keeps it."""
         current = key.current
-        if current and key.restored:
+        if current and key.restored and current is not key.versions[-1]:
             copy = self.restored_copy(current, f"{current.label} at {key.restored.tick}", key.restored)
             key.versions.append(copy)
         elif current and current.is_plain and self.versioning == ENABLED:
