@@ -142,3 +142,16 @@ def test_unknown_settings_follow_and_the_state_of_one_cluster_does_not():
 def test_a_conflict_between_two_clusters_names_its_remedy(name, advice):
     with pytest.raises(SiteError, match=advice):
         _refuse_conflicts({name: "one", "same": "x"}, {name: "other", "same": "x"})
+
+
+@pytest.mark.parametrize(
+    ("pairing", "expected_s"),
+    [
+        pytest.param(SitePairing(ACTIVE), 0.0, id="active"),
+        pytest.param(SitePairing(STANDBY), float("inf"), id="after a planned failover"),
+        pytest.param(SitePairing(STANDBY, lost_s=50.0), 50.0, id="caught up after a forced failover"),
+        pytest.param(SitePairing(STANDBY, diverged_s=50.0), 50.0, id="forced under release 0.4"),
+    ],
+)
+def test_only_holds_from_before_a_failovers_recovery_point_count_as_shared(pairing, expected_s):
+    assert pairing.shared_before_s == expected_s
