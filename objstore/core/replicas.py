@@ -32,6 +32,8 @@ SHARED_BEFORE = "objstore.site_shared_before"
 
 JITTER_OFFSETS = 1 << 24
 """The offsets below this one distinguish concurrent writes with the same time."""
+REPLACED_OFFSET = 1 << 29
+"""The offset of the tombstone of a null version that a later one has replaced."""
 EXPIRY_OFFSET = 1 << 30
 """The offset of a tombstone that a lifecycle rule has left in a replicated bucket is at least this."""
 _POSTPONED = 1 << 31
@@ -56,6 +58,10 @@ def deletion_time(tombstone: Timestamp) -> Timestamp:
 def is_rollback(tombstone: Timestamp) -> bool:
     """Returns whether the tombstone of a version is from the write that had stored it."""
     return 0 < tombstone.offset % _OWN_OFFSETS < JITTER_OFFSETS
+
+
+def is_replacement(tombstone: Timestamp) -> bool:
+    return tombstone.offset % _OWN_OFFSETS == REPLACED_OFFSET
 
 
 def is_expiry(tombstone: Timestamp) -> bool:

@@ -12,7 +12,7 @@ from typing import Protocol
 from objstore.client.errors import ClientError
 from objstore.container.passes.copier.expirations import RemoteExpiration, expirations_at
 from objstore.container.passes.copier.exports import ExportCheck
-from objstore.container.passes.copier.nominations import deletion_of, is_behind_row, wanted_form
+from objstore.container.passes.copier.nominations import deletion_of, is_behind_row, is_for_site, wanted_form
 from objstore.container.passes.copier.settings import ContainerCopierSettings
 from objstore.copying.ledger import StoredLedger
 from objstore.copying.stores import (
@@ -26,11 +26,13 @@ from objstore.copying.stores import (
     Target,
     WriteUnfinished,
 )
-from objstore.copying.version import ObjectVersion
+from objstore.copying.version import ObjectVersion, VersionKind
 from objstore.core.bucket_replication.progress import Nomination, ReplicationFlow
 from objstore.core.bucket_replication.rules import ReplicationRules
 from objstore.core.bucket_replication.targets import OBJSTORE, ReplicationTarget
+from objstore.core.replicas import is_replacement
 from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import NULL
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import INFO, Environ
 from objstore.http.wsgi.internal_client import InternalClient
@@ -161,6 +163,22 @@ class FlowSender:
 
     def _read(self, source: Source, rules: ReplicationRules, nomination: Nomination) -> ObjectVersion | ChangeResult:
         """Returns what to send, or the result if there is nothing."""
+        is_objstore = self._opened is not None and self._opened[0].kind == OBJSTORE
+        if is_objstore and nomination.is_deleted and is_replacement(Timestamp.parse(nomination.written)):
+            # The removal could arrive before the successor, whose merge removes the earlier null versions itself.
+            successor = self._read_version(source, rules, Nomination(nomination.key, NULL, is_new=nomination.is_new))
+            if isinstance(successor, ChangeResult):
+                if not successor.is_done:
+                    return successor
+            elif successor.time > Timestamp.parse(nomination.version_id) and not successor.is_update:
+                # A marker may be that of a lifecycle rule, which only a site gets.
+                if successor.kind is VersionKind.OBJECT or is_for_site(rules):
+                    return successor
+        return self._read_version(source, rules, nomination)
+
+    def _read_version(
+        self, source: Source, rules: ReplicationRules, nomination: Nomination
+    ) -> ObjectVersion | ChangeResult:
         flow = self._flow
         try:
             version = source.version(nomination.key, nomination.version_id)

@@ -6,6 +6,7 @@ from functools import partial
 
 import pytest
 
+from objstore.container.passes.copier.nominations import nominations_of
 from objstore.copying.peer import PeerTarget
 from objstore.core.bucket_replication.rules import REPLICATION, ReplicationRule, ReplicationRules
 from objstore.core.policy import ErasureScheme
@@ -371,6 +372,28 @@ def test_swifts_deletion_of_only_the_link_hides_the_object_at_both_sites(pair, s
     pair.there.set_versioning(status)
     assert pair.world.s3.swift.request("DELETE", pair.path, query=query).status == 204
     assert (pair.settled(), pair.there.content()) == ([None, b"good"], None)
+
+
+@pytest.mark.parametrize("successor, left", [("put", b"new"), ("delete", None), ("put and remove", b"older")])
+def test_a_replaced_null_version_is_not_removed_before_its_successor_has_arrived(pair, monkeypatch, successor, left):
+    pair.put(b"replaced")
+    pair.enable_versioning()
+    pair.put(b"older")
+    pair.replicate()
+    pair.world.set_versioning(pair.world.name, "Suspended")
+    pair.there.set_versioning("Suspended")
+    if successor == "delete":
+        assert pair.world.s3("DELETE", pair.world.name, "k").status == 204
+    else:
+        pair.put(b"new")
+    if successor == "put and remove":
+        assert pair.world.s3("DELETE", pair.world.name, "k", query={"versionId": "null"}).status == 204
+
+    def only_deletions(rows, *arguments, **options):
+        return nominations_of((row for row in rows if row.is_deleted), *arguments, **options)
+
+    monkeypatch.setattr("objstore.container.passes.copier.flow.nominations_of", only_deletions)
+    assert b"replaced" not in pair.settled() and pair.there.content() == left
 
 
 def test_a_restore_that_could_not_be_replicated_is_refused(pair):
