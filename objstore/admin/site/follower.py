@@ -19,7 +19,7 @@ from objstore.admin.site.roles import SiteRole, role_changes
 from objstore.admin.site.rounds import FAILURES, LeaseLost, SiteRounds
 from objstore.admin.site.safeguards import ENCRYPTS_ALL, cluster_safeguards, take_over_encryption
 from objstore.admin.site.status import describe
-from objstore.admin.site.store import REPORT, SiteError, SiteReport, SiteStore, change_pairing, read_pairing
+from objstore.admin.site.store import REPORT, SiteError, SiteReport, SiteStore, change_pairing, latest, read_pairing
 from objstore.cluster.agent.client import connect, is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.status.site import SUMMARY_FILE
@@ -117,13 +117,10 @@ class SiteFollower:
         return pairing
 
     def _note_contact(self, other: SiteRole, theirs: SiteReport) -> None:
-        ours = self._report
-        if theirs.refilled_s == ours.restored_s and (theirs.delivered_s or 0.0) > (ours.received_s or 0.0):
-            _log.warning("this site has lost changes that it had received; the other site sends them again")
+        if self._report.has_gone_back(theirs):
+            _log.warning("this site has gone back to an earlier state; the other site sends what is missing here")
             self._save(restored_s=time.time(), received_s=None)
-        is_same = theirs.restored_s == ours.refilled_s
-        delivered_s = _latest(ours.delivered_s, theirs.received_s) if is_same else None
-        self._report = replace(self._report, contact_s=time.time(), other_role=other.role, delivered_s=delivered_s)
+        self._report = self._report.after_contact(theirs, other.role, time.time())
 
     def _take_role(self, pairing: SitePairing, other: SiteRole, theirs: SiteReport) -> SitePairing:
         changes, quiet_s = role_changes(pairing, other, theirs.received_s), self._report.quiet_s
@@ -163,7 +160,7 @@ class SiteFollower:
         self._save(
             shards=rounds.digests.copy(),
             point_s=None if refills else result.point_s or last.point_s,
-            received_s=_latest(last.received_s, theirs.point_s if theirs and is_received else None),
+            received_s=latest(last.received_s, theirs.point_s if theirs and is_received else None),
             refilled_s=theirs.restored_s if theirs and refills and result.has_reached_all else last.refilled_s,
             behind=_first(result.behind),
             problems=_first([*problems, *result.problems]),
@@ -189,10 +186,6 @@ class SiteFollower:
         SiteObjects(self._store).withdraw(self._keep_lease)
         unpaired = {"role": "", "secret": "", "until_s": 0.0, "diverged_s": None}
         return change_pairing(self._directory, pairing, _AUTHOR, **unpaired)[0]
-
-
-def _latest(*times: float | None) -> float | None:
-    return max(filter(None, times), default=None)
 
 
 def _first(lines: list[str]) -> list[str]:

@@ -10,7 +10,7 @@ from objstore.admin.site.identities import fill_directory, iam_fields
 from objstore.admin.site.ledger import merged, observed, values_of
 from objstore.admin.site.pairing import _refuse_conflicts
 from objstore.admin.site.roles import SiteRole, role_changes
-from objstore.admin.site.store import SiteError
+from objstore.admin.site.store import SiteError, SiteReport
 from objstore.authz.iam.directory import (
     IamAccessKey,
     IamDirectory,
@@ -155,3 +155,27 @@ def test_a_conflict_between_two_clusters_names_its_remedy(name, advice):
 )
 def test_only_holds_from_before_a_failovers_recovery_point_count_as_shared(pairing, expected_s):
     assert pairing.shared_before_s == expected_s
+
+
+def _talk(ours, theirs, times=1):
+    """Returns the reports of two sites after each has called the other, of which none may have gone back."""
+    for _ in range(times):
+        assert not ours.has_gone_back(theirs) and not theirs.has_gone_back(ours)
+        ours = ours.after_contact(theirs, STANDBY, 1.0)
+        theirs = theirs.after_contact(ours, ACTIVE, 1.0)
+    return ours, theirs
+
+
+def test_a_restored_site_notices_it_although_its_recovery_point_has_not_moved_since_the_backup():
+    backup, theirs = _talk(SiteReport(received_s=5.0), SiteReport(), 3)
+    theirs = _talk(backup, theirs)[1]
+    theirs = theirs.after_contact(backup, ACTIVE, 2.0)  # The other site calls first.
+    assert backup.has_gone_back(theirs)
+    ours, theirs = _talk(replace(backup, restored_s=9.0, received_s=None), theirs, 2)
+    _talk(ours, replace(theirs, refilled_s=9.0), 3)
+
+
+def test_a_site_that_has_run_release_0_4_for_a_while_does_not_count_as_restored():
+    ours, theirs = _talk(SiteReport(), SiteReport(), 3)
+    ours = replace(ours, contact_count=0, heard_count=0)
+    _talk(ours, theirs.after_contact(ours, ACTIVE, 2.0), 2)
