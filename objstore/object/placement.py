@@ -53,6 +53,4 @@ class Placement:
 
     def nodes(self, policy_index: int, device_ids: Iterable[int]) -> list[ReplicaLocation]:
         """Returns the drives with these IDs in the policy's ring. Unknown IDs are omitted."""
-        ring = self._rings[policy_index].find()
-        found = [] if ring is None else [ring.devices[each] for each in device_ids if each < len(ring.devices)]
-        return [ReplicaLocation(device) for device in found if device is not None]
+        return self._rings[policy_index].drives(device_ids)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 import math
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from objstore.ring.formats.ring_file import RingFileError, load_shared
@@ -83,6 +83,17 @@ class ReloadingRing:
         except RingFileError:
             self._missed_s = self._clock.monotonic()
             return None
+
+    def drives(self, device_ids: Iterable[int]) -> list[ReplicaLocation]:
+        """Returns the known ones of the drives that a caller names. If its ring may be newer, the file is checked."""
+        wanted, ring = list(device_ids), self.find()
+        if ring is None:
+            return []
+        if any(each >= len(ring.devices) or ring.devices[each] is None for each in wanted):
+            self.expire()
+            ring = self.current
+        found = (ring.devices[each] for each in wanted if each < len(ring.devices))
+        return [ReplicaLocation(device) for device in found if device is not None]
 
     def named_primaries(self, digest: bytes) -> tuple[list[int], int]:
         """Returns the ids that a server reports as the primaries of a name, and the number of primaries that a proxy's

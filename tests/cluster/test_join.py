@@ -34,6 +34,14 @@ def body_unless_503(machine, path):
     return [] if status == 503 else [body]
 
 
+def test_the_second_machine_accepts_changes_as_soon_as_it_is_ready(machines):
+    assert machines.add().request("PUT", "/c")[0] == 201
+    second = machines.add()
+    assert [second.request("PUT", path, b"")[0] for path in ("/c/o", "/other", "/other/o")] == [201] * 3
+    code, _, error = objstore("config", "set", second.directory.root, "proxy-server.client_timeout", "61")
+    assert code == 0, error
+
+
 def test_three_machines_become_one_cluster(machines):
     first = machines.add()
     second, third = machines.add(), machines.add()

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import logging
 import sqlite3
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -88,7 +88,7 @@ class DatabaseRepairHandlers:
         return Response(HTTPStatus.NOT_FOUND if state.is_deleted else HTTPStatus.OK, headers)
 
     def spread(self, request: Request) -> Response:
-        """Pushes the database to the drives that the request names. Raises BadRequest, RingFileError or NotFound."""
+        """Pushes the database to the drives that the request names. Raises BadRequest or NotFound."""
         database, path = self._database(request)
         targets = devices_in(request.header(TO))
         if not targets:
@@ -98,7 +98,7 @@ class DatabaseRepairHandlers:
 
     def _repair(self, database: Database, path: BackendPath, targets: Iterable[int], is_urgent: bool) -> Response:
         state, repaired, status = self._state(database), [], HTTPStatus.OK
-        for node in self._nodes(targets):
+        for node in self.node.ring.drives(targets):
             if is_urgent and (database, node.id) in self._in_background:
                 status = HTTPStatus.ACCEPTED
                 continue
@@ -167,14 +167,6 @@ class DatabaseRepairHandlers:
                 _log.warning("hash=%s device=%r problem=%s: backfill failed", location.hash, location.device, error)
                 return False
         return True
-
-    def _nodes(self, device_ids: Iterable[int]) -> Iterator[ReplicaLocation]:
-        devices = self.node.ring.current.devices
-        return (
-            ReplicaLocation(device)
-            for each in device_ids
-            if each < len(devices) and (device := devices[each]) is not None
-        )
 
     def _push_database(
         self,

@@ -9,9 +9,10 @@ import pytest
 from objstore.core.policy import Policy
 from objstore.object.passes.local_rings import ObjectRings
 from objstore.ring.formats.ring_file import RingFileError, save
+from objstore.ring.model import Ring
 from objstore.ring.reload import ReloadingRing
 from tests.support.clock import SimClock
-from tests.support.rings import make_ring
+from tests.support.rings import make_device, make_ring
 
 
 @pytest.fixture
@@ -34,6 +35,13 @@ def test_a_changed_file_is_read_again_after_the_interval(path, clock):
     assert ring.current.version == 1
     clock.advance(0.1)
     assert ring.current.version == 2
+
+
+def test_a_drive_that_only_the_new_file_has_is_found_before_the_interval_ends(path, clock):
+    ring = ReloadingRing(path, 15.0, clock)
+    count = len(ring.current.devices)
+    save(Ring(ring.current.header, ring.current.rows, [*ring.current.devices, make_device(count)]), path)
+    assert [each.id for each in ring.drives([0, count, count + 1])] == [0, count]
 
 
 def test_an_unchanged_file_is_not_read_again(path, clock):
