@@ -61,7 +61,8 @@ def test_coming_from_minio_moves_a_bucket_and_a_user_and_takes_over_the_port(mac
         mc cp --attr 'Animal=cat' ~/cat.jpg before/photos/2024/cat.jpg
     """)
 
-    *before, last = [block for blocks in command_blocks("doc/coming-from-minio.md").values() for block in blocks]
+    steps = [blocks for heading, blocks in command_blocks("doc/coming-from-minio.md").items() if heading[:1].isdigit()]
+    *before, last = [block for blocks in steps for block in blocks]
     assert "objstore down" in last
     stop_minio = f"kill {minio.pid}; while curl --silent --output /dev/null http://127.0.0.1:9000/; do :; done\n"
     check = """
