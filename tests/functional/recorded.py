@@ -18,7 +18,7 @@ from tests.support.quiet_daemons import quiet_daemons
 
 CASES = load_folder(Path(__file__).parents[1] / "vectors" / "http")
 _SCOPE = load_scope()
-# The policies of the recorded cluster. Erasure coding is not built yet: what these cases see of ec42 is its name.
+# The policies of the recorded cluster. ec42 has replicas here, because the cluster has too few drives for 4+2.
 _POLICIES = ("gold:3", "silver:2", "ec42:3")
 
 

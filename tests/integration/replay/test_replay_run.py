@@ -10,7 +10,7 @@ import pytest
 
 from tests.replay.__main__ import main
 from tests.replay.cases import CaseError, load_folder
-from tests.replay.scope import load_scope
+from tests.replay.scope import Scope, load_scope
 
 VECTORS = Path(__file__).parents[2] / "vectors" / "http"
 TXID = "tx0123456789abcdef01234-0123456789"
@@ -106,11 +106,11 @@ def test_only_runs_what_is_named(store, tmp_path):
     assert (code, out.splitlines()[-1]) == (0, "1 passed, 0 failed")
 
 
-def test_what_is_out_of_scope_is_skipped_with_its_reason(store, tmp_path):
-    outside = {**WRONG, "id": "range-ec"}
-    code, out, _ = replay(tmp_path, store, PUT_AND_GET, outside)
+def test_what_is_out_of_scope_is_skipped_with_its_reason(store, tmp_path, monkeypatch):
+    monkeypatch.setattr("tests.replay.__main__.load_scope", lambda: Scope(cases={"wrong": "it is not offered"}))
+    code, out, _ = replay(tmp_path, store, PUT_AND_GET, WRONG)
     assert (code, out.splitlines()[-1]) == (0, "1 passed, 0 failed, 1 skipped")
-    assert "erasure coding is not built yet" in out
+    assert "it is not offered" in out
 
 
 def test_values_are_captured_for_later_steps(store, tmp_path):
