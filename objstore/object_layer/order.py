@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from random import randrange
 
-from objstore.core.replicas import EXPIRY_OFFSET, JITTER_OFFSETS, postponed_tombstone
+from objstore.core.replicas import EXPIRY_OFFSET, JITTER_OFFSETS, REPLACED_OFFSET, postponed_tombstone
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import BACKDATE_MAX_S, backdated_timestamp, follow_up_timestamp
 from objstore.runtime.clock import Clock
@@ -91,7 +91,14 @@ class Expiring:
     is_marked: bool = False
 
 
-Order = Exactly | AsNewVersion | Committing | Correcting | Replicating | Expiring | None
+@dataclass(frozen=True, slots=True)
+class Replacing:
+    """The tombstone of a null version has the time of the null version that replaces it, and a mark for replication."""
+
+    successor: Timestamp
+
+
+Order = Exactly | AsNewVersion | Committing | Correcting | Replicating | Expiring | Replacing | None
 """With None, the write follows all writes that have ended. The proxy finds its timestamp."""
 
 
@@ -100,6 +107,8 @@ def timestamp_for(order: Order, clock: Clock, *, is_deletion: bool) -> Timestamp
     if isinstance(order, Expiring):
         stamp = backdated_timestamp(follow_up_timestamp(order.changed), order.clock.now(), order.most_s)
         return Timestamp(stamp.ticks, stamp.offset | EXPIRY_OFFSET) if order.is_marked else stamp
+    if isinstance(order, Replacing):
+        return Timestamp(backdated_timestamp(order.successor, clock.now(), REPLICA_BACKDATE_S).ticks, REPLACED_OFFSET)
     if isinstance(order, Replicating):
         earliest = order.earliest(clock, is_deletion=is_deletion)
         if is_deletion:

@@ -17,7 +17,7 @@ from objstore.core.http.headers import is_true
 from objstore.core.lifecycle.rules import STORED as LIFECYCLE
 from objstore.core.lifecycle.trash import TRASH_SYSMETA
 from objstore.core.names import ClientPath
-from objstore.core.replicas import METADATA_CHANGED, NULL_DELETION, REPLACED_OFFSET, deletion_time
+from objstore.core.replicas import METADATA_CHANGED, NULL_DELETION, deletion_time
 from objstore.core.row_etag import split
 from objstore.core.timestamp import ZERO, InvalidTimestamp, Timestamp
 from objstore.core.version_names import (
@@ -25,7 +25,6 @@ from objstore.core.version_names import (
     NULL_PARAMETER,
     NULL_WRITTEN,
     VERSION_ID,
-    backdated_timestamp,
     is_deleted,
     is_plain_time,
     parse_id,
@@ -43,7 +42,7 @@ from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_layer.contents import DeleteMarker, ExactCopy, StoredVersion, VersionLink, WriteContent
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.links import TARGET_ETAG, VERSIONS_SYMLINK, SymlinkTarget, as_stored, row_etags_of
-from objstore.object_layer.order import REPLICA_BACKDATE_S, Committing, Correcting, Exactly, Order, Replicating
+from objstore.object_layer.order import Committing, Correcting, Exactly, Order, Replacing, Replicating
 from objstore.object_layer.request import info_of, version_of
 from objstore.object_layer.store import (
     Applied,
@@ -301,8 +300,7 @@ class KeyVersions:
         with suppress(StoreUnavailable):
             for row in self.listed():
                 if row.is_null and row.at < successor:
-                    time = backdated_timestamp(successor, self.store.clock.now(), REPLICA_BACKDATE_S)
-                    if isinstance(self.remove(row.at, Exactly(Timestamp(time.ticks, REPLACED_OFFSET))), Overtaken):
+                    if isinstance(self.remove(row.at, Replacing(successor)), Overtaken):
                         self.remove(row.at)
 
     # Changing the link
