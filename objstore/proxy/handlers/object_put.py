@@ -375,9 +375,10 @@ class ObjectPuts:
         """
         account, container, _ = change.names
         doubt = self._deletions.doubt(change.request, account, container)
-        if doubt == HTTPStatus.NOT_FOUND:
-            self._changes.roll_back(change, stamp)
-        return doubt
+        if doubt != HTTPStatus.NOT_FOUND:
+            return doubt
+        is_in_doubt = self._changes.roll_back(change, stamp).status >= HTTPStatus.INTERNAL_SERVER_ERROR
+        return HTTPStatus.SERVICE_UNAVAILABLE if is_in_doubt else doubt
 
 
 def _has_taken_id(change: ObjectChange, write: ReplicatedWrite) -> bool:

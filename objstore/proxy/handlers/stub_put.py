@@ -33,7 +33,8 @@ from objstore.wire.container_update import KEPT_OVERRIDE, ROW_ETAG
 CLASS_KEY = environ_key(STORED_CLASS)
 _ROW_KEY = environ_key(ROW_ETAG)
 _OF_THE_BODY = frozenset({UPLOAD_FOOTERS, "HTTP_ETAG", "HTTP_EXPECT", "HTTP_TRANSFER_ENCODING"})
-_NEVER_STORED = frozenset({HTTPStatus.FORBIDDEN, HTTPStatus.PRECONDITION_FAILED})
+_NEVER_CURRENT = frozenset({HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND, HTTPStatus.PRECONDITION_FAILED})
+"""The stub has not been stored, or has been rolled back because its bucket was deleted meanwhile."""
 
 
 class ClassUploads:
@@ -66,7 +67,7 @@ class ClassUploads:
             of_stub = self._stub_change(change, stub)
             is_unused = False
             response = self._puts.put(of_stub, 0)
-            is_unused = response.status in _NEVER_STORED or any(
+            is_unused = response.status in _NEVER_CURRENT or any(
                 mark in response.headers for mark in (NOT_WRITTEN, ID_TAKEN)
             )
         except EtagMismatch:

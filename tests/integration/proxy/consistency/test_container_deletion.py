@@ -218,6 +218,19 @@ def test_a_put_that_ends_too_late_is_taken_back(strong_nodes, machines, at_look)
     assert [first.get(CONTAINER).status, second.get(CONTAINER).status] == [404, 404]
 
 
+def test_a_late_put_that_cannot_be_rolled_back_is_in_doubt(strong_nodes, machines):
+    first, second = machines
+
+    def body():
+        yield b"a"
+        assert first.delete(CONTAINER).status == 204
+        strong_nodes.refuses = lambda kind, node, environ: (kind, environ["REQUEST_METHOD"]) == ("object", "DELETE")
+        yield b"b"
+
+    assert second.put(f"{CONTAINER}/o", chunks=body()).status == 503
+    assert strong_nodes.asked("object", "DELETE")
+
+
 @pytest.mark.parametrize("headers", [{}, {"If-None-Match": "*"}], ids=["plain", "conditional"])
 def test_a_put_that_ends_too_late_and_fails_is_taken_back(strong_nodes, machines, headers):
     first, second = machines
