@@ -282,9 +282,9 @@ class Store:
             return {"id": marker.id(S3), "is_marker": True}
         if was_there:
             self._unlink(at, bucket, key)
-        elif at.api == SWIFT:
-            raise Refused(404)
-        return {}
+        elif not bucket.versioning:  # A destination may have the key.
+            key.removed.append(Removal(self._new(is_null=True), self.now, self.now))
+        return {} if was_there or at.api == S3 else {"status": 404}
 
     def _unlink(self, at: Place, bucket: Bucket, key: Key) -> None:
         """Frees a name through the Swift API. A replicated bucket records that with a delete marker."""
