@@ -86,7 +86,7 @@ def _removing_rules(bucket: Bucket, name: str, version: Version, replaced: Momen
 
 def _is_in_trash(bucket: Bucket, version: Version, replaced: Moment) -> bool:
     trash = bucket.trash
-    if trash is None or version.written < trash.since:
+    if trash is None or max(version.written, version.posted) < trash.since:
         return False
     return trash.until is None or replaced < trash.until or (trash.owns_versioning and bucket.versioning != ENABLED)
 

@@ -264,6 +264,7 @@ class Store:
         setattr(version, name, value)
         version.changed[name] = self.now
         version.is_plain &= name not in ("hold", "retention")  # A lock needs a version.
+        version.posted = self.now if version.is_plain else version.posted
         return {}
 
     # Deleting

@@ -59,6 +59,7 @@ class Version:
     may_be_plain: It is a standby's null version, which is plain if it has arrived before the bucket's versioning.
     changed: When each attribute that replication merges was last set.
     archived: When it ceased to be plain.
+    posted: Its last change while it was plain.
     shares_body: It was restored without a copy of its body.
     is_expiry: It is a delete marker that a lifecycle rule has added.
     """
@@ -79,6 +80,7 @@ class Version:
     shares_body: bool = False
     is_expiry: bool = False
     archived: Moment = NEVER
+    posted: Moment = NEVER
     restores: str | None = None
     changed: dict[str, Moment] = field(default_factory=dict)
 
