@@ -209,6 +209,8 @@ class ContainerLifecycle:
                 self._last[job] = last._replace(has_left_work=True)
             return
         has_left_work = counts[LifecycleAction.REMOVE_VERSION.value] > 0 or counts[LifecycleAction.TRANSITION.value] > 0
+        if counts[LifecycleAction.EXPIRE.value]:  # The expired version now counts among those that a rule keeps.
+            has_left_work |= any(rule.kept_versions for rule in scan.bucket.rules.enabled)
         # A listing row can arrive late, so the next scan reads the tags of the last day's changes again.
         checked_s = started_s - self.settings.day_seconds
         if counts[CHANGED_SINCE] or counts[PROTECTED] or counts[UNREPLICATED] or has_left_work:
