@@ -79,7 +79,8 @@ def _merge(bucket: Bucket, key: Key, version: Version) -> None:
     elif any(each.version.label == version.label for each in key.removed):
         return
     is_plain = version.is_null and not version.is_marker and not bucket.versioning
-    key.versions.append(replace(version, is_replica=True, is_plain=is_plain, changed=dict(version.changed)))
+    own = {"is_replica": True, "is_plain": is_plain, "restores": None, "shares_body": False}
+    key.versions.append(replace(version, changed=dict(version.changed), **own))
     bucket.retain_by_default(key.versions[-1])
     key.versions.sort(key=lambda each: each.written)
 
@@ -90,9 +91,10 @@ def follow(active: dict[str, Bucket], standby: dict[str, Bucket]) -> None:
     standby.clear()
     for name, bucket in active.items():
         own = before[name] if name in before and before[name].created == bucket.created else Bucket()
-        classes = {each.label: each.storage_class for _, each in own.all_versions()}
+        known = {each.label: each for _, each in own.all_versions()}
         standby[name] = replace(deepcopy(bucket), snapshots=own.snapshots, uploads=own.uploads)
         for _, version in standby[name].all_versions():
-            version.storage_class = classes.get(version.label, version.storage_class)
+            version.storage_class = known.get(version.label, version).storage_class
+            version.restores = known[version.label].restores if version.label in known else None  # It is not sent.
         for version in standby[name].current_objects().values():
             version.may_be_plain = version.is_null and bool(bucket.versioning)
