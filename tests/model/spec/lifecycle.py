@@ -94,8 +94,7 @@ def _is_in_trash(bucket: Bucket, version: Version, replaced: Moment) -> bool:
 def _expire(bucket: Bucket, name: str, key: Key, now: Moment, today: float, new_marker: Callable[[], Version]) -> bool:
     """Expires the current version, or removes a delete marker that hides nothing."""
     if (current := key.current) is not None:
-        since = key.restored or current.written
-        if not any(_is_due(since, each.expire, today) for each in _rules(bucket, name, current)):
+        if not any(_is_due(current.written, each.expire, today) for each in _rules(bucket, name, current)):
             return False
         if bucket.versioning:
             bucket.add(name, new_marker(), S3, is_expiry=True)
@@ -120,7 +119,7 @@ def _expire(bucket: Bucket, name: str, key: Key, now: Moment, today: float, new_
 
 def _transition(bucket: Bucket, name: str, key: Key, today: float) -> None:
     ages = [(version, replaced, "noncurrent_transition") for version, replaced, _ in _noncurrent(key)]
-    ages += [(key.current, key.restored or key.current.written, "transition")] if key.current else []
+    ages += [(key.current, key.current.written, "transition")] if key.current else []
     for version, since, action in ages:
         for rule in [] if version.is_marker else _rules(bucket, name, version):
             is_large = rule.larger_than is not None or version.size >= _TRANSITION_BYTES_MIN

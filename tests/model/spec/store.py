@@ -236,6 +236,11 @@ class Store:
         found = self._named(at, None)
         if found.is_locked(self.now):
             raise Refused(*_DENIED)
+        if (at.site, at.bucket) in self.flows:  # A locked replica would refuse the change.
+            target = self.bucket(at._replace(site=1 - at.site))
+            replica = target.key(at.key).find(found.label)
+            if replica.is_locked(self.now) if replica else target.default_retention:
+                raise Unspecified
         return self._set(found, "meta", str(data))
 
     def tag(self, at: Place, tag: str | None, version: int | None = None) -> dict:
