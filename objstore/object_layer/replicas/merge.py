@@ -424,6 +424,10 @@ class ReplicaMerge:
         if wanted == own and own.last_change.ticks <= found.changed.ticks:
             return
         self._admit(VersionEffect.CHANGE, state_of(wanted), self._state(name, found))
+        changes_lock = (wanted.retention.value, wanted.hold.value) != (own.retention.value, own.hold.value)
+        if changes_lock and name == self._key.path and self._request.info.has_object_lock:
+            version_plain(self._key, self._key.current(), version.time)  # Only a version can have a lock.
+            return self._merge_version()
         is_rewritten = (wanted.headers, wanted.metadata, wanted.native) != (own.headers, own.metadata, own.native)
         if is_rewritten and (why := lock_of(found.headers).objection(now)) is not None:
             raise LockRefused("AccessDenied", f"The metadata cannot be changed. {why}")

@@ -67,6 +67,7 @@ def _merge(bucket: Bucket, key: Key, version: Version) -> None:
             if at > known.changed.get(name, NEVER):
                 setattr(known, name, getattr(version, name))
                 known.changed[name] = at
+                known.is_plain &= name not in ("hold", "retention")
         if known.is_null and not version.is_null:
             known.is_null = known.is_plain = False
         return
