@@ -65,8 +65,9 @@ def of_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     count = min(int(limit[:20]), store.page_rows) if limit.isascii() and limit.isdigit() else store.page_rows
     hidden = _hidden_rows(store, environ, path._replace(container=versions_container(container)), hidden_query)
     versions = list(islice(hidden, count if request.has_versions else 0))
-    after = marker if version_marker and (is_s3 or version_marker != NULL) and not reverse else ""
-    if after and versions and versions[0].get("name", "").startswith(f"\0{after}\0"):
+    after = marker if version_marker and not reverse else ""
+    may_be_linked = after and (is_s3 or version_marker != NULL)
+    if may_be_linked and versions and versions[0].get("name", "").startswith(f"\0{after}\0"):
         # The page starts among the versions of an object, and its link says which of them is current.
         links = list_page(store.app, environ, path, {"prefix": after, "limit": "1"})
         current = [*(row for row in links if row["name"] == after and version_of_row(row, container)), *current]
