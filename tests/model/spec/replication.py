@@ -53,8 +53,8 @@ def _is_wanted(flow: Flow, version: Version) -> bool:
 
 
 def _remove(key: Key, version: Version, at: Moment, covers: Moment) -> None:
-    """The id null is a register in which the later write or deletion wins."""
-    found = key.null if version.is_null else key.find(version.label)
+    """The id null is a register in which the later write or deletion wins. Swift may have kept it under another id."""
+    found = (key.null if version.is_null else None) or key.find(version.label)
     if found is None:
         key.removed.append(Removal(version, at, covers))
     elif found.written <= covers:
