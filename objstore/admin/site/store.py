@@ -62,8 +62,8 @@ class SiteReport:
     safeguards, lacking: What protects data here (safeguards.py), and the first of those that only the other site has.
     backlog_s, measured_s: The time that the waiting objects need at the bandwidth limit, and the start of the round
         that has counted them.
-    contact_count, heard_count: The number of the other site's responses, and the highest such count that it has
-        reported. Release 0.4 has neither.
+    contact_count, peer_contact_count: The number of the other site's responses, and the highest contact_count that
+        the other site has reported. Release 0.4 has neither.
     """
 
     pairing: str = ""
@@ -86,7 +86,7 @@ class SiteReport:
     backlog_s: float = 0.0
     measured_s: float = 0.0
     contact_count: int = 0
-    heard_count: int = 0
+    peer_contact_count: int = 0
 
     @classmethod
     def parse(cls, content: dict[str, Any], pairing: str) -> SiteReport:
@@ -97,18 +97,20 @@ class SiteReport:
     def has_gone_back(self, theirs: SiteReport) -> bool:
         """Returns whether the other site knows of a later report of this site, whose drives were then restored."""
         has_lost_changes = (theirs.delivered_s or 0.0) > (self.received_s or 0.0)
-        return theirs.refilled_s == self.restored_s and (has_lost_changes or theirs.heard_count > self.contact_count)
+        has_lost_contacts = theirs.peer_contact_count > self.contact_count
+        return theirs.refilled_s == self.restored_s and (has_lost_changes or has_lost_contacts)
 
     def after_contact(self, theirs: SiteReport, other_role: str, now_s: float) -> SiteReport:
         """Returns the report with what a response has shown. What a restored site has reported before is forgotten."""
         is_same = theirs.restored_s == self.refilled_s
+        highest_count = max(self.peer_contact_count, theirs.contact_count)
         return replace(
             self,
             contact_s=now_s,
             other_role=other_role,
             delivered_s=latest(self.delivered_s, theirs.received_s) if is_same else None,
             contact_count=self.contact_count + 1,
-            heard_count=max(self.heard_count, theirs.contact_count) if is_same and theirs.contact_count else 0,
+            peer_contact_count=highest_count if is_same and theirs.contact_count else 0,
         )
 
 

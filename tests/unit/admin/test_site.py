@@ -177,5 +177,5 @@ def test_a_restored_site_notices_it_although_its_recovery_point_has_not_moved_si
 
 def test_a_site_that_has_run_release_0_4_for_a_while_does_not_count_as_restored():
     ours, theirs = _talk(SiteReport(), SiteReport(), 3)
-    ours = replace(ours, contact_count=0, heard_count=0)
+    ours = replace(ours, contact_count=0, peer_contact_count=0)
     _talk(ours, theirs.after_contact(ours, ACTIVE, 2.0), 2)
