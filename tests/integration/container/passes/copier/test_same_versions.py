@@ -14,7 +14,10 @@ from objstore.core.replicas import SITE_PEER
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import call
+from objstore.object_layer.contents import ExactCopy
+from objstore.object_layer.order import Exactly
 from objstore.object_layer.replicas.merge import ReplicaMerge
+from objstore.object_layer.request import version_of
 from objstore.object_layer.store import InDoubt, ObjectStore
 from objstore.object_layer.versions.key import KeyVersions
 from objstore.runtime.clock import SystemClock
@@ -394,6 +397,31 @@ def test_a_replaced_null_version_is_not_removed_before_its_successor_has_arrived
 
     monkeypatch.setattr("objstore.container.passes.copier.flow.nominations_of", only_deletions)
     assert b"replaced" not in pair.settled() and pair.there.content() == left
+
+
+@pytest.mark.parametrize("change", ["post", "rewrite"])
+def test_a_replaced_null_version_is_removed_although_it_has_changed_after_its_successor(pair, monkeypatch, change):
+    pair.put(b"replaced")
+    pair.enable_versioning()
+    pair.put(b"older")
+    pair.replicate()
+    pair.world.set_versioning(pair.world.name, "Suspended")
+    pair.there.set_versioning("Suspended")
+    remove_null = KeyVersions.remove_null
+
+    def after_a_change(key, successor):
+        (name,) = (version_of(key.path, row.at) for row in key.listed() if row.is_null)
+        later = Exactly(Timestamp(successor.ticks + 1))
+        if change == "post":
+            result = key.store.post(key.environ, name, {}, later, {})
+        else:
+            result = key.store.write(key.environ, name, ExactCopy(key.store.open(key.environ, name).response), later)
+        assert result.response.is_success
+        remove_null(key, successor)
+
+    monkeypatch.setattr(KeyVersions, "remove_null", after_a_change)
+    pair.put(b"new")
+    assert pair.settled() == [b"new", b"older"]
 
 
 def test_a_restore_that_could_not_be_replicated_is_refused(pair):
