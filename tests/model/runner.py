@@ -196,7 +196,12 @@ class Runner:
         self.counts["overlap"] += 1
         # A write that meets a change of its bucket may get 503, but must then change nothing (doc/s3-versions.md).
         orders = [(then, first, outcomes[0][1]), (before, last, late), (before, only, {"status": 503})]
-        if inner.name == "create_snapshot" and at.api == SWIFT and not last.is_replicated(at):
+        if (
+            inner.name == "create_snapshot"
+            and at.api == SWIFT
+            and "status" not in before
+            and not last.is_replicated(at)
+        ):
             orders.append((before, _archived_earlier(last, at), late))
         outcomes[:] = [each[1:] for each in orders if difference(each[0], actual, self.ids.copy(), at.site) is None]
         if not outcomes:
@@ -377,7 +382,7 @@ def _inner(outer: Step) -> Step | None:
 def _archived_earlier(model: Store, at: Place) -> Store:
     """A write after a snapshot may have kept the unversioned object before it, and then with an id of its own."""
     model = deepcopy(model)
-    for version in model.sites[at.site][at.bucket].key(at.key).versions if at.bucket in model.sites[at.site] else ():
+    for version in model.bucket(at).key(at.key).versions:
         version.is_null &= version.archived != model.now
     return model
 
