@@ -9,7 +9,14 @@ from __future__ import annotations
 import hashlib
 from dataclasses import dataclass
 
+from objstore.core.entries import entry_id, key_of, may_have_entries
+
 SUFFIX_LENGTH = 3
+WHOLE_KEY_TICKS = (1 << 50) - 1
+"""Takes the place of an id in the hash of a key as a whole. It exceeds the ticks of every timestamp."""
+
+_SUFFIX_BITS = 4 * SUFFIX_LENGTH
+_KEY_BITS = ~(WHOLE_KEY_TICKS << _SUFFIX_BITS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,6 +36,10 @@ class HashSecrets:
         if container is not None:
             path = f"{path}/{container}"
             if obj is not None:
+                if "\0" in obj and may_have_entries(account, container) and (key := key_of(obj)) != obj:
+                    text = entry_id(obj)
+                    ticks = WHOLE_KEY_TICKS if text is None else int(text.replace(".", ""))
+                    return entry_digest(self.digest(account, container, key), ticks)
                 path = f"{path}/{obj}"
         return hashlib.md5(
             self.prefix + path.encode("utf-8", "surrogateescape") + self.suffix, usedforsecurity=False
@@ -37,6 +48,19 @@ class HashSecrets:
     def hash_path(self, account: str, container: str | None = None, obj: str | None = None) -> str:
         """Returns the digest as 32 lower-case hex digits, which is the name of its directory."""
         return self.digest(account, container, obj).hex()
+
+
+def entry_digest(digest: bytes, ticks: int) -> bytes:
+    """Returns the digest of an entry, given that of its key or of another of its entries (core/entries.py).
+
+    The id replaces the bits before the suffix, so a key's entries share their partition and their suffix.
+    """
+    return (int.from_bytes(digest) & _KEY_BITS | ticks << _SUFFIX_BITS).to_bytes(16)
+
+
+def entry_ticks(digest: bytes) -> int:
+    """Returns the id in the digest of an entry."""
+    return int.from_bytes(digest[8:]) >> _SUFFIX_BITS & WHOLE_KEY_TICKS
 
 
 def partition_of(digest: bytes, part_shift: int) -> int:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from objstore.core.bucket_move import BucketMove
+from objstore.core.entries import HAS_ENTRIES
 from objstore.core.http.headers import is_true
 from objstore.core.object_lock import BUCKET_LOCK, VERSIONS_LOCKED
 from objstore.core.snapshots import CATALOG, catalog_of
@@ -90,14 +91,24 @@ class ContainerInfo:
         return bool(self.sysmeta.get("versions-location") or self.versions)
 
     @property
+    def has_entries(self) -> bool:
+        """Whether the bucket keeps its versions in the native format (core/entries.py)."""
+        return HAS_ENTRIES in self.sysmeta
+
+    @property
+    def has_versions(self) -> bool:
+        """Whether versioning is enabled or suspended, in either format."""
+        return HAS_ENTRIES in self.sysmeta or bool(self.sysmeta.get("versions-container"))
+
+    @property
     def has_object_lock(self) -> bool:
         """Whether this is a bucket with object lock."""
         return BUCKET_LOCK in self.sysmeta
 
     @property
     def holds_locks(self) -> bool:
-        """Whether this is the versions container of a bucket with object lock."""
-        return VERSIONS_LOCKED in self.sysmeta
+        """Whether this container has the versions of a bucket with object lock."""
+        return VERSIONS_LOCKED in self.sysmeta or (BUCKET_LOCK in self.sysmeta and HAS_ENTRIES in self.sysmeta)
 
     @property
     def has_snapshots(self) -> bool:

@@ -22,6 +22,7 @@ SHARDS_PREFIX = ".shards_"
 """The shards of an account's containers are stored in the account with this prefix and that account's name."""
 _SAFE = "/~"
 _needs_no_quotes = re.compile(r"[A-Za-z0-9_.~/-]*").fullmatch
+_is_of_entry = re.compile(r"[^\0]+\0(?:[0-9]{10}\.[0-9]{5})?").fullmatch
 _control = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]").search
 
 
@@ -126,8 +127,10 @@ def is_reserved(name: str) -> bool:
 
 
 def _check_reserved(names: list[str]) -> None:
-    """Checks that only reserved names contain NUL, and that a container and its object are both reserved or neither."""
+    """Checks that a container and its object are both reserved or neither. Otherwise only an entry contains NUL."""
     if names and names[0].startswith(SYSTEM_ACCOUNT):
+        return
+    if len(names) == 3 and _is_of_entry(names[2]) and RESERVED not in names[0] + names[1]:
         return
     for name in names:
         if RESERVED in name and not is_reserved(name):
