@@ -18,10 +18,10 @@ from objstore.core.bucket_move import MOVE_HEADER
 from objstore.core.errors import NotFound
 from objstore.core.listing import Selection
 from objstore.core.timestamp import ZERO, Timestamp
-from objstore.db import listing_row
 from objstore.db import metadata as meta
 from objstore.db.connection import read_transaction
 from objstore.db.container import acknowledged, generations, schema, shards, sync_links
+from objstore.db.container.listing import OF_POLICY, read_listing
 from objstore.db.container.moved import move_in, spans_policies
 from objstore.db.database import Database, MissingStat
 from objstore.db.kind import DatabaseKind
@@ -51,14 +51,8 @@ COLLAPSED = "collapsed"
 
 SYNC_TO = "X-Container-Sync-To"
 _INFO = f"SELECT {', '.join(schema.INFO_COLUMNS)}, object_count, bytes_used FROM container_stat"
-_LIST = "SELECT {json} FROM object"
-_LIST_OF_PATH = "SELECT name, {json} FROM object"
-_LIST_TREE = "SELECT name, CASE WHEN instr(substr(name, ?), ?) THEN NULL ELSE {json} END FROM object"
-"""Selects only the name of an object in a subdirectory, which saves reading its table row and building its JSON."""
 _ROWS = f"SELECT {', '.join(ObjectRow._fields)} FROM object"
-_OF_POLICY = " AND storage_policy_index = ?"
 _ALL_POLICIES = "SELECT coalesce(sum(object_count), 0), coalesce(sum(bytes_used), 0) FROM policy_stat"
-_HAS_OTHERS = "SELECT 1 FROM policy_stat WHERE object_count > 0 AND storage_policy_index != ?"
 
 _SET_REPORTED = (
     "UPDATE container_info SET reported_put_timestamp = ?, reported_delete_timestamp = ?, "
@@ -255,7 +249,7 @@ class ContainerBroker:
 
     def rows(self, selection: Selection, policy_index: int | None) -> list[ObjectRow]:
         """Returns the first rows of a selection, including tombstones. During sharding, both files are merged."""
-        where, values = ("", ()) if policy_index is None else (_OF_POLICY, (policy_index,))
+        where, values = ("", ()) if policy_index is None else (OF_POLICY, (policy_index,))
 
         def read(connection: sqlite3.Connection) -> list[ObjectRow]:
             found = rows_and_tombstones(connection, _ROWS, where, values, selection)
@@ -270,7 +264,7 @@ class ContainerBroker:
 
     def live_rows(self, selection: Selection, policy_index: int) -> list[ObjectRow]:
         """Returns the first rows of a selection in the current file, without tombstones."""
-        found = self.database.query(lambda connection: walk(connection, _ROWS, _OF_POLICY, (policy_index,), selection))
+        found = self.database.query(lambda connection: walk(connection, _ROWS, OF_POLICY, (policy_index,), selection))
         return [ObjectRow._make(row) for row in found]
 
     def shard_for_update(self, name: str) -> ShardRange | None:
@@ -570,23 +564,6 @@ def read_totals(connection: sqlite3.Connection) -> ContainerStat:
         return info
     object_count, bytes_used = shards.usage(connection)
     return info._replace(object_count=object_count, bytes_used=bytes_used)
-
-
-def read_listing(connection: sqlite3.Connection, selection: Selection, policy_index: int | None) -> bytes:
-    """Returns one page of the rows of a policy, or of all policies for None, as a JSON list."""
-    select, where = _LIST, "" if policy_index is None else _OF_POLICY
-    values: list[int | str] = [] if policy_index is None else [policy_index]
-    # To find subdirectories, walk() needs the name as a column of its own.
-    if selection.path is not None or selection.is_of_versions:
-        select = _LIST_OF_PATH
-    elif selection.delimiter:
-        select, values = _LIST_TREE, [len(selection.prefix) + 1, selection.delimiter]
-        if policy_index is not None and connection.execute(_HAS_OTHERS, (policy_index,)).fetchone():
-            values.append(policy_index)
-        else:
-            where = ""  # Without this condition, SQLite reads names from the index alone.
-    select = select.format(json=listing_row.JSON_WITH_WRITE_TIME if selection.has_write_times else listing_row.JSON)
-    return listing_row.joined(walk(connection, select, where, tuple(values), selection))
 
 
 def _read_state(connection: sqlite3.Connection, epoch: str | None) -> ContainerState:
