@@ -8,9 +8,11 @@ imports only the standard library.
 from __future__ import annotations
 
 import hashlib
+import json
 import os
 import sqlite3
 import sys
+from collections.abc import Sequence
 from contextlib import closing
 
 _COLUMNS = "ROWID, name, created_at, size, content_type, etag, deleted, storage_policy_index"
@@ -19,8 +21,11 @@ _NICENESS = 5
 _SUSPENDED = "name IN ('ix_object_deleted_name', 'object_insert_policy_stat')"
 
 
-def fill(snapshot: str, shard: str) -> None:
-    """`shard` has no rows yet, and its only range is its own. It is not synced. Raises sqlite3.Error."""
+def fill(snapshot: str, shard: str, bounds: Sequence[str] = ()) -> None:
+    """`shard` has no rows yet, and its only range is its own. It is not synced. Raises sqlite3.Error.
+
+    bounds: The lower and the upper bound of the stored names, if they differ from those of the range.
+    """
     with closing(sqlite3.connect(shard, isolation_level=None)) as connection:
         run = connection.execute
         run("PRAGMA journal_mode = OFF")
@@ -31,7 +36,7 @@ def fill(snapshot: str, shard: str) -> None:
         suspended = run(f"SELECT type, name, sql FROM main.sqlite_master WHERE {_SUSPENDED}").fetchall()
         for kind, name, _ in suspended:
             run(f"DROP {kind} main.{name}")
-        lower, upper = run("SELECT lower, upper FROM main.shard_range").fetchone()
+        lower, upper = bounds or run("SELECT lower, upper FROM main.shard_range").fetchone()
         in_range = "SELECT ROWID FROM source.object WHERE deleted IN (0, 1) AND name > ? AND name <= ?"
         run(
             f"INSERT INTO main.object ({_COLUMNS}) SELECT {_COLUMNS} FROM source.object WHERE ROWID IN ({in_range})",
@@ -56,6 +61,6 @@ def fill(snapshot: str, shard: str) -> None:
 if __name__ == "__main__":
     os.nice(_NICENESS)
     try:
-        fill(*sys.argv[1:])
+        fill(sys.argv[1], sys.argv[2], *map(json.loads, sys.argv[3:]))
     except sqlite3.Error as error:
         sys.exit(str(error))

@@ -31,7 +31,10 @@ range that covers the given name.
 
 A range covers lower < name <= upper, where '' is unbounded. `timestamp` versions lower, upper and deleted;
 `meta_timestamp` versions the counts; and `state_timestamp` versions state and epoch. A container's own range is the one
-with the container's name.
+with the container's name. In a bucket, the bounds apply to the key of an entry (core/entry_bounds.py).
+
+`object_count` counts all live rows. Swift takes any negative `tombstones` for unknown, so a value below -1 states how
+many of these rows are not listed.
 """
 
 from __future__ import annotations
@@ -41,6 +44,7 @@ from collections.abc import Iterable, Mapping
 from enum import IntEnum
 from typing import Any, NamedTuple
 
+from objstore.core.entry_bounds import routing_name, stored_bounds
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import is_true, title
 from objstore.core.names import SHARDS_PREFIX
@@ -93,7 +97,22 @@ class ShardRange(NamedTuple):
     reported: int
     tombstones: int
 
+    @property
+    def unlisted_count(self) -> int:
+        """The rows in object_count that are noncurrent entries, or current ones that are not shown."""
+        return max(-1 - self.tombstones, 0)
+
+    def with_counts(self, object_count: int, bytes_used: int, unlisted_count: int) -> ShardRange:
+        tombstones = -1 - unlisted_count if unlisted_count else max(self.tombstones, -1)
+        return self._replace(object_count=object_count, bytes_used=bytes_used, tombstones=tombstones)
+
+    def with_stored_bounds(self) -> ShardRange:
+        """Returns the range with bounds that can be compared with the stored names of entries."""
+        lower, upper = stored_bounds(self.name, self.lower, self.upper)
+        return self._replace(lower=lower, upper=upper)
+
     def covers(self, name: str) -> bool:
+        name = routing_name(self.name, name)
         return self.lower < name and (not self.upper or name <= self.upper)
 
     def overlaps(self, after: str, before: str) -> bool:

@@ -1,7 +1,8 @@
 """The databases that get the row of a name, at one generation of a root's shard ranges (shard_range.py).
 
 Each name has one listed database, which is the root or an active shard. While a change is under way, it also has a
-second database, which is a range in the state FOUND. Databases are named as account/container.
+second database, which is a range in the state FOUND. Databases are named as account/container. The entries of a key go
+wherever the key does (core/entry_bounds.py).
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from objstore.core.entry_bounds import routing_name
 from objstore.core.errors import BadRequest
 from objstore.wire.shard_range import ShardRange, ShardState, may_hold_rows
 
@@ -53,10 +55,15 @@ class ShardRoutes:
         return cls(generation, listed, spans.get(ShardState.FOUND, ()))
 
     def listed_for(self, name: str) -> str:
-        return self.listed[_position(self.listed, name)].name
+        return self.listed[_position(self.listed, routing_name(self.listed[0].name, name))].name
+
+    def listed_after(self, bound: str) -> str:
+        """Returns the listed database of the first key that follows a bound."""
+        return self.listed[_position(self.listed, f"{bound}\0")].name
 
     def databases_for(self, name: str) -> tuple[str, ...]:
         """Returns the listed database, followed by the second one if there is one."""
+        name = routing_name(self.listed[0].name, name)
         at = _position(self.seconds, name)
         if at < len(self.seconds) and self.seconds[at].lower < name:
             return self.listed_for(name), self.seconds[at].name

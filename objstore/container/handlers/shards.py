@@ -94,7 +94,9 @@ def _selected(
         after = before = includes = ""
     if includes:
         return [item for item in ranges if item.covers(includes)][:1]
-    ranges = [item for item in ranges if item.overlaps(after, before)]
+    ranges = [
+        it for it in ranges if (it.with_stored_bounds() if selection.is_of_versions else it).overlaps(after, before)
+    ]
     if fill:
         ranges = shards.with_gap_filled(ranges, own, after, before)
     if selection.reverse and not is_unfiltered:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Iterable, Iterator, Sequence
 
+from objstore.core.entry_bounds import routing_name
 from objstore.core.names import RESERVED, VERSIONS_PREFIX, quoted
 from objstore.db.container import shards
 from objstore.db.container.broker import read_info
@@ -29,7 +30,8 @@ _LINK = f"; symlink_target={quoted(VERSIONS_PREFIX)}"
 
 
 def read_feed(connection: sqlite3.Connection, query: RowQuery) -> RowReply:
-    replica_id, last = read_info(connection).id, max_row(connection, "object")
+    info = read_info(connection)
+    replica_id, last = info.id, max_row(connection, "object")
     start = _checked(connection, query.cursors.get(replica_id, 0), last)
     ranges, origins = shards.read_ranges(connection), read_origins(connection)
     if len(query.names) == 1:
@@ -51,9 +53,9 @@ def read_feed(connection: sqlite3.Connection, query: RowQuery) -> RowReply:
         rows = (FeedRow(*row) for name in query.names for row in connection.execute(select, (name,)))
         return reply._replace(rows=[row._replace(row_id=0) if _is_in(row, passed) else row for row in rows])
     if query.is_count:
-        return _count(_rows_after(connection, start, query.lanes, passed), reply, last)
+        return _count(_rows_after(connection, info.path, start, query.lanes, passed), reply, last)
     if query.limit > 0:
-        return _page(_rows_after(connection, start, query.lanes, passed), query.limit, reply)
+        return _page(_rows_after(connection, info.path, start, query.lanes, passed), query.limit, reply)
     newest = connection.execute("SELECT ROWID, name, created_at FROM object ORDER BY ROWID DESC LIMIT 1").fetchone()
     return reply._replace(through=cursor_at(*newest) if newest else 0)
 
@@ -105,7 +107,7 @@ def _count(following: Iterable[tuple[FeedRow, bool]], reply: RowReply, last: int
 
 
 def _rows_after(
-    connection: sqlite3.Connection, cursor: int, lanes: int, passed: Sequence[range]
+    connection: sqlite3.Connection, path: str, cursor: int, lanes: int, passed: Sequence[range]
 ) -> Iterator[tuple[FeedRow, bool]]:
     """Yields each row, and whether it is in one of the lanes, is no link to a version, and has not been passed."""
     select = f"SELECT {_COLUMNS}, instr(etag, ?) FROM object WHERE ROWID > ? ORDER BY ROWID LIMIT ?"
@@ -113,7 +115,9 @@ def _rows_after(
     try:
         for *fields, is_link in found:
             row = FeedRow(*fields)
-            key = row.name[1:].rpartition(RESERVED)[0] if row.name.startswith(RESERVED) else row.name
+            key = (
+                row.name[1:].rpartition(RESERVED)[0] if row.name.startswith(RESERVED) else routing_name(path, row.name)
+            )
             yield row, not is_link and bool(lanes >> lane_of(key) & 1) and not (passed and _is_in(row, passed))
     finally:
         found.close()

@@ -24,17 +24,18 @@ class MapState(NamedTuple):
 
     generation: It is "" if objstore does not manage the container, and in a shard that is not retired.
     is_retired: The container's own rows are no longer listed.
-    object_count, bytes_used: The sums over the active shards.
+    object_count, bytes_used, unlisted_count: The sums over the active shards.
     """
 
     generation: str = ""
     is_retired: bool = False
     object_count: int = 0
     bytes_used: int = 0
+    unlisted_count: int = 0
 
     @classmethod
     def of_marker(cls, row: ShardRange) -> MapState:
-        return cls(row.timestamp, row.state in RETIRED, row.object_count, row.bytes_used)
+        return cls(row.timestamp, row.state in RETIRED, row.object_count, row.bytes_used, row.unlisted_count)
 
     @classmethod
     def of_table(cls, table: Mapping[str, ShardRange], own_name: str) -> MapState:
@@ -45,11 +46,13 @@ class MapState(NamedTuple):
             return cls()
         active = [item for item in live if item.state == ShardState.ACTIVE and item.name != own_name]
         is_retired = own_name in table and table[own_name].state in RETIRED
-        return cls(generation, is_retired, sum(i.object_count for i in active), sum(i.bytes_used for i in active))
+        counts = ((item.object_count, item.bytes_used, item.unlisted_count) for item in active)
+        return cls(generation, is_retired, *map(sum, zip(*counts, strict=True)))
 
     def marker(self) -> ShardRange:
         state = ShardState.SHARDED if self.is_retired else ShardState.ACTIVE
-        return note(MARKER, self.generation, self.object_count)._replace(bytes_used=self.bytes_used, state=int(state))
+        row = note(MARKER, self.generation, 0)._replace(state=int(state))
+        return row.with_counts(self.object_count, self.bytes_used, self.unlisted_count)
 
 
 def note(name: str, timestamp: str, number: int) -> ShardRange:
@@ -73,5 +76,5 @@ def may_publish(stored: Sequence[ShardRange], ranges: Iterable[ShardRange]) -> b
 
 def with_latest_counts(item: ShardRange, *reports: ShardRange) -> ShardRange:
     """Counts belong to a shard and outlast generations, so only their own timestamp orders them."""
-    stamp, objects, size = max((each.meta_timestamp, each.object_count, each.bytes_used) for each in reports)
-    return item._replace(meta_timestamp=stamp, object_count=objects, bytes_used=size)
+    stamp, *counts = max((it.meta_timestamp, it.object_count, it.bytes_used, it.unlisted_count) for it in reports)
+    return item._replace(meta_timestamp=stamp).with_counts(*counts)

@@ -12,6 +12,8 @@ from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 from urllib.parse import unquote
 
+from objstore.core.entry_bounds import routing_name
+from objstore.core.names import RESERVED
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.db import metadata as meta
 from objstore.db.container.generations import MARKER, MapState, with_latest_counts
@@ -176,6 +178,8 @@ def awaits_rows(connection: sqlite3.Connection) -> bool:
 
 def range_for_update(connection: sqlite3.Connection, name: str) -> ShardRange | None:
     """Returns the shard that receives the updates of a name, or None."""
+    if RESERVED in name:
+        name = routing_name(_own_name(connection), name)
     row = connection.execute(
         f"{_SELECT} WHERE deleted = 0 AND state IN ({','.join(str(int(state)) for state in UPDATING)}) "
         f"AND lower < ? AND (upper = '' OR upper >= ?) AND name != {_OWN_NAME} "
@@ -192,6 +196,11 @@ def usage(connection: sqlite3.Connection) -> tuple[int, int]:
         f"AND state IN ({','.join(str(int(state)) for state in STATS)}) AND name != {_OWN_NAME}"
     ).fetchone()
     return int(row[0]), int(row[1])
+
+
+def unlisted_count(connection: sqlite3.Connection) -> int:
+    """Returns how many of the objects in usage() are not listed."""
+    return sum(item.unlisted_count for item in read_ranges(connection) if item.state in STATS)
 
 
 def merge_ranges(connection: sqlite3.Connection, incoming: Iterable[ShardRange]) -> None:
@@ -245,9 +254,10 @@ def merge_counts(connection: sqlite3.Connection, incoming: Iterable[ShardRange])
                 state = state._replace(
                     object_count=state.object_count + item.object_count - known.object_count,
                     bytes_used=state.bytes_used + item.bytes_used - known.bytes_used,
+                    unlisted_count=state.unlisted_count + item.unlisted_count - known.unlisted_count,
                 )
             _store(connection, [counted, state.marker()] if state.generation else [counted])
-        elif state.generation and (known.object_count, known.bytes_used) != (item.object_count, item.bytes_used):
+        elif state.generation and _counts(known) != _counts(item):
             later = max(later, known.meta_timestamp)
     return CountsResult(state.generation, later, removed)
 
@@ -282,6 +292,10 @@ def _store(connection: sqlite3.Connection, rows: Sequence[ShardRange]) -> None:
         some = names[start : start + _NAMES_PER_STATEMENT]
         connection.execute(f"DELETE FROM shard_range WHERE name IN ({', '.join('?' * len(some))})", some)
     connection.executemany(_INSERT, rows)
+
+
+def _counts(item: ShardRange) -> tuple[int, int, int]:
+    return item.object_count, item.bytes_used, item.unlisted_count
 
 
 def _state_key(item: ShardRange) -> tuple[str, int]:

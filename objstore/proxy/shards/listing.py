@@ -12,6 +12,7 @@ from contextlib import suppress
 from dataclasses import replace
 from itertools import islice
 
+from objstore.core.entry_bounds import is_of_bucket
 from objstore.core.info import ContainerInfo
 from objstore.core.listing import OverLimit, Selection
 from objstore.core.names import quoted
@@ -69,8 +70,9 @@ def container_listing(services: Services, request: Request, root: str, info: Con
 
 
 def has_objects(services: Services, request: Request, root: str, info: ContainerInfo) -> bool:
-    """Returns whether the shards of a container, which may be deleted, have an object. Raises ShardUnavailable."""
-    reads, first = ShardReads(services, request, root, info.policy_index), Selection(limit=1, allow_reserved=True)
+    """Returns whether the shards of a container, which may be deleted, have a live row. Raises ShardUnavailable."""
+    reads = ShardReads(services, request, root, info.policy_index)
+    first = Selection(limit=1, allow_reserved=True, is_of_versions=True)
     if not info.shard_generation:
         return info.is_sharded and SwiftShardedListing(reads, first).run().item_count > 0
     found = ShardedListing(reads, first).run(info.shard_generation)
@@ -95,14 +97,14 @@ class ShardedListing:
         for _ in range(_GENERATIONS_MAX):
             if routes is None:
                 return None
-            page, spans, problem = ShardedPage(self._selection), list[Span](), None
+            page, spans, problem = ShardedPage(self._selection, is_of_bucket=is_of_bucket(root)), list[Span](), None
             try:
                 has_ended_early = self._fill(page, routes, spans)
             except ShardUnavailable as error:
                 problem = error
             head = self._reads.head_of_root()
             routes = self._routes(head.headers.get(SHARD_GENERATION, ""))
-            if routes is not None and all(routes.listed_for(f"{span.lower}\0") == span.name for span in spans):
+            if routes is not None and all(routes.listed_after(span.lower) == span.name for span in spans):
                 if problem is not None:
                     raise problem
                 head.headers |= {NEXT_MARKER: quoted(page.position)} if has_ended_early else {}
@@ -145,7 +147,9 @@ def _reads(services: Services, request: Request, root: str, info: ContainerInfo)
 
 def _selection(request: Request, limit: int) -> Selection:
     selection = selection_of(request, limit)
-    return replace(selection, delimiter="", path=None) if shard_range.wants_rows(request.header) else selection
+    if shard_range.wants_rows(request.header):
+        return replace(selection, delimiter="", path=None, is_of_versions=True)
+    return selection
 
 
 def _response(page: ShardedPage, of_root: Response) -> Response:

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from objstore.core.entry_bounds import after_entries
 from objstore.core.listing import Selection, after_prefix
 from objstore.wire.shard_routes import Span
 
@@ -21,10 +22,14 @@ _NAME_KEY, _SUBDIR_KEY = b'"name":', b'"subdir":'
 
 
 class ShardedPage:
-    """Collects items in listing order."""
+    """Collects items in listing order.
 
-    def __init__(self, selection: Selection) -> None:
+    is_of_bucket: The rows may be entries. In a listing of stored names, a span then includes those of its last key.
+    """
+
+    def __init__(self, selection: Selection, *, is_of_bucket: bool = False) -> None:
         self.item_count = 0
+        self._has_entry_names = is_of_bucket and selection.is_of_versions
         self._selection = selection
         self._parts: list[bytes] = []
         self._is_at_end = False
@@ -58,9 +63,16 @@ class ShardedPage:
             return iter(())
         after, prefix = self._after, self._selection.scope[0]
         before = least_upper(self._before, after_prefix(prefix) or "")
-        first = bisect_left(spans, True, key=lambda it: not it.upper or (it.upper > after and it.upper >= prefix))
-        end = bisect_left(spans, True, key=lambda it: bool(before) and f"{max(it.lower, after)}\0" >= before)
-        return (spans[at] for at in range(first, end)[:: -1 if self._selection.reverse else 1])
+
+        def has_begun(span: Span) -> bool:
+            upper = self._of_names(span).upper
+            return not upper or (upper > after and upper >= prefix)
+
+        def has_ended(span: Span) -> bool:
+            return bool(before) and f"{max(self._of_names(span).lower, after)}\0" >= before
+
+        first, end = bisect_left(spans, True, key=has_begun), bisect_left(spans, True, key=has_ended)
+        return (self._of_names(spans[at]) for at in range(first, end)[:: -1 if self._selection.reverse else 1])
 
     def selection_in(self, span: Span) -> Selection:
         """Returns the selection for the page's items in a span, for add_listing()."""
@@ -121,6 +133,10 @@ class ShardedPage:
         self.skip_past(f"{bound}\0" if self._selection.reverse else bound)
         if self._selection.path is not None and (subdir := self._selection.subdir_of(bound)):
             self._pass_subdir(subdir)
+
+    def _of_names(self, span: Span) -> Span:
+        """Returns the span with bounds that can be compared with the names in this page."""
+        return Span(span.name, after_entries(span.lower), after_entries(span.upper)) if self._has_entry_names else span
 
     def _between(self, after: str, span: Span, limit: int) -> Selection:
         before = least_upper(self._before, span.upper and f"{span.upper}\0")

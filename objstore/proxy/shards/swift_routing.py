@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import NamedTuple
 
+from objstore.core.entry_bounds import routing_name
 from objstore.http.status import is_success
 from objstore.http.wsgi.request import Request
 from objstore.peers.exchange import BackendRequest
@@ -56,6 +57,7 @@ class ShardRouter:
                 entry = self._fetches.run(root, partial(self._refresh, request, root))
             except FlightAborted:
                 return None
+        obj = routing_name(root, obj)
         first = bisect_left(entry.ranges, True, key=lambda item: not item.upper or obj <= item.upper)
         name = next((item.name for item in entry.ranges[first:] if item.lower < obj), root)
         return name if name != root and shard_range.may_hold_rows(name, root) else None

@@ -18,6 +18,7 @@ from objstore.container.passes.shard.discovery import RootDiscovery, ShardJob
 from objstore.container.passes.shard.settings import ContainerSharderSettings
 from objstore.container.passes.shard.shard_map import RANGES_MAX, ShardMap, StepKind
 from objstore.container.passes.shard.steps import MapChanged, RootState, ShardingRefused, ShardSteps
+from objstore.core.entry_bounds import routing_name
 from objstore.core.errors import DomainError
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.context import DaemonContext
@@ -36,6 +37,7 @@ from objstore.runtime.net.interfaces import local_addresses
 from objstore.storage.reclaim import retention_s
 from objstore.wire.request import OF_A_DAEMON
 from objstore.wire.shard_range import ShardRange
+from objstore.wire.sharding import NameSurvey
 
 JOB_S = 30.0
 POLL_S = 0.5
@@ -78,6 +80,8 @@ class ContainerSharder:
     _reports: list[ShardingReport] = field(default_factory=list, init=False)
     _has_reported: bool = field(default=True, init=False)
     _tombstones: dict[str, int] = field(default_factory=dict, init=False)
+    _indivisible: dict[str, int] = field(default_factory=dict, init=False)
+    """The rows of each shard that is too large because of one key. It is surveyed again when it has grown."""
     _forget_s: float = field(default=0.0, init=False)
 
     def jobs(self, scope: PassScope) -> Iterator[ShardJob]:
@@ -111,7 +115,7 @@ class ContainerSharder:
         self._work = {key: work for key, work in self._work.items() if key in self._visited}
         reports, self._reports, self._visited = self._reports, [], set()
         if green.monotonic() >= self._forget_s:
-            self._tombstones, self._forget_s = {}, green.monotonic() + TOMBSTONES_LIFE_S
+            self._tombstones, self._indivisible, self._forget_s = {}, {}, green.monotonic() + TOMBSTONES_LIFE_S
         is_needed, self._has_reported = bool(report.counts) or self._has_reported, bool(report.counts)
         names = {"attempted": "attempted", "success": "success", "deferred": DEFERRED, "failure": FAILURES}
         entries = {
@@ -128,7 +132,8 @@ class ContainerSharder:
         return bool(self._candidates(shard_map)) if deleted_at is None else self.steps.is_reclaimable(deleted_at)
 
     def _candidates(self, shard_map: ShardMap) -> list[tuple[ShardRange, ...]]:
-        return planning.candidates(shard_map, self.settings.shard_size, self._tombstones)
+        due = planning.candidates(shard_map, self.settings.shard_size, self._tombstones)
+        return [run for run in due if len(run) > 1 or run[0].object_count > self._indivisible.get(run[0].name, 0)]
 
     def _is_responsible(self, job: ShardJob, work: _Work) -> bool:
         if not job.position or work.has_taken_over:
@@ -202,10 +207,17 @@ class ContainerSharder:
             surveyed.append(source._replace(object_count=survey.name_count))
             if len(sources) > 1:
                 self._tombstones[source.name] = survey.tombstone_count
-            elif points := [name for name in survey.points if source.covers(name) and name != source.upper]:
-                bounds = planning.split_bounds(points, survey.newest, size, count_max)
+            elif not (bounds := _bounds_in(source, survey, size, count_max)) and survey.name_count > size:
+                self._indivisible[source.name] = survey.name_count + planning.survey_step(size) - 1
         is_due = planning.is_due(surveyed, size, self._tombstones) and (bounds or len(sources) > 1)
         return self.steps.begin(state, sources, bounds) if is_due else state
+
+
+def _bounds_in(source: ShardRange, survey: NameSurvey, shard_size: int, count_max: int) -> list[str]:
+    """Returns the inner bounds of a split. In a bucket they are keys, so a long history is never divided."""
+    points, newest = ([routing_name(source.name, name) for name in names] for names in (survey.points, survey.newest))
+    points = [name for name in points if source.covers(name) and name != source.upper]
+    return list(dict.fromkeys(planning.split_bounds(points, newest, shard_size, count_max)))
 
 
 @contextmanager
