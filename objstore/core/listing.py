@@ -3,7 +3,7 @@
 An item is the mapping that appears in the JSON form:
 
     in an account     {name, count, bytes, last_modified[, storage_policy]}
-    in a container    {bytes, hash, name, content_type, last_modified}
+    in a container    {bytes, hash, name, content_type, last_modified[, version_id or position]}
     in either         {subdir}
 
 The storage servers and the proxy's listing filter share these rules. A name may contain any character, so all values
@@ -29,7 +29,14 @@ TEXT_XML = "text/xml"
 WRITE_TIMES = "write_times"
 """The query parameter that makes last_modified the time of each object's PUT, instead of its last PUT or POST."""
 OF_VERSIONS = "of_versions"
-"""The query parameter that hides the version id at the end of each name from the delimiter (core/version_names.py)."""
+"""The query parameter that hides the version id at the end of each name from the delimiter (core/version_names.py).
+
+In a bucket with entries (core/entries.py), it also selects all live rows, under their stored names.
+"""
+VERSION_ID_KEY = "version_id"
+"""The JSON key with the id of a current row that is a version."""
+POSITION = "position"
+"""The JSON key, in a listing with OF_VERSIONS, that has the position of a null entry in the form of an id."""
 
 _OFFERED = (TEXT, JSON, XML, TEXT_XML)
 _BY_FORMAT = {"plain": TEXT, "json": JSON, "xml": XML}

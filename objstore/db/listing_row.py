@@ -10,14 +10,15 @@ from __future__ import annotations
 
 import json
 import sqlite3
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from typing import Any
 
-from objstore.core.timestamp import decode
+from objstore.core.entries import null_position
+from objstore.core.timestamp import InvalidTimestamp, decode
 from objstore.db.merge import BYTES, ObjectRow, parameters_of, split_bytes
 
-_DATA_TIME = "replace(datetime(CAST(created_at AS INTEGER), 'unixepoch'), ' ', 'T') || substr(created_at, 11, 6) || '0'"
+DATA_TIME = "replace(datetime(CAST(created_at AS INTEGER), 'unixepoch'), ' ', 'T') || substr(created_at, 11, 6) || '0'"
 _VALUES = {
     "bytes": f"CASE WHEN instr(content_type, '{BYTES}') THEN listed_size(content_type, size) ELSE size END",
     "hash": "etag",
@@ -25,14 +26,20 @@ _VALUES = {
     "content_type": "CASE WHEN instr(content_type, ';') THEN listed_type(content_type) ELSE content_type END",
     "last_modified": (
         "CASE WHEN length(created_at) = 16 OR (substr(created_at, 17, 1) = '_' AND created_at NOT GLOB '*[-+]*') THEN "
-        f"{_DATA_TIME} ELSE listed_time(created_at) END"
+        f"{DATA_TIME} ELSE listed_time(created_at) END"
     ),
 }
 """The JSON keys in Swift's order, with the SQL expression over the `object` table that gives each value."""
 
-JSON = "json_object({})".format(", ".join(f"'{key}', {value}" for key, value in _VALUES.items()))
+
+def json_of(more: Mapping[str, str]) -> str:
+    """Returns an expression like JSON, with further or other values."""
+    return "json_object({})".format(", ".join(f"'{key}', {value}" for key, value in {**_VALUES, **more}.items()))
+
+
+JSON = json_of({})
 """An SQL expression for a row's JSON. The connection needs the functions that add_functions() registers."""
-JSON_WITH_WRITE_TIME = JSON.replace(_VALUES["last_modified"], _DATA_TIME)
+JSON_WITH_WRITE_TIME = json_of({"last_modified": DATA_TIME})
 
 _INTEGER_MAX = (1 << 63) - 1
 
@@ -54,7 +61,7 @@ def item_of(row: ObjectRow, *, has_write_time: bool = False) -> dict[str, Any]:
 
 
 def add_functions(connection: sqlite3.Connection) -> None:
-    for function, arguments in ((_listed_size, 2), (_listed_type, 1), (_listed_time, 1)):
+    for function, arguments in ((_listed_size, 2), (_listed_type, 1), (_listed_time, 1), (_null_ticks, 1)):
         connection.create_function(function.__name__.strip("_"), arguments, function, deterministic=True)
 
 
@@ -79,3 +86,11 @@ def _listed_type(content_type: str) -> str:
 def _listed_time(created_at: str) -> str:
     """Returns the metadata timestamp, which is the newest of a row's three, in ISO format."""
     return decode(created_at)[2].isoformat
+
+
+def _null_ticks(created_at: str) -> int:
+    """Returns the position of a null entry. Triggers call this, so a malformed timestamp must not block all writes."""
+    try:
+        return null_position(decode(created_at)[0]).ticks
+    except InvalidTimestamp:
+        return 0

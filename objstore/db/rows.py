@@ -13,6 +13,7 @@ from typing import Any
 
 from objstore.core.timestamp import InvalidTimestamp
 from objstore.db.connection import chexor_all
+from objstore.db.container import current
 from objstore.db.container.moved import read_spans_policies
 from objstore.db.merge import ContainerRow, ObjectRow, merge_container, merge_object, merge_objects
 
@@ -46,6 +47,7 @@ _INSERT_CONTAINER = (
 
 def merge_object_rows(connection: sqlite3.Connection, rows: Sequence[ObjectRow]) -> None:
     """Merges object rows, given in order of arrival, into a container's table."""
+    current.prepare_for(connection, rows)
     incoming = merge_objects(rows)
     stored: dict[tuple[str, int], ObjectRow] = {}
     row_ids: dict[tuple[str, int], list[tuple[int]]] = {}

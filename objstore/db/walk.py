@@ -85,6 +85,13 @@ def rows_and_tombstones(
         return [row for query in queries for row in query.rows(bounds, selection.limit)]
 
 
+def tombstones(connection: sqlite3.Connection, select: str, selection: Selection) -> list[Row]:
+    """Returns up to selection.limit rows with `deleted = 1`, including those in subdirectories."""
+    bounds = _bounds(selection, selection.scope[0])
+    query = _Query(connection, f"{select} WHERE deleted = 1", (), selection.reverse)
+    return [] if bounds is None else query.rows(bounds, selection.limit).fetchall()
+
+
 @dataclass(frozen=True, slots=True)
 class _Query:
     connection: sqlite3.Connection

@@ -7,12 +7,11 @@ from __future__ import annotations
 
 import itertools
 import os
-import sqlite3
 from contextlib import closing
 
 from objstore.core.listing import Selection
 from objstore.db import metadata as meta
-from objstore.db.connection import chexor
+from objstore.db.connection import connect
 from objstore.db.file_copy import snapshot
 from objstore.wire.shard_range import ShardRange, ShardState
 from tests.support.database_replicas import Replicas
@@ -63,8 +62,7 @@ class Sharding:
             broker.database.flush()
             fresh = f"{location.directory}/{location.hash}_{self.epoch}.db"
             snapshot(location.new_path, fresh)
-            with closing(sqlite3.connect(fresh)) as connection, connection:
-                connection.create_function("chexor", 3, chexor)
+            with closing(connect(fresh)) as connection:
                 connection.execute("DELETE FROM object")
                 connection.execute("UPDATE container_info SET id = id || '-fresh'")
         return self

@@ -20,8 +20,8 @@ from objstore.core.listing import Selection
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.db import metadata as meta
 from objstore.db.connection import read_transaction
-from objstore.db.container import acknowledged, generations, schema, shards, sync_links
-from objstore.db.container.listing import OF_POLICY, read_listing
+from objstore.db.container import acknowledged, current, generations, schema, shards, sync_links
+from objstore.db.container.listing import OF_POLICY, ListingPage, read_listing, read_page
 from objstore.db.container.moved import move_in, spans_policies
 from objstore.db.database import Database, MissingStat
 from objstore.db.kind import DatabaseKind
@@ -50,9 +50,13 @@ SHARDED = "sharded"
 COLLAPSED = "collapsed"
 
 SYNC_TO = "X-Container-Sync-To"
-_INFO = f"SELECT {', '.join(schema.INFO_COLUMNS)}, object_count, bytes_used FROM container_stat"
+_INFO = (
+    f"SELECT {', '.join(schema.INFO_COLUMNS)}, object_count, bytes_used, 0, {current.IS_DERIVED} FROM container_stat"
+)
 _ROWS = f"SELECT {', '.join(ObjectRow._fields)} FROM object"
 _ALL_POLICIES = "SELECT coalesce(sum(object_count), 0), coalesce(sum(bytes_used), 0) FROM policy_stat"
+
+_UNLISTED_SHIFT = 32
 
 _SET_REPORTED = (
     "UPDATE container_info SET reported_put_timestamp = ?, reported_delete_timestamp = ?, "
@@ -61,7 +65,12 @@ _SET_REPORTED = (
 
 
 class ContainerStat(NamedTuple):
-    """The row of the container_stat view: the columns of container_info, and the counts of the container's policy."""
+    """The row of the container_stat view: the columns of container_info, and the counts of the container's policy.
+
+    object_count: All live rows. They decide whether the container is empty, and whether it is sharded.
+    unlisted_count: Those among them that are noncurrent entries, or current ones that are not shown (current.py).
+    has_entries: Whether this database derives current rows.
+    """
 
     account: str
     container: str
@@ -83,6 +92,27 @@ class ContainerStat(NamedTuple):
     reconciler_sync_point: int
     object_count: int
     bytes_used: int
+    unlisted_count: int = 0
+    has_entries: bool = False
+
+    @property
+    def listed_count(self) -> int:
+        """The number of objects that clients see."""
+        return max(self.object_count - self.unlisted_count, 0)
+
+    @property
+    def count_to_report(self) -> int:
+        """The value for reported_object_count, which differs whenever a report is due.
+
+        A shard reports both of its counts to its root. An account takes a deleted container without objects for gone,
+        so a deleted container with rows counts at least one.
+        """
+        if self.unlisted_count and not shards.is_root(self):
+            return self.object_count + (self.unlisted_count << _UNLISTED_SHIFT)
+        return self.listed_count or int(self.object_count > 0 and self.delete_timestamp > self.put_timestamp)
+
+    def with_counts(self, object_count: int, bytes_used: int, unlisted_count: int) -> ContainerStat:
+        return self._replace(object_count=object_count, bytes_used=bytes_used, unlisted_count=unlisted_count)
 
     @property
     def is_deleted(self) -> bool:
@@ -220,29 +250,35 @@ class ContainerBroker:
             raise NotFound(self.database.location.hash)
         epoch = epoch_of(files[-1])
         try:
-            current = self.database.query(partial(_read_state, epoch=epoch), path=files[-1], fresh=fresh)
-            if len(files) == 1 or current.generation:
-                return current
+            newest = self.database.query(partial(_read_state, epoch=epoch), path=files[-1], fresh=fresh)
+            if len(files) == 1 or newest.generation:
+                return newest
             # During sharding, the rows are still in the retiring database, and later changes are in the fresh one.
             old = self.database.read(read_info, path=files[0], fresh=False)
         except NotFound:
             if self.database.files() == files:
                 raise
             return self.state(fresh=fresh)  # The sharder has just finished and removed the retiring database.
-        info = current.info._replace(object_count=old.object_count, bytes_used=old.bytes_used)
-        return ContainerState(info, SHARDING, current.layout)
+        info = newest.info.with_counts(old.object_count, old.bytes_used, old.unlisted_count)
+        return ContainerState(info, SHARDING, newest.layout)
 
     def listing(self, selection: Selection, policy_index: int | None, *, fresh: bool = True) -> bytes:
         """Returns one page of the rows of a policy, or of all for None, as a JSON list of objects and subdirectories.
 
         While Swift shards the container, the page comes from the retiring database. Raises NotFound or RowsRetired.
         """
+        return self.page(selection, policy_index, fresh=fresh).body
 
-        def read(connection: sqlite3.Connection) -> bytes:
+    def page(
+        self, selection: Selection, policy_index: int | None, *, fresh: bool = True, with_unshown: bool = False
+    ) -> ListingPage:
+        """Works like listing(). With with_unshown, the result also has the digest of the keys that the page omits."""
+
+        def read(connection: sqlite3.Connection) -> ListingPage:
             with read_transaction(connection):
                 if shards.map_state(connection).is_retired:
                     raise RowsRetired
-                return read_listing(connection, selection, policy_index)
+                return read_page(connection, selection, policy_index, with_unshown=with_unshown)
 
         files = self.database.files()
         return self.database.query(read, path=files[0] if len(files) > 1 else None, fresh=fresh)
@@ -401,7 +437,7 @@ class ContainerBroker:
                     meta.cleared_for_deletion(meta.parse(before.metadata), timestamp, meta.KEPT_AT_DELETE),
                 )
             after = read_info(connection)
-            return DeleteResult(after._replace(object_count=0, bytes_used=0) if is_checked else after, existed, True)
+            return DeleteResult(after.with_counts(0, 0, 0) if is_checked else after, existed, True)
 
         return self.database.write(change)
 
@@ -450,7 +486,7 @@ class ContainerBroker:
         depends on it. Any other report clears the columns if they are in use, so that the next one needs no commit.
         """
         database = self.database
-        report = info.put_timestamp, info.delete_timestamp, info.object_count, info.bytes_used
+        report = info.put_timestamp, info.delete_timestamp, info.count_to_report, info.bytes_used
         replica = info.id, info.storage_policy_index
 
         def store(*, is_committing: bool = False) -> bool:
@@ -548,6 +584,11 @@ def read_info(connection: sqlite3.Connection) -> ContainerStat:
     if row is None:
         raise MissingStat
     info = ContainerStat._make(row)
+    if info.has_entries:
+        if not connection.in_transaction:  # Both counts must be those of one moment.
+            with read_transaction(connection):
+                return read_info(connection)
+        info = info._replace(unlisted_count=current.unlisted_count(connection), has_entries=True)
     if not spans_policies(info.account, info.metadata):
         return info
     object_count, bytes_used = connection.execute(_ALL_POLICIES).fetchone()
@@ -558,12 +599,11 @@ def read_totals(connection: sqlite3.Connection) -> ContainerStat:
     """Returns the stat row like read_info(), but with the counts of the shards for a sharded root."""
     info = read_info(connection)
     if (managed := shards.map_state(connection)).generation:
-        counted = info._replace(object_count=managed.object_count, bytes_used=managed.bytes_used)
+        counted = info.with_counts(managed.object_count, managed.bytes_used, managed.unlisted_count)
         return counted if managed.is_retired and shards.is_root(info) else info
     if not (shards.is_finished(connection) and shards.is_root(info)):
         return info
-    object_count, bytes_used = shards.usage(connection)
-    return info._replace(object_count=object_count, bytes_used=bytes_used)
+    return info.with_counts(*shards.usage(connection), shards.unlisted_count(connection))
 
 
 def _read_state(connection: sqlite3.Connection, epoch: str | None) -> ContainerState:
@@ -585,8 +625,9 @@ def _state(connection: sqlite3.Connection, epoch: str | None) -> ContainerState:
         return ContainerState(info, UNSHARDED, layout, policies, managed.generation)
     if not shards.read_ranges(connection):
         return ContainerState(info, COLLAPSED)
-    object_count, bytes_used = shards.usage(connection)
-    return ContainerState(info._replace(object_count=object_count, bytes_used=bytes_used), SHARDED, layout)
+    return ContainerState(
+        info.with_counts(*shards.usage(connection), shards.unlisted_count(connection)), SHARDED, layout
+    )
 
 
 def read_policies(connection: sqlite3.Connection) -> dict[int, ContainerPolicyUsage]:
@@ -621,6 +662,7 @@ def mark_deleted(connection: sqlite3.Connection, info: ContainerStat, timestamp:
             "UPDATE container_info SET metadata = ?, status_changed_at = max(status_changed_at, ?)",
             (meta.text_of(blank), timestamp.internal),
         )
+        current.follow_policy(connection)
 
 
 def set_policy(connection: sqlite3.Connection, info: ContainerStat, index: int, changed_at: str) -> None:
@@ -632,6 +674,7 @@ def set_policy(connection: sqlite3.Connection, info: ContainerStat, index: int, 
         (index, changed_at),
     )
     connection.execute("INSERT OR IGNORE INTO policy_stat (storage_policy_index) VALUES (?)", (index,))
+    current.follow_policy(connection)
 
 
 def update_metadata(
@@ -643,18 +686,19 @@ def update_metadata(
     """Merges items into the metadata. `check` receives the merged metadata and may raise to reject it."""
     if not items:
         return
-    current = meta.parse(info.metadata)
-    result = meta.merged(current, items)
+    before = meta.parse(info.metadata)
+    result = meta.merged(before, items)
     check(result)
     connection.execute("UPDATE container_info SET metadata = ?", (meta.text_of(result),))
-    restart_sync(connection, current, result)
-    follow_move(connection, current, result)
+    restart_sync(connection, before, result)
+    follow_move(connection, before, result)
 
 
 def follow_move(connection: sqlite3.Connection, before: meta.Metadata, after: meta.Metadata) -> None:
     """Adopts the policy in a new record of a move, whether a request or replication has brought it (moved.py)."""
     if after.get(MOVE_HEADER) == before.get(MOVE_HEADER):
         return
+    current.follow_policy(connection)
     info = read_info(connection)
     move = move_in(info.metadata)
     if move is None:

@@ -1,24 +1,90 @@
-"""The queries that read one page of a container's listing."""
+"""The queries that read one page of a container's listing.
+
+The ordinary listing of a database with entries has the current rows (current.py), under the names of their keys. Any
+other listing has the stored rows.
+"""
 
 from __future__ import annotations
 
+import hashlib
 import sqlite3
+from dataclasses import replace
+from typing import NamedTuple
 
-from objstore.core.listing import Selection
+from objstore.core.listing import POSITION, VERSION_ID_KEY, Selection
 from objstore.db import listing_row
-from objstore.db.walk import walk
+from objstore.db.connection import read_transaction
+from objstore.db.container import current
+from objstore.db.container import entry_sql as sql
+from objstore.db.walk import Row, tombstones, walk
 
 OF_POLICY = " AND storage_policy_index = ?"
-_LIST = "SELECT {json} FROM object"
-_LIST_OF_PATH = "SELECT name, {json} FROM object"
-_LIST_TREE = "SELECT name, CASE WHEN instr(substr(name, ?), ?) THEN NULL ELSE {json} END FROM object"
+UNSHOWN_MAX = 2000
+"""The most unshown current rows that the digest of a page covers. They cost as much as a tenth of a full page."""
+
+_LIST = "SELECT {json} FROM {table}"
+_LIST_OF_PATH = "SELECT name, {json} FROM {table}"
+_LIST_TREE = "SELECT name, CASE WHEN instr(substr(name, ?), ?) THEN NULL ELSE {json} END FROM {table}"
 """Selects only the name of an object in a subdirectory, which saves reading its table row and building its JSON."""
+_LAST_CHARACTER = "\U0010ffff"
 _HAS_OTHERS = "SELECT 1 FROM policy_stat WHERE object_count > 0 AND storage_policy_index != ?"
+_CURRENT = """(SELECT objstore_current.*, created_at, size, content_type, etag, storage_policy_index
+    FROM objstore_current CROSS JOIN object ON object.ROWID = row_id)"""
+
+_PLAIN = {False: listing_row.JSON, True: listing_row.JSON_WITH_WRITE_TIME}
+"""The JSON of a row, by Selection.has_write_times. The next two tables have the same keys."""
+_ID = {VERSION_ID_KEY: sql.id_text("rank / 2")}
+_OF_CURRENT = {
+    key: f"CASE WHEN rank % 2 THEN {listing_row.json_of(_ID | times)} ELSE {_PLAIN[key]} END"
+    for key, times in ((False, {}), (True, {"last_modified": sql.iso_time("rank / 2")}))
+}
+_POSITION = {POSITION: sql.id_text(sql.null_ticks("object"))}
+_WITH_POSITION = {
+    key: f"CASE WHEN {sql.has_nul('object')} THEN {_PLAIN[key]} ELSE {listing_row.json_of(_POSITION | times)} END"
+    for key, times in ((False, {}), (True, {"last_modified": listing_row.DATA_TIME}))
+}
+
+
+class ListingPage(NamedTuple):
+    """A page as a JSON list.
+
+    unshown: The digest of the unshown current rows in the page's range, or b"" if there are none. It is None if there
+    are more than UNSHOWN_MAX.
+    """
+
+    body: bytes
+    unshown: bytes | None = b""
 
 
 def read_listing(connection: sqlite3.Connection, selection: Selection, policy_index: int | None) -> bytes:
     """Returns one page of the rows of a policy, or of all policies for None, as a JSON list."""
-    select, where = _LIST, "" if policy_index is None else OF_POLICY
+    return read_page(connection, selection, policy_index, with_unshown=False).body
+
+
+def read_page(
+    connection: sqlite3.Connection, selection: Selection, policy_index: int | None, *, with_unshown: bool
+) -> ListingPage:
+    """Works like read_listing(). Without with_unshown, the result has only a body."""
+    with read_transaction(connection):
+        if not _lists_current(connection, selection, policy_index):
+            has_positions = selection.is_of_versions and current.may_derive(connection)
+            json = (_WITH_POSITION if has_positions else _PLAIN)[selection.has_write_times]
+            return ListingPage(listing_row.joined(_items(connection, selection, policy_index, "object", json)))
+        items = _items(connection, selection, policy_index, _CURRENT, _OF_CURRENT[selection.has_write_times])
+        return ListingPage(listing_row.joined(items), _unshown(connection, selection, items) if with_unshown else b"")
+
+
+def _lists_current(connection: sqlite3.Connection, selection: Selection, policy_index: int | None) -> bool:
+    """Misplaced rows have no current rows, so a listing of their policy has their stored names."""
+    if selection.is_of_versions or not current.is_derived(connection):
+        return False
+    return policy_index is None or current.policy_of(connection) in (None, policy_index)
+
+
+def _items(
+    connection: sqlite3.Connection, selection: Selection, policy_index: int | None, table: str, json: str
+) -> list[Row | str]:
+    select, where = _LIST_OF_PATH if table is _CURRENT else _LIST, "" if policy_index is None else OF_POLICY
     values: list[int | str] = [] if policy_index is None else [policy_index]
     # To find subdirectories, walk() needs the name as a column of its own.
     if selection.path is not None or selection.is_of_versions:
@@ -29,5 +95,19 @@ def read_listing(connection: sqlite3.Connection, selection: Selection, policy_in
             values.append(policy_index)
         else:
             where = ""  # Without this condition, SQLite reads names from the index alone.
-    select = select.format(json=listing_row.JSON_WITH_WRITE_TIME if selection.has_write_times else listing_row.JSON)
-    return listing_row.joined(walk(connection, select, where, tuple(values), selection))
+    return walk(connection, select.format(json=json, table=table), where, tuple(values), selection)
+
+
+def _unshown(connection: sqlite3.Connection, selection: Selection, items: list[Row | str]) -> bytes | None:
+    """Returns ListingPage.unshown. The range of a full page ends at its last item."""
+    if len(items) >= selection.limit:
+        if not items:
+            return b""
+        last = items[-1] if isinstance(items[-1], str) else items[-1][0]
+        # The keys inside the last subdirectory cannot change the page, because one of them is shown.
+        is_subdir = isinstance(items[-1], str) and selection.reverse
+        selection = replace(selection, end_marker=last + _LAST_CHARACTER if is_subdir else last)
+    found = tombstones(connection, "SELECT name, rank FROM objstore_current", replace(selection, limit=UNSHOWN_MAX + 1))
+    if len(found) > UNSHOWN_MAX:
+        return None
+    return hashlib.md5(ascii(found).encode(), usedforsecurity=False).digest() if found else b""

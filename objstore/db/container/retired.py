@@ -13,7 +13,7 @@ from contextlib import closing
 
 from objstore.db.account.schema import NO_HASH, columns
 from objstore.db.connection import connect, read_transaction, retry_while_busy
-from objstore.db.container import schema, shards
+from objstore.db.container import current, schema, shards
 from objstore.db.container.broker import read_info
 from objstore.db.container.generations import COPIED
 from objstore.db.database import Database
@@ -103,6 +103,8 @@ def _copy_tables(old: sqlite3.Connection, new: sqlite3.Connection) -> None:
     schema.create_tables(new)
     others = "type = 'table' AND name NOT IN ('object', 'policy_stat') AND name NOT LIKE 'sqlite%'"
     for table, statement in old.execute(f"SELECT name, sql FROM sqlite_master WHERE {others}").fetchall():
+        if table in current.TABLES:
+            continue
         if not columns(new, table):
             new.execute(statement)
         names = ", ".join(f'"{name}"' for name in columns(old, table) & columns(new, table))
@@ -110,6 +112,8 @@ def _copy_tables(old: sqlite3.Connection, new: sqlite3.Connection) -> None:
     new.execute("UPDATE container_info SET hash = ?", (NO_HASH,))
     new.execute("INSERT INTO policy_stat (storage_policy_index) SELECT storage_policy_index FROM container_info")
     _insert(new, "object", _COLUMNS, [(row_id, *row) for row_id, row in unforwarded(old, KEPT_MAX)[1]])
+    if current.is_derived(old):
+        current.derive(new)
     new.execute("DELETE FROM sqlite_sequence")
     _insert(new, "sqlite_sequence", "name, seq", old.execute("SELECT name, seq FROM sqlite_sequence").fetchall())
 

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+import json
 import sqlite3
 import uuid
 from collections.abc import Sequence
 from contextlib import closing
 from itertools import pairwise
 
+from objstore.core.entry_bounds import stored_bounds
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
 from objstore.db import range_copy
 from objstore.db.connection import connect
-from objstore.db.container import origins, shards
+from objstore.db.container import current, origins, shards
 from objstore.db.container.broker import initialize, read_info
 from objstore.db.file_copy import run_program
 from objstore.db.live_copy import is_large
@@ -43,10 +45,18 @@ def build_shard(snapshot: str, path: str, shard: ShardRange) -> str:
         initialize_shard(connection, shard, shards.root_of(info), info.storage_policy_index, new_id)
         origins.inherit(source, connection)
         connection.execute("COMMIT")
+        has_entries = current.is_derived(source)
+    bounds = stored_bounds(shard.name, shard.lower, shard.upper)
     if is_large(snapshot):
-        run_program(range_copy.__file__, snapshot, path)
+        run_program(range_copy.__file__, snapshot, path, json.dumps(bounds))  # An argument cannot contain NUL.
     else:
-        range_copy.fill(snapshot, path)
+        range_copy.fill(snapshot, path, bounds)
+    if has_entries:
+        with closing(connect(path)) as connection:
+            connection.execute("PRAGMA synchronous = OFF")
+            connection.execute("BEGIN")
+            current.derive(connection)
+            connection.execute("COMMIT")
     return new_id
 
 
@@ -55,6 +65,7 @@ def covered_rows(snapshot: str, destinations: Sequence[ShardRange]) -> dict[str,
 
     The result is empty if the snapshot has a row that belongs to none of them.
     """
+    destinations = [each.with_stored_bounds() for each in destinations]
     gaps = [(before.upper, after.lower) for before, after in pairwise(destinations)]
     stray = "SELECT 1 FROM object WHERE deleted IN (0, 1) AND name > ? AND name <= ? LIMIT 1"
     with closing(connect(snapshot)) as source:

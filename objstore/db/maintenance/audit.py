@@ -3,8 +3,9 @@
 All functions block and are meant for native threads.
 
 Triggers maintain the counts, so a difference indicates damage or a bug. The rows are authoritative, and recount()
-derives the counts from them. An index that does not match its table hides objects from listings. If the replication
-hash, which covers every row, proves that the table is complete, reindex() rebuilds the index.
+derives the counts from them, and also a bucket's current rows (container/current.py). An index that does not match its
+table hides objects from listings. If the replication hash, which covers every row, proves that the table is complete,
+reindex() rebuilds the index.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from dataclasses import dataclass
 
 from objstore.db.account.schema import NO_HASH
 from objstore.db.connection import chexor, connect, is_corrupt, pace, read_transaction, retry_while_busy
+from objstore.db.container import current
 from objstore.db.file_copy import has_room_for_copy, snapshot
 from objstore.db.kind import DatabaseKind
 from objstore.db.live_copy import is_large
@@ -136,7 +138,7 @@ def miscount(connection: sqlite3.Connection, datadir: str) -> str:
         kept = tuple(value or 0 for value in connection.execute(_TOTALS).fetchone() or ())
         if kept != _total(counted):
             return f"account: {kept} kept, {_total(counted)} counted"
-    return ""
+    return current.mismatch(connection) if current.is_derived(connection) else ""
 
 
 def recount(connection: sqlite3.Connection, datadir: str) -> None:
@@ -152,6 +154,8 @@ def recount(connection: sqlite3.Connection, datadir: str) -> None:
         connection.execute(
             "UPDATE account_stat SET container_count = ?, object_count = ?, bytes_used = ?", _total(counted)
         )
+    if current.is_derived(connection):
+        current.derive(connection)
 
 
 def reindex(connection: sqlite3.Connection, kind: DatabaseKind) -> str:
@@ -160,6 +164,8 @@ def reindex(connection: sqlite3.Connection, kind: DatabaseKind) -> str:
         return "rows are missing"
     connection.execute("REINDEX")
     _merge_duplicates(connection, kind)
+    if current.is_derived(connection):
+        current.derive(connection)  # The triggers have relied on the damaged index.
     return problem_in(connection)
 
 

@@ -39,6 +39,7 @@ class Snapshot:
     shard_ranges: All shard ranges, including deleted ones.
     incoming, outgoing: The sync points.
     pending: The number of rows that wait to be merged.
+    shown_count: The number of keys that a database with entries lists, or None for any other database.
     """
 
     kind: str
@@ -49,6 +50,7 @@ class Snapshot:
     incoming: tuple[Row, ...]
     outgoing: tuple[Row, ...]
     pending: int
+    shown_count: int | None = None
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -98,6 +100,7 @@ def _read(connection: sqlite3.Connection, path: Path) -> Snapshot:
         rows("incoming_sync"),
         rows("outgoing_sync"),
         _pending_count(path, kind),
+        next((int(str(row["shown_count"])) for row in rows("objstore_entries")), None),
     )
 
 

@@ -84,7 +84,7 @@ def sync_reply(connection: sqlite3.Connection, datadir: str, remote_id: str, db_
         del reply["status"]
     else:
         reply["count"] = reply.pop("object_count")
-        del reply["reconciler_sync_point"]
+        del reply["reconciler_sync_point"], reply["unlisted_count"], reply["has_entries"]
         reply["db_state"] = db_state
         reply["shard_max_row"] = max_row(connection, "shard_range")
     return reply

@@ -38,7 +38,7 @@ from objstore.runtime.disk.change_tokens import STABLE_AFTER_S, boot_id
 from objstore.wire.replication.database_summaries import DatabaseSummary
 
 _ATTRIBUTE = "summary"
-_FORMAT = 1
+_FORMAT = 2
 """Increase this with any change of the fields of an Overview, or of their meaning."""
 _WRITER_WAIT_S = 0.1
 _LINKED = frozenset({SYNC_TO.lower(), MOVE_HEADER.lower()})
