@@ -125,7 +125,7 @@ def account_nodes(request: Request) -> Sequence[UpdateTarget]:
 def update_of(info: ContainerStat) -> AccountUpdate:
     """Returns the values that a container reports to its account."""
     # A shard reports zero counts, because its root reports them. Rows in a deleted container are being rolled back.
-    counts = (info.object_count, info.bytes_used) if is_root(info) and not info.is_deleted else (0, 0)
+    counts = (info.count_to_report, info.bytes_used) if is_root(info) and not info.is_deleted else (0, 0)
     return AccountUpdate(info.put_timestamp, info.delete_timestamp, *counts, info.storage_policy_index)
 
 

@@ -38,7 +38,7 @@ IN_DOUBT = ReportState(*NEVER)
 
 def current_state(info: ContainerStat) -> ReportState:
     """Returns the values that the container would report now."""
-    return ReportState(info.put_timestamp, info.delete_timestamp, info.object_count, info.bytes_used)
+    return ReportState(info.put_timestamp, info.delete_timestamp, info.count_to_report, info.bytes_used)
 
 
 def reported(info: ContainerStat) -> ReportState:

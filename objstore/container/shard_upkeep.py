@@ -97,7 +97,7 @@ class ShardUpkeep:
             if root != info.path and root.count("/") == 1 and shard_range.may_hold_rows(info.path, root):
                 own = broker.shard_ranges()[1]
                 if own is not None and not own.deleted and own.state in _REPORTING:
-                    owners[own.name] = broker, own._replace(object_count=info.object_count, bytes_used=info.bytes_used)
+                    owners[own.name] = broker, own.with_counts(info.object_count, info.bytes_used, info.unlisted_count)
         stamp, headers = self.clock.now(), [shard_range.OF_RANGES, shard_range.COUNTS_ONLY]
         for _ in range(_REPORT_ATTEMPTS if owners else 0):
             body = shard_range.encode(own._replace(meta_timestamp=stamp.normal) for _, own in owners.values())

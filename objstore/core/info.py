@@ -44,10 +44,12 @@ class AccountInfo:
 class ContainerInfo:
     """The result of a container HEAD. `status`, `meta` and `sysmeta` are as in AccountInfo.
 
+    object_count: The objects that its listing has.
     policy_index: The container's storage policy.
     was_deleted: The container's deletion is newer than its last PUT, and it exists only because objects arrived since.
     move: The record of its latest move to another policy, which may have ended.
     shard_generation: The generation of its shard ranges, which sorts as text, or "" unless objstore has sharded it.
+    entry_count: All live rows, including noncurrent versions and delete markers. It is at least object_count.
     """
 
     status: int
@@ -65,6 +67,11 @@ class ContainerInfo:
     sysmeta: Mapping[str, str] = field(default_factory=lambda: _EMPTY)
     move: BucketMove | None = None
     shard_generation: str = ""
+    entry_count: int = 0
+
+    def __post_init__(self) -> None:
+        if self.entry_count < self.object_count:
+            object.__setattr__(self, "entry_count", self.object_count)
 
     @property
     def exists(self) -> bool:

@@ -20,7 +20,6 @@ from objstore.peers.node_client import Headers, NodeClient, Reply
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.wire import container_info, shard_range, sharding
 from objstore.wire.consistency.times import STALE, WANTS_DIGEST
-from objstore.wire.header_values import count
 from objstore.wire.request import RESERVED_TOO
 from objstore.wire.shard_range import ShardRange
 from objstore.wire.sharding import SHARD, CopyReceipt, CopyStatus, NameSurvey
@@ -99,7 +98,7 @@ class ShardPeers:
         """Surveys the replica that has the most names."""
         heads = [each for each in self.request(path, "HEAD") if isinstance(each, Reply) and each.is_success]
         results: list[Reply | NodeFailure] = []
-        for head in sorted(heads, key=lambda each: -count(each.headers, "x-container-object-count")):
+        for head in sorted(heads, key=lambda each: -container_info.decode(each.status, each.headers).entry_count):
             results += self._call(path, "survey", step, nodes=[head.node], answer_s=LONG_TIMEOUT_S)
             if isinstance(reply := results[-1], Reply) and reply.is_success:
                 return _parsed(path, reply, NameSurvey)

@@ -11,6 +11,7 @@ database. Every other response also has:
 
     X-Container-Object-Count, X-Container-Bytes-Used, X-Timestamp, X-Put-Timestamp
     X-Container-Read, -Write, -Sync-Key, -Sync-To, X-Versions-Location, X-Container-Meta-…, X-Container-Sysmeta-…
+    X-Backend-Objstore-Entry-Count           in a bucket with entries: all live rows, whether or not they are listed
     X-Backend-Sharding-State                 unless this is unsharded, rows may be in the databases of shards
     X-Backend-Objstore-Has-Shards: yes       this replica's state is unsharded, but sharding has begun elsewhere
     X-Backend-Record-Type                    in a listing: object, or shard for ranges
@@ -39,6 +40,7 @@ from objstore.wire.request import POLICY_INDEX, of_policy
 SHARDING_STATE = "x-backend-sharding-state"
 HAS_SHARDS = "x-backend-objstore-has-shards"
 SHARD_GENERATION = "x-backend-objstore-shard-generation"
+ENTRY_COUNT = "x-backend-objstore-entry-count"
 _PUT = "x-backend-put-timestamp"
 DELETED = "x-backend-delete-timestamp"
 _POLICY_USAGE = "x-backend-objstore-policy-usage"
@@ -80,10 +82,10 @@ def policy_usage(counts: Mapping[int, tuple[int, int]]) -> dict[str, str]:
 
 
 def usage_by_policy(headers: Mapping[str, str]) -> dict[int, tuple[int, int]]:
-    """Returns the (objects, bytes) of each policy in which the container has objects."""
+    """Returns the (live rows, bytes) of each policy in which the container has objects."""
     if _POLICY_USAGE not in headers:
         info = decode(0, headers)
-        return {info.policy_index: (info.object_count, info.bytes_used)}
+        return {info.policy_index: (info.entry_count, info.bytes_used)}
     found = _USAGE_ITEM.findall(headers[_POLICY_USAGE])
     return {int(index): (int(objects), int(size)) for index, objects, size in found}
 
@@ -105,6 +107,7 @@ def decode(status: int, headers: Mapping[str, str]) -> ContainerInfo:
         sysmeta=headers_with_prefix(headers, "x-container-sysmeta-"),
         move=parse_move(headers.get(_MOVE)),
         shard_generation=headers.get(SHARD_GENERATION, ""),
+        entry_count=count(headers, ENTRY_COUNT),
     )
 
 
@@ -134,7 +137,9 @@ def row(headers: Mapping[str, str]) -> AccountUpdate:
     info = decode(0, headers)
     put, deleted = put_at(headers), deleted_at(headers)
     never_or_when = deleted.internal if deleted.is_set() else "0"
-    return AccountUpdate(put.internal, never_or_when, info.object_count, info.bytes_used, info.policy_index)
+    # An account takes a deleted container without objects for gone.
+    object_count = info.object_count or int(info.entry_count > 0 and info.was_deleted)
+    return AccountUpdate(put.internal, never_or_when, object_count, info.bytes_used, info.policy_index)
 
 
 def settings(info: ContainerInfo) -> list[tuple[str, str]]:

@@ -162,7 +162,7 @@ def _size_of(location: Location) -> ContainerSize | None:
         raise UnreadableDatabase(f"{files[0]}: {error}") from None
     changed, creator = max(info.put_timestamp, info.delete_timestamp), unquote(stored.get(CREATOR_SYSMETA, ""))
     return ContainerSize(
-        info.account, info.container, changed, info.is_deleted, info.bytes_used, info.object_count, creator
+        info.account, info.container, changed, info.is_deleted, info.bytes_used, info.listed_count, creator
     )
 
 

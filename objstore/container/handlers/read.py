@@ -15,6 +15,7 @@ from objstore.core.timestamp import Timestamp, http_date
 from objstore.db import metadata as meta
 from objstore.db.container import shards
 from objstore.db.container.broker import SHARDED, SHARDING, UNSHARDED, ContainerStat, ContainerState, RowsRetired
+from objstore.db.container.listing import ListingPage
 from objstore.db.container.moved import spans_policies
 from objstore.dbserver.server import catch_up_for, digest_headers
 from objstore.http.status import HTTPStatus
@@ -24,6 +25,7 @@ from objstore.http.wsgi.response import Response, plain
 from objstore.wire import shard_range
 from objstore.wire.consistency.times import DIGEST, PAGE_DIGEST, WANTS_PAGE_DIGEST, page_digest
 from objstore.wire.container_info import (
+    ENTRY_COUNT,
     HAS_SHARDS,
     NO_DATABASE,
     RECORD_POLICY,
@@ -77,13 +79,18 @@ def get(service: ContainerService, request: Request) -> Response:
         policy_index = None if spans_policies(info.account, info.metadata) else stated
         if shard_range.wants_rows(request.header):
             return remaining_rows(broker, selection, policy_index, headers)
-        body = b"[]" if state.is_retired else broker.listing(selection, policy_index, fresh=fresh)
+        is_compared, page = DIGEST in headers and _has_comparable_pages(state), ListingPage(b"[]")
+        if not state.is_retired:
+            page = broker.page(selection, policy_index, fresh=fresh, with_unshown=is_compared)
     except RowsRetired:
         return get(service, request)
     except (NotFound, Corrupt):
         return missing(None, digest_headers(request, None))
-    if DIGEST in headers and _has_comparable_pages(state):
-        headers[PAGE_DIGEST] = page_digest(headers[DIGEST], body)
+    body = page.body
+    if is_compared:
+        # Two replicas can omit a key for different reasons, and both be wrong. Without a digest, the proxy repairs.
+        if page.unshown is not None:
+            headers[PAGE_DIGEST] = page_digest(headers[DIGEST], body + page.unshown)
         if request.header(WANTS_PAGE_DIGEST):
             return Response(HTTPStatus.NO_CONTENT, headers)
     if media_type != listing.JSON:
@@ -115,7 +122,9 @@ def backend_headers(info: ContainerStat) -> dict[str, str]:
 def add_live_headers(headers: dict[str, str], state: ContainerState) -> None:
     """Adds the headers that only a live container has."""
     info = state.info
-    headers |= usage(info.object_count, info.bytes_used)
+    headers |= usage(info.listed_count, info.bytes_used)
+    if info.has_entries or info.unlisted_count:
+        headers[ENTRY_COUNT] = str(info.object_count)
     headers["x-timestamp"] = _internal(info.created_at)[:16]
     put = _internal(info.put_timestamp)
     headers["x-put-timestamp"] = put[:16]

@@ -89,7 +89,7 @@ class ContainerReplicationHooks:
         reported = (info.reported_put_timestamp, info.reported_delete_timestamp)
         counts = (info.reported_object_count, info.reported_bytes_used)
         return reported == (info.put_timestamp, info.delete_timestamp) and counts == (
-            info.object_count,
+            info.count_to_report,
             info.bytes_used,
         )
 

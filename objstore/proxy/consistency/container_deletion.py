@@ -171,12 +171,12 @@ class ContainerDeletions:
         status = check(self._infos.services, request, f"{account}/{container}", info)
         if status is None:
             return (
-                replace(info, object_count=0)
+                replace(info, object_count=0, entry_count=0)
                 if info.shard_generation
                 else self._inspect_root(request, account, container)
             )
         # The counts of a root lag behind its shards.
-        return replace(info, object_count=1) if status == HTTPStatus.CONFLICT else ContainerInfo(status)
+        return replace(info, entry_count=1) if status == HTTPStatus.CONFLICT else ContainerInfo(status)
 
     def _inspect_root(self, request: Request, account: str, container: str) -> ContainerInfo:
         """Returns the root's info with its rows. Waits if it is deleted and has only rows that are being rolled
@@ -198,7 +198,7 @@ class ContainerDeletions:
 def _refusal(info: ContainerInfo) -> Response | None:
     """Returns the error response if the container cannot be deleted."""
     if info.exists:
-        return failure(HTTPStatus.CONFLICT) if info.object_count else None
+        return failure(HTTPStatus.CONFLICT) if info.entry_count else None
     is_gone = info.status == HTTPStatus.NOT_FOUND
     return failure(HTTPStatus.NOT_FOUND if is_gone else HTTPStatus.SERVICE_UNAVAILABLE)
 

@@ -136,7 +136,8 @@ def _quota_refusals(
 ) -> Iterator[str]:
     """Refuses a move after which the account's quota for the target policy would refuse all uploads."""
     info = infos.account(environ, account, fresh=True)
-    objects, size_bytes = state.usage(outside=target.index)
+    row_count, size_bytes = state.usage(outside=target.index)
+    objects = row_count - (state.own.info.entry_count - state.own.info.object_count)  # Quotas count listed objects.
     for kind, used_key, added in (("bytes", "bytes-used", size_bytes), ("count", "object-count", objects)):
         limit = info.sysmeta.get(f"quota-{kind}-policy-{target.index}", "")
         total = info.policy_usage.get(f"{target.name.lower()}-{used_key}", 0) + added

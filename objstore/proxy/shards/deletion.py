@@ -45,10 +45,10 @@ def head_of_deleted_root(
         if routes_of(services, request, root, info.shard_generation).listed[0].name == root:
             return status, headers
         if has_objects(services, request, root, info):
-            return HTTPStatus.NO_CONTENT, {**headers, **container_info.usage(1, 0)}
+            return HTTPStatus.NO_CONTENT, {**headers, **container_info.usage(1, 0), container_info.ENTRY_COUNT: "1"}
     except ShardUnavailable as error:
         return _unknown(services, root, error), {}
-    return HTTPStatus.NOT_FOUND, {**headers, **container_info.usage(0, 0)}
+    return HTTPStatus.NOT_FOUND, {**headers, **container_info.usage(0, 0), container_info.ENTRY_COUNT: "0"}
 
 
 def deletion_refusal(services: Services, request: Request, root: str, info: ContainerInfo) -> int | None:
@@ -65,7 +65,7 @@ def deletion_refusal(services: Services, request: Request, root: str, info: Cont
         return _unknown(services, root, error)
     if not any(item.object_count for item in ranges):
         return None
-    body = shard_range.encode(item._replace(object_count=0, bytes_used=0, meta_timestamp=now) for item in ranges)
+    body = shard_range.encode(item._replace(meta_timestamp=now).with_counts(0, 0, 0) for item in ranges)
     headers = listing_headers(services, request, [shard_range.OF_RANGES, shard_range.COUNTS_ONLY])
     place = services.container_place(*root.split("/"))
     report = BackendRequest("PUT", place.path, [*headers, ("Content-Length", str(len(body)))], body)

@@ -86,7 +86,7 @@ def _fate_in(replies: Sequence[Reply], members: Sequence[ReplicaLocation]) -> Co
     deleting = {each.node.index or 0 for each in replies if container_info.deleted_at(each.headers) > put}
     infos = [container_info.decode(each.status, each.headers) for each in replies]
     if len(slots.touched(deleting)) >= slots.majority:
-        return ContainerFate.REVIVED if any(each.object_count for each in infos) else ContainerFate.DELETED
+        return ContainerFate.REVIVED if any(each.entry_count for each in infos) else ContainerFate.DELETED
     if any(each.is_closed for each in infos):
         return ContainerFate.CLOSED
     return ContainerFate.UNKNOWN if deleting else ContainerFate.OPEN

@@ -76,7 +76,7 @@ class ShardSteps:
             stored = ShardMap.parse(data) if etag else None
             if stored is not None and stored.generation >= shown.generation:
                 info = container_info.decode(0, table.headers)
-                counts = {each.name: each.object_count for each in shown.listed} | {root: info.object_count}
+                counts = {each.name: each.object_count for each in shown.listed} | {root: info.entry_count}
                 return RootState(stored.reconciled(shown).counted(counts), etag, info.policy_index, _deleted_at(table))
             if may_rebuild:
                 self._require_support([root])
@@ -186,5 +186,5 @@ class ShardSteps:
 def _deleted_at(table: RangeTable) -> Timestamp | None:
     """A deletion that is not confirmed counts only while the root has no objects."""
     deleted_at = container_info.deleted_at(table.headers)
-    is_empty = is_confirmed(deleted_at.internal) or not container_info.decode(0, table.headers).object_count
+    is_empty = is_confirmed(deleted_at.internal) or not container_info.decode(0, table.headers).entry_count
     return deleted_at if is_empty and container_info.was_deleted(table.headers) else None
