@@ -7,10 +7,13 @@ format that the client requested.
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from urllib.parse import parse_qsl, quote, urlencode
 
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import is_true
+from objstore.core.listing import Selection
+from objstore.db.merge import ObjectRow
 from objstore.http.client.api import PeerError, ResponseHead
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.request import Request
@@ -18,12 +21,15 @@ from objstore.http.wsgi.response import JSON, Response, page
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.headers import backend_flags, client_headers, trace_headers
 from objstore.proxy.read.database_quorum import DatabaseQuorumRead
-from objstore.proxy.read.majority_listing import Undecided, majority_page
+from objstore.proxy.read.majority_listing import HasEntries, Undecided, majority_page, majority_rows
 from objstore.proxy.read.primary_calls import PrimaryCalls
 from objstore.proxy.responses import failure
 from objstore.proxy.services import RingLocation, Services, uses_replication
+from objstore.proxy.shards.merged_rows import MergeStalled, merged_page
 from objstore.wire.consistency.times import WANTS_DIGEST
 from objstore.wire.container_info import RECORD_TYPE, SHARD_GENERATION, is_sharded
+from objstore.wire.listing_query import query_of, selection_in
+from objstore.wire.shard_range import WANTS_ROWS
 
 LISTING_BYTES_AT_MOST = 256 << 20
 _READ_RETRIES = 3
@@ -111,17 +117,29 @@ def _fetch_unrepaired(services: Services, request: Request, place: RingLocation,
     if (requested := query.get("limit", "")).isascii() and requested.isdigit():
         limit = int(requested[:20])
 
-    def calls_after(marker: str) -> PrimaryCalls:
-        target = f"{path}?{urlencode(query | {'marker': marker, 'limit': str(limit)}, quote_via=quote)}"
-        headers = [*backend.headers, (WANTS_DIGEST, "yes")]
+    def calls_for(parameters: Mapping[str, str], *more: tuple[str, str]) -> PrimaryCalls:
+        target = f"{path}?{urlencode(parameters, quote_via=quote)}"
+        headers = [*backend.headers, (WANTS_DIGEST, "yes"), *more]
         return services.primary_calls(place, BackendRequest("GET", target, headers), use_replication)
+
+    def calls_after(marker: str) -> PrimaryCalls:
+        return calls_for(query | {"marker": marker, "limit": str(limit)})
+
+    def read_rows(selection: Selection) -> list[list[ObjectRow]]:
+        return majority_rows(calls_for(query_of(selection), WANTS_ROWS), timeout_s, LISTING_BYTES_AT_MOST)
 
     timeout_s, reverse = place.settings.node_timeout, is_true(query.get("reverse"))
     try:
-        items = majority_page(calls_after, query.get("marker", ""), limit, timeout_s, LISTING_BYTES_AT_MOST, reverse)
-    except Undecided:
+        try:
+            marker = query.get("marker", "")
+            body = json.dumps(
+                majority_page(calls_after, marker, limit, timeout_s, LISTING_BYTES_AT_MOST, reverse)
+            ).encode()
+        except HasEntries:
+            body = merged_page(selection_in(query, limit), limits.container_listing_limit, read_rows)
+    except (Undecided, MergeStalled):
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-    response = _page("GET", head, json.dumps(items).encode())
+    response = _page("GET", head, body)
     response.status = HTTPStatus.OK
     return response
 

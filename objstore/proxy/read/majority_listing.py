@@ -2,40 +2,53 @@
 
 The last acknowledged change of each name is on a majority of the replicas. The proxy therefore reads the page from all
 of them, and lists a name if a majority does. If the replicas that do not respond could change that, the listing fails.
+
+That does not hold for the current rows of a bucket with entries, because a majority can omit a key for different
+reasons. The proxy then merges the rows and tombstones of a majority (proxy/shards/merged_rows.py).
 """
 
 from __future__ import annotations
 
 import json
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import Any, TypeVar
 
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.joint_quorum import ReplicaSlots
+from objstore.core.errors import BadRequest
+from objstore.db.merge import ObjectRow
+from objstore.db.replication.wire_rows import object_row_of
 from objstore.http.status import HTTPStatus, is_success
 from objstore.proxy.read.primary_calls import PrimaryCalls
+from objstore.wire.container_info import ENTRY_COUNT, RECORD_TYPE
+from objstore.wire.shard_range import ROWS
 
 Item = dict[str, Any]
 Pages = Mapping[int, Mapping[str, Item]]
 """The items of each member that counts, by name, in the order of the listing."""
 _ROUNDS_MAX = 100
+P = TypeVar("P")
 
 
 class Undecided(Exception):
     """Too few replicas agree on a name."""
 
 
+class HasEntries(Undecided):
+    """A replica has entries, so the page must be derived from majority_rows()."""
+
+
 def majority_page(
     calls_after: Callable[[str], PrimaryCalls], marker: str, limit: int, timeout_s: float, bytes_max: int, reverse: bool
 ) -> list[Item]:
-    """Returns up to `limit` items after a marker. Raises Undecided.
+    """Returns up to `limit` items after a marker. Raises Undecided, which may be HasEntries.
 
     calls_after: Returns the calls that request `limit` items after a name.
     """
     items: list[Item] = []
     for _ in range(_ROUNDS_MAX):
         calls = calls_after(marker)
-        pages = _read_pages(calls, timeout_s, bytes_max)
+        pages = _read_pages(calls, timeout_s, bytes_max, _parsed)
         agreed, horizon = agreed_items(pages, calls.seats, set(calls.nodes), limit, reverse=reverse)
         items += agreed
         if horizon is None or len(items) >= limit:
@@ -68,7 +81,17 @@ def agreed_items(
     return items, horizon
 
 
-def _read_pages(calls: PrimaryCalls, timeout_s: float, bytes_max: int) -> Pages:
+def majority_rows(calls: PrimaryCalls, timeout_s: float, bytes_max: int) -> list[list[ObjectRow]]:
+    """Returns the rows and tombstones that the calls request, from each replica of a majority. Raises Undecided."""
+    pages = _read_pages(calls, timeout_s, bytes_max, _parsed_rows)
+    if not calls.seats.is_majority(pages, pages):
+        raise Undecided
+    return list(pages.values())
+
+
+def _read_pages(
+    calls: PrimaryCalls, timeout_s: float, bytes_max: int, parse: Callable[[Mapping[str, str], bytes], P | None]
+) -> dict[int, P]:
     pages, in_sync = {}, InSyncReplicas(calls.seats)
     calls.send_all(calls.request)
     try:
@@ -77,7 +100,10 @@ def _read_pages(calls: PrimaryCalls, timeout_s: float, bytes_max: int) -> Pages:
                 assert exchange.head is not None
                 status, headers = exchange.head.status, exchange.head.headers
                 body = exchange.read_body(timeout_s, bytes_max)
-                page = {} if status == HTTPStatus.NOT_FOUND else _parsed(body) if is_success(status) else None
+                if status == HTTPStatus.NOT_FOUND:
+                    page = parse({RECORD_TYPE: ROWS}, b"[]")
+                else:
+                    page = parse(headers, body) if is_success(status) and body is not None else None
                 if page is not None:
                     pages[exchange.node.index or 0] = page
                     in_sync.record(exchange.node, headers)
@@ -89,10 +115,20 @@ def _read_pages(calls: PrimaryCalls, timeout_s: float, bytes_max: int) -> Pages:
     return {member: page for member, page in pages.items() if member in counted}
 
 
-def _parsed(body: bytes | None) -> dict[str, Item] | None:
-    """Returns the items of a page by name, or None if it is truncated or malformed."""
-    if body is None:
+def _parsed_rows(headers: Mapping[str, str], body: bytes) -> list[ObjectRow] | None:
+    """Drops the policies. A replica lists one policy, unless its rows of one name replace each other anyway."""
+    if headers.get(RECORD_TYPE) != ROWS:
         return None
+    try:
+        return [object_row_of(item, 0)._replace(storage_policy_index=0) for item in json.loads(body)]
+    except (BadRequest, ValueError, TypeError):
+        return None
+
+
+def _parsed(headers: Mapping[str, str], body: bytes) -> dict[str, Item] | None:
+    """Returns the items of a page by name, or None if it is malformed. Raises HasEntries."""
+    if ENTRY_COUNT in headers:
+        raise HasEntries
     try:
         items = {item["subdir" if "subdir" in item else "name"]: item for item in json.loads(body or b"[]")}
     except (ValueError, TypeError, KeyError):

@@ -10,7 +10,7 @@ from urllib.parse import quote, urlencode
 
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.core.errors import BadRequest
-from objstore.core.listing import OF_VERSIONS, WRITE_TIMES, Selection
+from objstore.core.listing import Selection
 from objstore.db.merge import ObjectRow
 from objstore.db.replication.wire_rows import object_row_of
 from objstore.http.status import HTTPStatus, is_success
@@ -25,6 +25,7 @@ from objstore.proxy.write.update_targets import Headers
 from objstore.wire import shard_range
 from objstore.wire.consistency.times import WANTS_DIGEST
 from objstore.wire.container_info import RECORD_TYPE, is_sharded, lists_objects_of
+from objstore.wire.listing_query import query_of
 from objstore.wire.request import RESERVED_TOO, of_policy
 from objstore.wire.shard_range import IN_USE, ShardRange
 from objstore.wire.shard_routes import Span
@@ -70,7 +71,7 @@ class ShardReads:
         """Returns the ranges of a container that may hold current rows, limited to the markers of a selection."""
         query = {"states": _IN_USE}
         if selection is not None:
-            query |= _query(selection)
+            query |= query_of(selection)
         response = self._get(path, query, [shard_range.OF_RANGES])
         try:
             ranges = shard_range.decode(_body(response))
@@ -92,7 +93,7 @@ class ShardReads:
 
     def listing(self, path: str, selection: Selection) -> ShardListing:
         """Returns the listing of one database. It has rows and tombstones if the client's request wants them."""
-        response = self._get(path, _query(selection), self._headers(selection))
+        response = self._get(path, query_of(selection), self._headers(selection))
         if shard_range.wants_rows(self.request.header):
             if response.headers.get(RECORD_TYPE) != shard_range.ROWS:
                 raise ShardUnavailable(path, "the server does not list tombstones")
@@ -115,7 +116,7 @@ class ShardReads:
         """
         place = self._place(path)
         headers = [*self._headers(selection), shard_range.WANTS_ROWS, (WANTS_DIGEST, "yes")]
-        backend = self._backend(place, _query(selection), headers)
+        backend = self._backend(place, query_of(selection), headers)
         calls = self.services.primary_calls(place, backend, uses_replication(self.request.environ))
         try:
             return self._collect(path, place, calls)
@@ -174,21 +175,6 @@ class ShardReads:
 
     def _headers(self, selection: Selection) -> Headers:
         return [of_policy(self.policy_index), *([RESERVED_TOO] if selection.allow_reserved else [])]
-
-
-def _query(selection: Selection) -> dict[str, str]:
-    texts = {
-        "limit": str(selection.limit),
-        "marker": selection.marker,
-        "end_marker": selection.end_marker,
-        "prefix": selection.prefix,
-        "delimiter": selection.delimiter,
-        "reverse": "true" if selection.reverse else "",
-        WRITE_TIMES: "true" if selection.has_write_times else "",
-        OF_VERSIONS: "true" if selection.is_of_versions else "",
-    }
-    query = {name: text for name, text in texts.items() if text}
-    return query if selection.path is None else query | {"path": selection.path}
 
 
 def _body(response: Response) -> bytes:

@@ -17,16 +17,15 @@ from __future__ import annotations
 from itertools import pairwise
 from typing import NamedTuple
 
+from objstore.core.entry_bounds import is_of_bucket
 from objstore.core.listing import Selection
-from objstore.db.listing_row import item_of
-from objstore.db.merge import ObjectRow, merge_objects
+from objstore.db.merge import ObjectRow
+from objstore.proxy.shards.merged_rows import MergeStalled, RowMerger
 from objstore.proxy.shards.page import ShardedPage, least_upper
 from objstore.proxy.shards.reads import ShardReads, ShardUnavailable
 from objstore.wire.shard_range import LISTING, ShardState, wants_rows
 from objstore.wire.shard_routes import Span
 
-_WINDOW_ROWS_MIN = 100
-"""The row limit of the first request of a merge, and of the first request after a skipped subdirectory."""
 _SHARDED_MAX = 1000
 """The most sharded containers that one listing follows. Only the root and shards that are being split count."""
 
@@ -40,21 +39,27 @@ class _Source(NamedTuple):
     state: int
 
 
+class _SourcesChanged(Exception):
+    """A response has shown that the span must be listed from other databases, or in another way."""
+
+
 class SwiftShardedListing:
     """The listing of one page of one container."""
 
     def __init__(self, reads: ShardReads, selection: Selection) -> None:
         self._reads = reads
         self._selection = selection
-        self._page = ShardedPage(selection)
-        self._limit_max = reads.services.cluster.limits.container_listing_limit
+        is_bucket, limit_max = is_of_bucket(reads.root), reads.services.cluster.limits.container_listing_limit
+        self._page = ShardedPage(selection, is_of_bucket=is_bucket)
+        self._merger = RowMerger(
+            self._page, limit_max, is_of_bucket=is_bucket, wants_rows=wants_rows(reads.request.header)
+        )
         self._sources = [_Source(reads.root, "", "", ShardState.ACTIVE)]
         self._spans: list[Span] = []
         """The namespace, divided at the bounds of all sources. The spans have no names."""
         self._sharded: dict[str, bool] = {}
         """The sources that have shards, parents first, and whether each still holds rows itself."""
         self._can_merge = True
-        self._window_rows = _WINDOW_ROWS_MIN
 
     def run(self) -> ShardedPage:
         """Raises ShardUnavailable."""
@@ -111,41 +116,23 @@ class SwiftShardedListing:
 
     def _merge(self, span: Span, paths: list[str]) -> None:
         """Takes the next items of a span from the merged rows of several databases."""
-        page, position = self._page, self._page.position
-        selection = page.names_in(span, min(self._window_rows, self._limit_max))
-        pages: list[list[ObjectRow]] = []
-        for path in paths:
-            rows = self._reads.rows(path, selection)
-            if rows is None:
-                self._can_merge = False
-                return
-            if rows.is_sharded and path not in self._sharded:
-                self._add_shards_of(path)
-                return
-            pages += rows.pages
-        rows_in_order, horizon = _merged(pages, selection)
-        if wants_rows(self._reads.request.header):
-            page.add_objects(row._asdict() for row in rows_in_order)
-        else:
-            live = (row for row in rows_in_order if not row.deleted)
-            page.add_objects(item_of(row, has_write_time=selection.has_write_times) for row in live)
-        if horizon is None:
-            page.finish(span)
-            return
-        page.skip_past(horizon)
-        if page.position == position:
-            raise ShardUnavailable(paths[0], "its listing does not advance")
-        self._window_rows = 4 * selection.limit if page.position == horizon else _WINDOW_ROWS_MIN
 
+        def read(selection: Selection) -> list[list[ObjectRow]]:
+            pages: list[list[ObjectRow]] = []
+            for path in paths:
+                rows = self._reads.rows(path, selection)
+                if rows is None:
+                    self._can_merge = False
+                    raise _SourcesChanged
+                if rows.is_sharded and path not in self._sharded:
+                    self._add_shards_of(path)
+                    raise _SourcesChanged
+                pages += rows.pages
+            return pages
 
-def _merged(pages: list[list[ObjectRow]], selection: Selection) -> tuple[list[ObjectRow], str | None]:
-    """Returns the newest row of each name in order, up to the last name for which all pages are complete.
-
-    That name is returned as well. It is None if no page was cut off by the limit.
-    """
-    rows = sorted(merge_objects(row for page in pages for row in page).values(), reverse=selection.reverse)
-    ends = [page[-1].name for page in pages if len(page) >= selection.limit]
-    if not ends:
-        return rows, None
-    horizon = max(ends) if selection.reverse else min(ends)
-    return [row for row in rows if (row.name >= horizon if selection.reverse else row.name <= horizon)], horizon
+        try:
+            self._merger.advance(span, read)
+        except _SourcesChanged:
+            pass
+        except MergeStalled:
+            raise ShardUnavailable(paths[0], "its listing does not advance") from None

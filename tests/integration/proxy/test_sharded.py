@@ -14,7 +14,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.db.maintenance.reclaim import reclaim
 from objstore.db.merge import ObjectRow
 from objstore.peers.node_client import NodeClient, Timeouts
-from objstore.proxy.shards import swift_listing
+from objstore.proxy.shards import merged_rows
 from objstore.wire import shard_range
 from objstore.wire.shard_range import ShardState
 from tests.support.database_replicas import Replicas
@@ -119,7 +119,7 @@ def random_query(rng, bounds):
     indirect=["site"],
 )
 def test_every_listing_equals_that_of_an_unsharded_container(site, seed, monkeypatch):
-    monkeypatch.setattr(swift_listing, "_WINDOW_ROWS_MIN", 3)
+    monkeypatch.setattr(merged_rows, "_WINDOW_ROWS_MIN", 3)
     rng = random.Random(seed)
     assert site.proxy.put("/v1/AUTH_a/plain").status == 201
     bounds = sorted({"a/", "b", random_name(rng), random_name(rng)})
