@@ -27,6 +27,7 @@ from objstore.authz.policy.condition_keys import COPY_SOURCE, REQUEST_TAG
 from objstore.authz.s3_acl import grants_only_bucket_owner
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import environ_key
+from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import RESERVED, wsgi_of
 from objstore.core.object_tags import stored_tags
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
@@ -204,7 +205,7 @@ def _of_container(environ: Environ) -> Operation:
         lists = tuple(environ[key] for key in _LIST_KEYS if environ.get(key))
         return Operation(method, account, bucket, None, permissions, access_lists=lists)
     if method == "GET":
-        is_of_versions = any(parameter(environ, name) is not None for name in ("versions", AT))
+        is_of_versions = any(parameter(environ, name) is not None for name in ("versions", AT, OF_VERSIONS))
         action = "s3:ListBucketVersions" if is_of_versions else "s3:ListBucket"
         return Operation(method, account, bucket, None, (Permission(action),), _listing_values(Request(environ)))
     action = "s3:ListBucket" if method == "HEAD" else "s3:DeleteBucket"

@@ -47,7 +47,7 @@ NAMES = {
     "s3:GetObjectVersion": [("GET", OBJECT, "version-id=1"), ("GET", VERSION)],
     "s3:DeleteObjectVersion": [("DELETE", OBJECT, "version-id=1"), ("DELETE", VERSION)],
     "s3:ListBucket": [("GET", CONTAINER), ("HEAD", CONTAINER), ("GET", CONTAINER, "prefix=versions")],
-    "s3:ListBucketVersions": [("GET", CONTAINER, "versions")],
+    "s3:ListBucketVersions": [("GET", CONTAINER, "versions"), ("GET", CONTAINER, "of_versions=true")],
     "s3:CreateBucket": [("PUT", CONTAINER)],
     "s3:DeleteBucket": [("DELETE", CONTAINER)],
     "s3:PutBucketAcl": [
