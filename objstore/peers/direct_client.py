@@ -13,6 +13,7 @@ from typing import Any
 from urllib.parse import quote
 
 from objstore.core.hashing import HashSecrets
+from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import quoted
 from objstore.http.status import HTTPStatus
 from objstore.peers.clocks import agreed_time
@@ -21,7 +22,7 @@ from objstore.peers.node_client import NodeClient, Reply, Timeouts
 from objstore.peers.recent_timeouts import RecentTimeouts
 from objstore.peers.shard_lookup import ShardLookup
 from objstore.ring.model import ReplicaLocation, Ring
-from objstore.wire.container_info import RECORD_POLICY, decode, is_sharded
+from objstore.wire.container_info import ENTRY_COUNT, RECORD_POLICY, decode, is_sharded
 from objstore.wire.request import OF_A_DAEMON, POLICY_INDEX, of_policy
 
 PAGE_BYTES_MAX = 64 * 1024 * 1024
@@ -79,7 +80,7 @@ class DirectClient:
         marker: str,
         policy_index: int | None = None,
     ) -> NamePage | int:
-        """Returns the names after a marker, or else the status, which is NO_RESPONSE for an invalid response too.
+        """Returns the stored names after a marker, or else the status, which is NO_RESPONSE for an invalid response.
 
         policy_index: The policy whose rows are listed; None for the container's own.
         """
@@ -87,6 +88,10 @@ class DirectClient:
         headers = [] if policy_index is None else [of_policy(policy_index)]
         path = quoted(f"/{partition}/{account}/{container}") + query
         response = self._client.request(node, "GET", path, headers, answer_bytes_max=PAGE_BYTES_MAX)
+        # Any other container gets the same single request as from Swift's reaper.
+        if isinstance(response, Reply) and ENTRY_COUNT in response.headers:
+            path += f"&{OF_VERSIONS}=true"
+            response = self._client.request(node, "GET", path, headers, answer_bytes_max=PAGE_BYTES_MAX)
         if isinstance(response, NodeFailure):
             return NO_RESPONSE
         if response.status != HTTPStatus.OK:

@@ -203,6 +203,8 @@ def _as_json(found: DatabaseFileInfo, drops_prefixes: bool) -> dict[str, object]
     }  # fmt: skip
     if snapshot.kind == "container":
         output |= {"db_state": found.state, "shard_ranges": [dict(row) for row in snapshot.shard_ranges]}
+    if snapshot.shown_count is not None:
+        output["shown_count"] = snapshot.shown_count
     if found.placed is not None:
         output["ring"] = get_nodes.as_json(found.placed)
     return output
@@ -221,6 +223,8 @@ def _lines(found: DatabaseFileInfo, arguments: argparse.Namespace) -> list[str]:
         lines += [f"  {title}: {_value(name, stat[name])}" for name, title in columns.items() if name in stat]
     if snapshot.kind == "container":
         lines.append(f"  Storage Policy: {_policy(stat.get('storage_policy_index', 0), found.policies)}")
+    if snapshot.shown_count is not None:
+        lines.append(f"  Listed Keys: {snapshot.shown_count} (the object counts include all versions and markers)")
     lines += _policy_lines(found)
     lines.append(f"  Pending Rows: {snapshot.pending}")
     for kind, items in _metadata(snapshot, arguments.drop_prefixes).items():

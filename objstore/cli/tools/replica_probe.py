@@ -14,6 +14,7 @@ from urllib.parse import quote
 
 from objstore.config.cluster import Cluster
 from objstore.core.http.headers import title
+from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import quoted
 from objstore.core.policy import policy_directory
 from objstore.http.status import HTTPStatus, is_success
@@ -186,7 +187,7 @@ class _Listing:
 
     def _read_page(self) -> None:
         marker = quote(self._marker, safe="", errors="surrogateescape")
-        query = f"?format=json&limit={self._survey.page_rows}&marker={marker}"
+        query = f"?format=json&{OF_VERSIONS}=true&limit={self._survey.page_rows}&marker={marker}"
         (reply,) = self._survey.request_all(self._names, "GET", query, only=[self._node])
         self._page, self._next = [], 0
         if reply.status == HTTPStatus.NO_CONTENT:

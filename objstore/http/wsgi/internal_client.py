@@ -17,6 +17,7 @@ from urllib.parse import urlencode
 
 from objstore.core.errors import BodyTooLarge
 from objstore.core.http.headers import environ_key
+from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import quoted, wsgi_of
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -88,14 +89,15 @@ class InternalClient:
         return environ
 
     def pages(
-        self, path: str, end_marker: str = "", *, marker: str = "", prefix: str = ""
+        self, path: str, end_marker: str = "", *, marker: str = "", prefix: str = "", is_of_versions: bool = False
     ) -> Iterator[InternalListingPage]:
         """Yields at most PAGES_AT_MOST pages of an account's or container's listing, between marker and end_marker.
 
-        A missing account or container yields nothing. Raises ListingFailed.
+        A missing account or container yields nothing. Raises ListingFailed. For is_of_versions, see core/listing.py.
         """
         for _ in range(PAGES_AT_MOST):
             pairs = {"format": "json", "marker": marker, "end_marker": end_marker, "prefix": prefix}
+            pairs |= {OF_VERSIONS: "true"} if is_of_versions else {}
             response = self.request("GET", path, query=urlencode(pairs, errors="surrogateescape"))
             if response.status == HTTPStatus.NOT_FOUND:
                 response.discard()

@@ -25,6 +25,7 @@ from urllib.parse import quote
 
 from objstore.config.settings import Settings, choice, decimal, setting
 from objstore.core.errors import BadRequest
+from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import quoted
 from objstore.db.container.broker import SHARDED, UNSHARDED
 from objstore.http.status import HTTPStatus
@@ -142,7 +143,7 @@ class DarkData:
         ring = self._ring()
         partition = ring.partition(self._context.secrets.digest(*database.split("/")))
         name = quote(obj.encode("utf-8", "surrogateescape"), safe="")
-        path = f"/{partition}/{quoted(database)}?format=json&limit=1&prefix={name}"
+        path = f"/{partition}/{quoted(database)}?format=json&{OF_VERSIONS}=true&limit=1&prefix={name}"
         headers = [of_policy(policy_index), ("X-Timestamp", self._now)]
         return self._calls.request_all(ring.primaries(partition), "GET", path, headers)
 

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 
-from objstore.core.listing import Selection
+from objstore.core.listing import OF_VERSIONS, Selection
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp, decode
 from objstore.db.container.broker import ContainerBroker, ContainerStat
@@ -59,7 +59,9 @@ class LateObjects:
         for shard in broker.shard_ranges()[0]:
             if shard.state == ShardState.ACTIVE and shard.object_count and may_hold_rows(shard.name, info.path):
                 partition = ring.partition(self.containers.secrets.digest(*shard.name.split("/")))
-                path = quoted(f"/{partition}/{shard.name}") + f"?format=json&limit={_SHARD_PAGE_ROWS}"
+                path = (
+                    quoted(f"/{partition}/{shard.name}") + f"?format=json&{OF_VERSIONS}=true&limit={_SHARD_PAGE_ROWS}"
+                )
                 headers = [RESERVED_TOO, of_policy(info.storage_policy_index)]
                 for reply in self.containers.client.request_all(ring.members(partition), "GET", path, headers):
                     if isinstance(reply, Reply) and reply.is_success:

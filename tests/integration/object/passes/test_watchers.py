@@ -170,6 +170,11 @@ class TestDarkData:
         else:
             assert isinstance(found, Absent)
 
+    def test_looks_among_the_stored_rows_because_a_null_entry_may_be_noncurrent(self, tmp_path, clock, engine):
+        put(engine, make_address())
+        audit(make_auditor(tmp_path, clock, watchers=[self.watcher(tmp_path, clock, [reply()] * 3)]))
+        assert "&of_versions=true&" in self.calls.paths[0]
+
     def test_says_which_object_is_dark(self, tmp_path, clock, engine, caplog):
         put(engine, make_address())
         audit(make_auditor(tmp_path, clock, watchers=[self.watcher(tmp_path, clock, [reply()] * 3)]))
