@@ -10,16 +10,36 @@ greatest position. Only containers that clients can name have entries.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from objstore.core.names import RESERVED, SYSTEM_ACCOUNT
 from objstore.core.replicas import deletion_time
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import inverted_id, is_deleted, is_plain_time
+from objstore.core.version_names import NULL, inverted_id, is_deleted, is_plain_time
 
+ENTRIES_FORMAT = 5
+"""The first value of the setting stored_format with which buckets get entries."""
 HAS_ENTRIES = "objstore-entries"
 """The system metadata of a bucket that keeps its versions as entries."""
+HIDDEN = "x-object-transient-sysmeta-s3-hidden"
+"""Marks a version that is not current even while it is the latest entry, because it has expired or the Swift API has
+deleted the key. Requests that name its id still find it."""
 HIDDEN_PARAMETER = ";swift_versions_hidden=1"
-"""Ends the content type of a version that does not become current, because it has expired or the Swift API has deleted
-the key. Requests that name its id still find it."""
+"""The same mark, at the end of the content type in the version's row."""
+SHOWN_HIDDEN = "x-backend-objstore-hidden"
+"""The same mark in the proxy's response, under a name that no copy takes over."""
+HIDES_VERSIONS = "objstore-hidden-versions"
+"""The system metadata of a bucket that has had such a version."""
+LATEST_MARKER = "x-backend-objstore-latest-marker"
+"""In the proxy's 404 for a key, the id of the delete marker that is its latest entry."""
+BODY_OF = "x-object-sysmeta-objstore-body-of"
+"""The id of the version whose body this one shares."""
+SHARERS = "x-object-transient-sysmeta-s3-sharers"
+"""The ids of the versions that may share this one's body, separated by spaces."""
+SHOWN_SHARERS = "x-backend-objstore-sharers"
+"""The same in the proxy's response."""
+SHARES_BODIES = "objstore-shared-bodies"
+"""The system metadata of a bucket that has had such a version, in either format."""
 
 
 def entry_name(key: str, at: Timestamp) -> str:
@@ -30,10 +50,25 @@ def whole_key(key: str) -> str:
     return key + RESERVED
 
 
+def null_name(key: str) -> str:
+    """Returns the name by which a request to the proxy means the null entry, and not the current one."""
+    return f"{key}{RESERVED}{NULL}"
+
+
+def stored_name(name: str) -> str:
+    """Returns the name under which the object in a request to the proxy is stored."""
+    return name[: -len(NULL) - 1] if name.endswith(RESERVED + NULL) and key_of(name) != name else name
+
+
 def key_of(name: str) -> str:
-    """Returns the key of an entry or of whole_key(). Any other name is its own key."""
+    """Returns the key of entry_name(), null_name() or whole_key(). Any other name is its own key."""
     key, is_split, inverted = name.partition(RESERVED)
-    return key if is_split and key and (not inverted or is_plain_time(inverted)) else name
+    return key if is_split and key and (inverted in ("", NULL) or is_plain_time(inverted)) else name
+
+
+def names_entry(name: str) -> bool:
+    """Returns whether the object in a request is one entry. A container's ACLs allow only requests for keys."""
+    return RESERVED in name and name[0] != RESERVED
 
 
 def entry_id(name: str) -> str | None:
@@ -53,6 +88,11 @@ def null_position(stored: Timestamp) -> Timestamp:
     A replica from another cluster may have been stored later than it was written (core/replicas.py).
     """
     return deletion_time(stored)
+
+
+def listed_type(content_type: str, headers: Mapping[str, str]) -> str:
+    """Returns the content type for the row of an object with these stored headers."""
+    return content_type + HIDDEN_PARAMETER if headers.get(HIDDEN) else content_type
 
 
 def is_shown(content_type: str) -> bool:

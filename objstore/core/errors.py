@@ -91,6 +91,10 @@ class Promised(Conflict):
     """A conditional write with a later timestamp holds a promise that excludes older writes. `timestamp` is its own."""
 
 
+class KeyPromised(Promised):
+    """The promise of a key has expired, and its write must be completed or withdrawn before an entry is removed."""
+
+
 class LostPromise(DomainError):
     """The promise to a conditional write has lapsed: an older write changed the object, or the write took too long."""
 

@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from objstore.core.entries import key_of
 from objstore.core.errors import DomainError
 from objstore.core.names import RESERVED, SYSTEM_ACCOUNT
 from objstore.core.timestamp import Timestamp
@@ -23,6 +24,8 @@ STUB = "x-object-sysmeta-objstore-stub"
 STORED_CLASS = "x-object-sysmeta-objstore-storage-class"
 """The storage class of any object. It is absent for STANDARD."""
 BODIES_ACCOUNT = f"{SYSTEM_ACCOUNT}storage_classes"
+
+FROM_ID = "@"
 
 Names = tuple[str, str, str]
 
@@ -34,7 +37,9 @@ class ClassUnsupported(DomainError):
 class Stub(NamedTuple):
     """A reference to a body. `size` and `etag` are those of the stored bytes, which may be encrypted.
 
-    id: Random hexadecimal digits for an upload, and <timestamp of the stub>-<MD5> for a transition.
+    id: Random hexadecimal digits for an upload, and <timestamp of the stub>-<MD5> for a transition. If an upload adds
+        a version as an entry, FROM_ID and a time follow. Its body is named after the key, and belongs to a version with
+        at least that id.
     """
 
     policy_index: int
@@ -55,10 +60,18 @@ class Stub(NamedTuple):
     def transition_stamp(self) -> Timestamp | None:
         return Timestamp.parse(self.id.partition("-")[0]) if "-" in self.id else None
 
+    @property
+    def least_owner_id(self) -> Timestamp | None:
+        return Timestamp.parse(self.id.partition(FROM_ID)[2]) if FROM_ID in self.id else None
+
     def body(self, owner: Names) -> Names:
         """Returns the names of the body, given those of the stub."""
         container = RESERVED.join(("", str(self.policy_index), self.storage_class, *owner[:2]))
-        return BODIES_ACCOUNT, container, RESERVED.join(("", owner[2], self.id))
+        return (
+            BODIES_ACCOUNT,
+            container,
+            RESERVED.join(("", key_of(owner[2]) if FROM_ID in self.id else owner[2], self.id)),
+        )
 
     def dump(self) -> str:
         return " ".join(map(str, self))

@@ -34,6 +34,10 @@ class ObjectAddress(NamedTuple):
     def may_use_reserve(self) -> bool:
         return False
 
+    @property
+    def is_keyed(self) -> bool:
+        return False
+
 
 class DeletionAddress(ObjectAddress):
     """The address of an object that a deletion stores, such as a delete marker. It equals the plain address."""
@@ -43,6 +47,29 @@ class DeletionAddress(ObjectAddress):
     @property
     def may_use_reserve(self) -> bool:
         return True
+
+
+class KeyedAddress(ObjectAddress):
+    """The address of an entry that a client adds or removes, which is checked against its key (storage/keys.py)."""
+
+    __slots__ = ()
+
+    @property
+    def is_keyed(self) -> bool:
+        return True
+
+
+class _KeyedDeletionAddress(KeyedAddress):
+    __slots__ = ()
+
+    @property
+    def may_use_reserve(self) -> bool:
+        return True
+
+
+def with_reserve(address: ObjectAddress) -> ObjectAddress:
+    """Returns the address for a write that may use the reserve, as a DeletionAddress does."""
+    return _KeyedDeletionAddress(*address) if address.is_keyed else DeletionAddress(*address)
 
 
 def is_partition(text: str) -> bool:

@@ -25,10 +25,12 @@ from objstore.storage.block_checksums import ChecksumStore
 from objstore.storage.body import StoredBody, VolatileBody
 from objstore.storage.drive_power import DrivePower
 from objstore.storage.fragments import Wanted, fragment_in
+from objstore.storage.keys import LatestEntry
 from objstore.storage.packing import PackedObjects
 from objstore.storage.replicas import ObjectReplica, OpenReplica, ScrubResult
 from objstore.storage.resolve import LiveSet, ObjectFile, versions_of
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
+from objstore.wire.entries import EntryPage, KeyHead
 from objstore.wire.fragments import FRAGMENT_INDEX, OBJECT_LENGTH, CommitResult, Fragment, FragmentVersions
 from objstore.wire.header_values import Header, count
 from objstore.wire.staging import StagedBody
@@ -228,6 +230,22 @@ class StagingEngine(Protocol):
         """
 
 
+@runtime_checkable
+class KeyEngine(Protocol):
+    """An optional capability of an Engine: keys whose versions are entries (storage/keys.py).
+
+    `null` is the address of a key's null entry. A write to a KeyedAddress raises Conflict unless it follows every
+    entry, and KeyPromised if it is a removal and a promise of the key is unresolved.
+    """
+
+    def latest_entry(self, null: ObjectAddress) -> LatestEntry: ...
+
+    def entry_page(self, null: ObjectAddress, below: Timestamp) -> EntryPage: ...
+
+    def promise_key(self, null: ObjectAddress, timestamp: Timestamp, seen: KeyHead, touched: Timestamp) -> LatestEntry:
+        """Works like Engine.promise() for a new entry. The other methods for promises take key_address(null)."""
+
+
 class Batch(Protocol):
     """Several small writes to one drive, which may share one sync. Engine.batch() opens it.
 
@@ -392,6 +410,13 @@ class CachedReader(Protocol):
 
     def open(self, address: ObjectAddress) -> StoredObject | Absent:
         """Opens an object. A body without a descriptor has been verified. Raises DamagedObject or NameMismatch."""
+
+
+class CachedKeyReader(Protocol):
+    """An optional capability of a CachedReader."""
+
+    def latest_entry(self, null: ObjectAddress) -> LatestEntry:
+        """Works like KeyEngine.latest_entry()."""
 
 
 class Engine(Protocol):

@@ -82,8 +82,11 @@ class Promise(NamedTuple):
 
     def is_good(self, timestamp: Timestamp, live: LiveSet, machine: BootTime) -> bool:
         """Returns whether the write with this timestamp may proceed."""
+        return self.is_kept(timestamp, live.visible_names, machine)
+
+    def is_kept(self, timestamp: Timestamp, names: tuple[str, ...], machine: BootTime) -> bool:
         is_in_time = machine.boot == self.boot and machine.now_s - self.given_s <= KEPT_S
-        return is_in_time and self.timestamp == timestamp and self.names == live.visible_names
+        return is_in_time and self.timestamp == timestamp and self.names == names
 
 
 def unresolved_promises(last: Promise | None, earlier: Promise | None, machine: BootTime) -> list[UnresolvedPromise]:

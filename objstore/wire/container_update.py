@@ -24,6 +24,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 from urllib.parse import unquote
 
+from objstore.core.entries import listed_type
 from objstore.core.errors import BadRequest, InvalidName, InvalidTimestamp
 from objstore.core.http.headers import is_true
 from objstore.core.names import quoted, text_of
@@ -180,7 +181,7 @@ def listing_values(size: int, stored: Mapping[str, str], sent: Header = lambda n
     ]
     return (
         int(size_text) if size_text is not None and size_text.isascii() and size_text.isdigit() else size,
-        stored.get("content-type", "") if content_type is None else content_type,
+        listed_type(stored.get("content-type", "") if content_type is None else content_type, stored),
         own_etag if etag is None else etag,
     )
 

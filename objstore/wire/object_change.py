@@ -32,7 +32,8 @@ from objstore.core.http.headers import is_true
 from objstore.core.stubs import STUB
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import UPLOAD_ID
-from objstore.core.version_names import LINK_TARGET
+from objstore.core.version_names import LINK_TARGET, is_deleted
+from objstore.wire.entries import REMOVED_MARKER
 from objstore.wire.header_values import Header
 from objstore.wire.stubs import REPLACED_STUB
 
@@ -75,6 +76,8 @@ def next_part_power(header: Header) -> int | None:
 
 def replacement_headers(replaced: Mapping[str, str]) -> dict[str, str]:
     """Returns the response headers of a write that replaces an object with these stored headers."""
+    if is_deleted(replaced.get("content-type", "")):
+        return {REMOVED_MARKER: "yes"}
     if STUB in replaced:  # A manifest is never a stub.
         return {REPLACED_STUB: replaced[STUB]}
     return {REPLACED_UPLOAD: replaced[UPLOAD_ID]} if UPLOAD_ID in replaced else {}

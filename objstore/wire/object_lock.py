@@ -1,8 +1,8 @@
 """The headers with which object servers back up the removal check for locked versions. Pure.
 
 A proxy of an earlier release does not know locks, and neither does a request that read the container's info before
-lock was enabled. An object server therefore refuses, with 403, a DELETE or POST of an object that has a lock, unless it
-comes from replication or has this header:
+lock was enabled. An object server therefore refuses, with 403, a DELETE, POST or PUT of an object that has a lock,
+unless it comes from replication or has this header:
 
     X-Backend-Objstore-Removal: checked
 
@@ -27,5 +27,5 @@ _CHECKED_NAME = CHECKED[0].lower()
 
 
 def is_unchecked(header: Callable[[str], str | None], stored: Mapping[str, str]) -> bool:
-    """Returns whether a DELETE or POST with these headers must not change an object with these stored headers."""
+    """Returns whether a write with these headers must not change an object with these stored headers."""
     return LOCK in stored and header(_CHECKED_NAME) is None and not is_replicated(header)

@@ -43,6 +43,7 @@ from objstore.wire.container_update import (
     listing_values,
     text_if_utf8,
 )
+from objstore.wire.entries import KEYED
 from objstore.wire.fragments import NO_COMMIT
 from objstore.wire.object_change import CLEANS_QUEUE, NEXT_PART_POWER
 from objstore.wire.object_lock import CHECKED
@@ -62,7 +63,7 @@ _LEFT_OUT = frozenset({
 })  # fmt: skip
 """The headers that a record expresses in its fields, or that it does not need. A drive that has reached its reserve
 declines the record, and gets the whole request."""
-_CARRIED_BACKEND = (SENT_OVERRIDE, CHECKED[0].lower(), CLEANS_QUEUE, NO_COMMIT, STAGED)
+_CARRIED_BACKEND = (SENT_OVERRIDE, CHECKED[0].lower(), CLEANS_QUEUE, NO_COMMIT, STAGED, KEYED)
 _NEEDS_HTTP = frozenset({"x-delete-at", "if-none-match"})
 
 

@@ -48,6 +48,7 @@ from objstore.storage.files.writer import (
     PREALLOCATE_FROM_BYTES,
     AnonymousFile,
     DiskWriter,
+    KeyCheck,
     OtherRecords,
     no_other_records,
 )
@@ -81,6 +82,7 @@ class DiskEngine:
     reclaim_age_s: How long tombstones are kept.
     horizon: Returns the reclaim horizon (storage/reclaim.py).
     other_records: The records of an engine that leaves only some objects to this one.
+    check_key: That engine's check of a file against the other entries of its key.
     erasure_coded: The indexes of the policies whose hashes.pkl has a hash for each fragment index.
     part_power: Returns the partition power of a policy's ring, or None without a ring.
     """
@@ -99,7 +101,9 @@ class DiskEngine:
         erasure_coded: Collection[int] = (),
         horizon: Callable[[], float] = no_horizon,
         part_power: Callable[[int], int | None] = lambda policy_index: None,
+        check_key: KeyCheck | None = None,
     ) -> None:
+        self._check_key = check_key
         self.devices = devices
         self._secrets = secrets
         self._clock = clock
@@ -172,7 +176,8 @@ class DiskEngine:
 
     def _new_file(self, address: ObjectAddress) -> AnonymousFile:
         layout = self._layout(address.device, address.policy_index)
-        return AnonymousFile(self.fs, layout, self.placed(address), self._other_records, self._places_of(address))
+        placed, places = self.placed(address), self._places_of(address)
+        return AnonymousFile(self.fs, layout, placed, self._other_records, places, self._check_key)
 
     def _begin(self, file: AnonymousFile, open_file: Callable[[], None], writer: DiskWriter, size: int | None) -> None:
         if not file.address.may_use_reserve:
@@ -480,7 +485,8 @@ class DiskEngine:
         checksums: BlockChecksums | None = None,
     ) -> None:
         """Durably writes one complete file of a hash directory."""
-        file = AnonymousFile(self.fs, layout, self.placed(address), self._other_records, self._places_of(address))
+        placed, places = self.placed(address), self._places_of(address)
+        file = AnonymousFile(self.fs, layout, placed, self._other_records, places, self._check_key)
         with disk_errors(address.device):
             try:
                 # A POST or DELETE usually targets an existing object.

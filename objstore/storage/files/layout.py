@@ -40,4 +40,5 @@ class DeviceLayout(DriveDirectories):
         return f"{self.temporary(address.policy_index)}/{ABORT_PREFIX}{address.hash_hex}-{timestamp.internal}"
 
     def staged(self, address: ObjectAddress, token: str) -> str:
-        return f"{self.temporary(address.policy_index)}/{STAGED_PREFIX}{address.hash_hex}-{token}"
+        """A body is staged before its id is chosen, so the name has only the digits that a key's entries share."""
+        return f"{self.temporary(address.policy_index)}/{STAGED_PREFIX}{address.hash_hex[:16]}-{token}"

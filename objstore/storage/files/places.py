@@ -138,6 +138,15 @@ class ObjectPlaces:
             if found == before:
                 return directory, names
 
+    def suffixes(self, address: ObjectAddress) -> list[str]:
+        """Returns the suffix directories that may have an object's directory, with the one of its partition last."""
+        found = self.current()
+        if found is None:
+            return [f"{self.top}/{address.partition}/{address.suffix}"]
+        partition = partition_at(address.hash_hex, found.power)
+        sources = [each for each in self._sources(found, partition) if each != partition] if found.cursor else []
+        return [f"{self.top}/{each}/{address.suffix}" for each in (*sources, partition)]
+
     def _placed(self, address: ObjectAddress, found: DrivePower | None, is_write: bool) -> ObjectAddress:
         if found is None:
             return address

@@ -62,6 +62,10 @@ It is entered under the partition's lock. The second argument says whether a pro
 """
 
 
+KeyCheck = Callable[[ObjectAddress, str, WriteAdmission], tuple[WriteAdmission, str | None]]
+"""Checks a file with this name against the other entries of its key, as DriveKeys.admit() does."""
+
+
 def no_other_records(address: ObjectAddress, is_promise: bool) -> AbstractContextManager[tuple[str, ...]]:
     return nullcontext(())
 
@@ -85,8 +89,10 @@ class AnonymousFile:
         address: ObjectAddress,
         other_records: OtherRecords = no_other_records,
         places: ObjectPlaces | None = None,
+        check_key: KeyCheck | None = None,
     ) -> None:
         self.fs = fs
+        self._check_key = check_key
         self._other_records = other_records
         self.layout = layout
         self._places = places
@@ -267,7 +273,6 @@ class AnonymousFile:
 
     def _link_under_lock(self, name: str, admission: WriteAdmission | None, unsynced: Sequence[int]) -> None:
         path = f"{self.directory}/{name}"
-        promise = self.layout.promise(self.address)
 
         def link() -> None:
             with (
@@ -276,16 +281,22 @@ class AnonymousFile:
             ):
                 if self._places is not None:
                     self._places.check(self.address)
-                if admission is not None:
-                    refuse_aborted(self.layout, self.address, admission)
-                    found = Promise.read(self.fs, promise)
-                    admission.check(found, self.address.name, partial(live_in, self.directory, others))
+                fulfilled = None if admission is None else self._admit(name, admission, others)
                 # The hasher cannot remove the directory a second time while the lock is held.
                 self._unsynced.extend(self._recreating(self.directory, partial(self._link_or_replace, path)))
-                if admission is not None and admission.order is WriteOrder.PROMISED:
-                    self.fs.unlink(promise)
+                if fulfilled is not None:
+                    self.fs.unlink(fulfilled)
 
         self._unsynced.extend(self._recreating(self.directory, link))
+
+    def _admit(self, name: str, admission: WriteAdmission, others: tuple[str, ...]) -> str | None:
+        """Checks the write under the locks, and returns the path of the promise that it fulfils."""
+        address, promise, of_key = self.address, self.layout.promise(self.address), None
+        refuse_aborted(self.layout, address, admission)
+        if self._check_key is not None:
+            admission, of_key = self._check_key(address, name, admission)
+        admission.check(Promise.read(self.fs, promise), address.name, partial(live_in, self.directory, others))
+        return promise if admission.order is WriteOrder.PROMISED else of_key
 
     def _link_or_replace(self, path: str) -> None:
         if self._temporary is not None:

@@ -107,7 +107,13 @@ class RecordWrites:
         if not self._has_ring:
             return False
         row, files = transaction.row(key), self._files_of(address) if self._has_files else ()
-        encoded, kind = name.encode(), ONLY
+        encoded, kind, key_promise = name.encode(), ONLY, None
+        if self._has_promises or address.is_keyed or "\0" in address.name:
+            admission = WriteAdmission(timestamp, order, self._drive.files.boot_time, META in name, fragment)
+            admission, key_promise = self._drive.keys.admit(
+                address, name, admission, transaction.view, transaction.rows, has_files=self._has_files
+            )
+            order = admission.order
         # The usual write has no promise to observe, and is a PUT or DELETE that is newer than the only record, if any.
         is_plain = (
             not files and order is not WriteOrder.PROMISED and not (self._has_promises and self._promise(address))
@@ -131,6 +137,8 @@ class RecordWrites:
             kind = ONLY if len(after) == 1 else ADDED
         metadata = encode_metadata(address.name, headers, body)
         transaction.add(kind, key, encoded, metadata, body, crc, transaction.now_ticks)
+        if key_promise is not None:
+            self._fulfilled.append(key_promise)
         return True
 
     def commit_version(self, address: ObjectAddress, timestamp: Timestamp, is_forced: bool) -> CommitResult:

@@ -24,6 +24,7 @@ from objstore.storage.files.metadata import BadMetadata
 from objstore.storage.files.relinking import file_names
 from objstore.storage.fragments import Wanted, focused, removed_names
 from objstore.storage.packed.aborts import AbortCensus
+from objstore.storage.packed.drive_keys import DriveKeys
 from objstore.storage.packed.log import Log, Transaction
 from objstore.storage.packed.objects import ObjectParts, consistently, look_up
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, entries_of, names_of, restricted
@@ -60,6 +61,7 @@ class PolicyDrive:
         self.secrets = secrets
         self.is_packing = is_packing
         self.aborts = AbortCensus(layout.temporary(policy_index))
+        self.keys = DriveKeys(layout, log, self.places, secrets, files.boot_time)
 
     # Lookups
 

@@ -16,7 +16,7 @@ from objstore.runtime.disk.change_tokens import missing_directory_token
 from objstore.runtime.disk.devices import NO_RESERVE, Devices, Reserve
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.address import DeletionAddress, ObjectAddress
+from objstore.storage.address import ObjectAddress, with_reserve
 from objstore.storage.drive_power import DrivePower
 from objstore.storage.engine import Absent, Batch, StagingWriter, StoredObject, Writer, WriteSettings
 from objstore.storage.files.engine import DiskEngine
@@ -29,6 +29,7 @@ from objstore.storage.fragments import (
     is_one_of_several,
     removed_names,
 )
+from objstore.storage.keys import LatestEntry
 from objstore.storage.packed.batch import GroupCommit, PackedBatch, posted_headers
 from objstore.storage.packed.bulk import BulkAccess
 from objstore.storage.packed.compaction import Compaction
@@ -40,11 +41,13 @@ from objstore.storage.packed.records import BODY_BYTES_MAX
 from objstore.storage.packed.rows import names_of
 from objstore.storage.packed.stored_partition import PackedPartition
 from objstore.storage.packed.writer import PackedWriter
+from objstore.storage.promises import WriteAdmission
 from objstore.storage.reclaim import RECLAIM_AGE_S, CleaningRules, no_horizon
 from objstore.storage.replicas import ScrubResult
 from objstore.storage.resolve import LiveSet, data_name, meta_name, resolve, tombstone_name
 from objstore.storage.separate_writes import SeparateWrites
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
+from objstore.wire.entries import EntryPage, KeyHead
 from objstore.wire.fragments import CommitResult, Fragment
 from objstore.wire.staging import StagedBody
 
@@ -98,6 +101,7 @@ class PackedEngine:
             erasure_coded=erasure_coded,
             horizon=horizon,
             part_power=part_power,
+            check_key=self._check_key,
         )
         self._drives: dict[tuple[str, int], tuple[PolicyDrive, GroupCommit]] = {}
 
@@ -128,7 +132,7 @@ class PackedEngine:
     def resume(self, address: ObjectAddress, staged: StagedBody) -> Writer:
         if self._is_packing and staged.size <= BODY_BYTES_MAX:
             # The copy may use the reserve, because the body has been admitted and its file is about to be removed.
-            return self._files.resume(address, staged, partial(self.create, DeletionAddress(*address), staged.size))
+            return self._files.resume(address, staged, partial(self.create, with_reserve(address), staged.size))
         writer = PackedWriter(self, self.drive(address.device, address.policy_index), address)
         writer.continue_in(self._files.resume(address, staged))
         return writer
@@ -241,6 +245,27 @@ class PackedEngine:
 
         with disk_errors(address.device):
             return self.drive(address.device, address.policy_index).quarantine_if(address, is_corrupt)
+
+    # Keys
+
+    def latest_entry(self, null: ObjectAddress) -> LatestEntry:
+        with disk_errors(null.device):
+            return self.drive(null.device, null.policy_index).keys.latest(null)
+
+    def entry_page(self, null: ObjectAddress, below: Timestamp) -> EntryPage:
+        reclaimable = Timestamp.from_seconds(max(self._clock.now().seconds - self._reclaim_age_s / 2, 0))
+        with disk_errors(null.device):
+            return self.drive(null.device, null.policy_index).keys.page(null, below.ticks, reclaimable.ticks)
+
+    def promise_key(self, null: ObjectAddress, timestamp: Timestamp, seen: KeyHead, touched: Timestamp) -> LatestEntry:
+        with disk_errors(null.device):
+            return self.drive(null.device, null.policy_index).keys.promise(null, timestamp, seen, touched)
+
+    def _check_key(
+        self, address: ObjectAddress, name: str, admission: WriteAdmission
+    ) -> tuple[WriteAdmission, str | None]:
+        drive = self.drive(address.device, address.policy_index)
+        return drive.keys.admit(address, name, admission, drive.log.view())
 
     # Partitions
 

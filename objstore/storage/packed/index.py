@@ -150,6 +150,11 @@ class Index:
         query = "SELECT key, row, crc FROM objects WHERE key BETWEEN ? AND ? LIMIT ?"
         return self._checked(self._all(query, (first, last, limit)))
 
+    def rows_down(self, first: bytes, last: bytes, limit: int) -> dict[bytes, bytes]:
+        """Works like rows(), but begins at the end of the range."""
+        query = "SELECT key, row, crc FROM objects WHERE key BETWEEN ? AND ? ORDER BY key DESC LIMIT ?"
+        return self._checked(self._all(query, (first, last, limit)))
+
     def rows_of(self, keys: Sequence[bytes]) -> dict[bytes, bytes]:
         """Returns the rows of those keys that have one. A key may be repeated."""
         return self._checked(self._among("SELECT key, row, crc FROM objects WHERE key IN ({})", sorted(set(keys))))

@@ -17,7 +17,9 @@ from objstore.storage.engine import Absent, StoredObject
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.files.metadata import BadMetadata
 from objstore.storage.files.reader import close_object, open_object
+from objstore.storage.keys import LatestEntry
 from objstore.storage.packed.head import HEAD, Head, has_log, witness_path
+from objstore.storage.packed.keys import DriveKey, consistently
 from objstore.storage.packed.objects import ObjectParts, look_up, never_read
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK
 from objstore.storage.packed.view import ClosedView, LogView, Outdated
@@ -96,6 +98,13 @@ class PackedReader:
 
     def open(self, address: ObjectAddress) -> StoredObject | Absent:
         return self._in_place(address, self._open, close_object)
+
+    def latest_entry(self, null: ObjectAddress) -> LatestEntry:
+        return self._in_place(null, self._latest_entry, id)
+
+    def _latest_entry(self, null: ObjectAddress) -> LatestEntry:
+        key, suffixes = bytes.fromhex(null.hash_hex), [f"{self._top}/{null.partition}/{null.suffix}"]
+        return consistently(lambda: DriveKey(self._view(), key, suffixes), id)[0]
 
     def _in_place(self, address: ObjectAddress, read: Callable[[ObjectAddress], T], close: Callable[[T], object]) -> T:
         """Reads an object if its files can be nowhere but in the partition of its address (files/places.py)."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from array import array
-from bisect import bisect
+from bisect import bisect, bisect_left, insort
 from collections import Counter
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
@@ -18,6 +18,11 @@ BYTES_MAX = 64 << 20
 """A tail of this many records or bytes is merged into the index. The limits bound each process's memory and the time
 that it needs to start. Higher ones would make merges cheaper, because more rows would share a page of the index."""
 _NEARLY, _OVERFULL = 0.75, 4
+_FEW_KEYS = 1024
+"""Inserting more keys than these into a sorted list takes longer than sorting them all."""
+
+RemovedRun = tuple[int, int, int]
+"""The least and the greatest id of a range that has only tombstones, and the sum of their digests."""
 
 
 @dataclass(slots=True)
@@ -38,6 +43,7 @@ class LogTail:
     replaced: The key, the old row and the new row of each change that kills a record of a row in `rows`.
     first_ticks: The time of writing of the first record.
     dead_bytes: By volume number, the size of the records that were never live or are already erased.
+    runs: Long runs of a key's tombstones (keys.py), each with the position up to which it is known to be valid.
     """
 
     __slots__ = (
@@ -53,6 +59,9 @@ class LogTail:
         "_grouped",
         "_groups",
         "_summed",
+        "_sorted",
+        "_sorted_count",
+        "runs",
     )
 
     def __init__(self, start: int) -> None:
@@ -67,6 +76,9 @@ class LogTail:
         self._grouped = (0, 0)
         self._groups: dict[int, tuple[int, list[bytes]]] = {}
         self._summed: _Summed | None = None
+        self._sorted: list[bytes] = []
+        self._sorted_count = 0
+        self.runs: dict[bytes, tuple[int, RemovedRun]] = {}
 
     @property
     def is_nearly_full(self) -> bool:
@@ -85,6 +97,23 @@ class LogTail:
     def may_have_changed(self, key: bytes, position: int) -> bool:
         """Returns False if the log is known to have no record for a key after a position."""
         return position < self._start or key in self._keys[bisect(self._positions, position) :]
+
+    def has_changed_between(self, first: bytes, last: bytes, position: int) -> bool:
+        """Returns whether a key in a range has a record after a position in this tail."""
+        return any(first <= key <= last for key in self._keys[bisect(self._positions, position) :])
+
+    def keys_down(self, first: bytes, last: bytes, limit: int) -> list[bytes]:
+        """Returns the greatest keys in a range that have records, from the greatest."""
+        keys, new = self._sorted, self._keys[self._sorted_count :]
+        if len(new) > _FEW_KEYS:
+            keys = self._sorted = sorted(self.rows)
+        else:
+            for key in new:
+                if keys[(at := bisect_left(keys, key)) : at + 1] != [key]:
+                    insort(keys, key, at)
+        self._sorted_count += len(new)
+        end = bisect(keys, last)
+        return keys[max(bisect_left(keys, first), end - limit) : end][::-1]
 
     def frozen(self) -> LogTail:
         """Returns a copy of what a merge needs, which later records do not change."""

@@ -11,6 +11,7 @@ import threading
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
+from objstore.core.hashing import entry_digest
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.packed.head import HEAD, HEAD_BYTES, Head, contradicts_witness
 from objstore.storage.packed.index import Index, index_path, key_range
@@ -18,11 +19,12 @@ from objstore.storage.packed.record_body import RecordBody, Reopen
 from objstore.storage.packed.records import Record, RecordHead, decode, decode_head
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, Entry
 from objstore.storage.packed.sums import EMPTY, Sums
-from objstore.storage.packed.tail import LogTail
+from objstore.storage.packed.tail import LogTail, RemovedRun
 from objstore.storage.packed.volumes import Descriptor, Scanned, Volume, read_manifest, scan
 from objstore.storage.replicas import DamagedObject
 
 _OPEN_VOLUMES_MAX = 16
+_RUNS_MAX = 1024
 _REPLAY_ATTEMPTS = 3
 """The maximum number of replays that a concurrent compaction may spoil."""
 
@@ -164,6 +166,35 @@ class LogView:
                 return None
             self._open = dict(list(self._open.items())[1 - _OPEN_VOLUMES_MAX :]) | {number: file}
         return file
+
+    # The entries of a key
+
+    def rows_down(self, first: bytes, last: bytes, limit: int) -> tuple[list[tuple[bytes, bytes]], bytes | None]:
+        """Returns some of the greatest keys in a range with their rows, and the key below which more may follow."""
+        with self.mutex:
+            stored, recent = self.index.rows_down(first, last, limit), self.tail.keys_down(first, last, limit)
+            ends = [min(each) for each in (stored, recent) if len(each) == limit]
+            stored.update((key, self.tail.rows[key]) for key in recent)
+        rest = max(ends, default=None)
+        return sorted((pair for pair in stored.items() if pair[1] and pair[0] >= (rest or b"")), reverse=True), rest
+
+    def removed_run(self, first: bytes) -> tuple[RemovedRun | None, tuple[LogTail, int]]:
+        """Returns the run that was noted for the entries from a key on, if it is valid, and a ticket to note one."""
+        with self.mutex:
+            tail = self.tail
+            position, run = tail.runs.pop(first, (0, None))
+            if run and tail.has_changed_between(entry_digest(first, run[0]), entry_digest(first, run[1]), position):
+                run = None
+            if run is not None:
+                tail.runs[first] = tail.end, run
+            return run, (tail, tail.end)
+
+    def note_removed_run(self, first: bytes, ticket: tuple[LogTail, int], run: RemovedRun) -> None:
+        with self.mutex:
+            tail, position = ticket
+            tail.runs[first] = position, run
+            if len(tail.runs) > _RUNS_MAX:
+                del tail.runs[next(iter(tail.runs))]
 
     # Partitions
 

@@ -23,6 +23,8 @@ from objstore.storage.packed.records import CHECKED_FROM, ERASED, HEADER, HEADER
 
 MANIFEST = "manifest"
 VERSION = 1
+ENTRIES_MARK = "00000000-0000000000000000.v2"
+"""An empty file in a log that has had entries. Release 0.4 would quarantine those, and refuses the log by this name."""
 GAP = 0
 """The kind that a scan reports for bytes in which no record begins."""
 
@@ -65,7 +67,7 @@ class Volume(NamedTuple):
     def parse(cls, name: str, size: int = 0) -> Volume | None:
         """Returns None if the name is not that of a volume. Raises UnknownVersion."""
         matched = _NAME.match(name)
-        if matched is None:
+        if matched is None or name == ENTRIES_MARK:
             return None
         if int(matched[3]) != VERSION:
             raise UnknownVersion(f"{name} has format version {matched[3]}, but this release reads only {VERSION}")
@@ -89,6 +91,13 @@ def write_manifest(fs: Fs, directory: str, volumes: Iterable[Volume]) -> None:
     """Durably replaces the manifest. This also makes the directory entries of new volumes durable."""
     lines = "".join(f"{volume.name} {volume.size}\n" for volume in sorted(volumes)).encode()
     fs.replace_file(f"{directory}/{MANIFEST}", lines + b"crc32 %08x\n" % crc32(lines))
+
+
+def note_entries(fs: Fs, directory: str) -> None:
+    """Durably creates ENTRIES_MARK, unless it exists."""
+    if not os.access(f"{directory}/{ENTRIES_MARK}", os.F_OK):
+        os.close(fs.open_new(f"{directory}/{ENTRIES_MARK}", 0o644))
+        fs.sync_directory(directory)
 
 
 def present_volumes(directory: str) -> dict[int, Volume]:

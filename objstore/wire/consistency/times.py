@@ -14,7 +14,8 @@ one connection that all its reads share (http/protocol/lines.py; PROTOCOL):
     0 /device/partition/account/container/object          the policy and the path
     200 3,17,5 1795232188.14071 1795232180.00000          the status, the primaries (see below) or -, the timestamps
 
-On an erasure-coded policy, the line ends with = and the value of X-Objstore-Versions (wire/fragments.py).
+On an erasure-coded policy, the line ends with = and the value of X-Objstore-Versions (wire/fragments.py). For
+a whole key, @ and its head follow (wire/entries.py).
 
 A stale replica (consistency/sync_state.py) marks all of these responses, and those below. The data that it has is
 valid, but the absence of data proves nothing:
@@ -65,6 +66,7 @@ from typing import NamedTuple
 from objstore.core.errors import InvalidTimestamp
 from objstore.core.http.headers import title
 from objstore.core.timestamp import ZERO, Timestamp
+from objstore.wire.entries import KEY_HEAD
 from objstore.wire.object_read import CHANGED, VERSIONS, WRITTEN
 from objstore.wire.request import POLICY_INDEX
 
@@ -177,11 +179,13 @@ def response_line(status: int, headers: Mapping[str, str]) -> str:
         status = _STALE_LINE_STATUS.get(status, status)
     timestamps = [headers[name] for name in _TIMESTAMPS if name in headers]
     line = " ".join([str(status), headers.get(PRIMARIES, "-"), *timestamps])
-    return f"{line}={headers[VERSIONS]}" if VERSIONS in headers else line
+    line = f"{line}={headers[VERSIONS]}" if VERSIONS in headers else line
+    return f"{line}@{headers[KEY_HEAD]}" if KEY_HEAD in headers else line
 
 
 def parse_response(line: str) -> tuple[int, dict[str, str]]:
     """Parses a response line into its status and headers. Raises ValueError."""
+    line, _, key_head = line.partition("@")
     line, _, versions = line.partition("=")
     status, *values = line.split(" ")
     if not 1 <= len(values) <= 1 + len(_TIMESTAMPS) or len(status) != 3:
@@ -190,6 +194,8 @@ def parse_response(line: str) -> tuple[int, dict[str, str]]:
     headers = dict(zip(_TIMESTAMPS, timestamps, strict=False))
     if versions:
         headers[VERSIONS] = versions
+    if key_head:
+        headers[KEY_HEAD] = key_head
     if primaries != "-":
         headers[PRIMARIES] = primaries
     if status in _STATUS_OF_STALE_LINE:
