@@ -9,7 +9,7 @@ from functools import cached_property, partial
 from typing import TypeVar
 
 from objstore.consistency.sync_state import SyncStateStore
-from objstore.core.errors import BadRequest, StagedBodyMissing, UnknownPolicy
+from objstore.core.errors import BadRequest, DeviceUnavailable, StagedBodyMissing, UnknownPolicy
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import environ_key, header_name
 from objstore.core.memo import by_name
@@ -23,7 +23,7 @@ from objstore.object.updates.container_updates import ContainerUpdates
 from objstore.object.updates.intent_markers import OpenChange, OpenChanges
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
-from objstore.storage.address import ObjectAddress
+from objstore.storage.address import KeyedAddress, ObjectAddress
 from objstore.storage.engine import (
     CONTENT_TYPE,
     CRC_ETAG,
@@ -32,12 +32,14 @@ from objstore.storage.engine import (
     Absent,
     Engine,
     Engines,
+    KeyEngine,
     StagingEngine,
     StoredObject,
     Writer,
 )
 from objstore.storage.resolve import versions_of
 from objstore.wire.consistency.times import STALE_HEADERS
+from objstore.wire.entries import KEYED
 from objstore.wire.expiry_queue import ExpiryQueue
 from objstore.wire.fragments import Fragment, Preference, fragment_of
 from objstore.wire.object_change import REPLICATED_HEADERS, is_replicated
@@ -205,7 +207,30 @@ class ObjectContext:
     def locate_for_change(self, request: Request) -> tuple[BackendPath, ObjectAddress]:
         """Works like locate(), with address_for_change()."""
         path = request.backend_path(5, 5)
-        return path, self.address_for_change(path, self.policy_index(request))
+        address = self.address_for_change(path, self.policy_index(request))
+        return path, address if request.header(KEYED) is None else self.keyed(address)
+
+    def keyed(self, address: ObjectAddress) -> KeyedAddress:
+        """Returns the address for a write with the header KEYED. Raises DeviceUnavailable."""
+        self.key_engine(address)
+        return KeyedAddress(*address)
+
+    def key_engine(self, address: ObjectAddress) -> KeyEngine:
+        """Raises DeviceUnavailable if the policy's engine knows no entries."""
+        engine = self._key_engines.get(address.policy_index)
+        if engine is None:
+            why = f"policy {address.policy_index} has versions in the native format, which need the packed engine"
+            raise DeviceUnavailable(address.device, why)
+        return engine
+
+    @cached_property
+    def _key_engines(self) -> Mapping[int, KeyEngine]:
+        return {index: engine for index, engine in self.engines.items() if isinstance(engine, KeyEngine)}
+
+    def null_address(self, whole_key: ObjectAddress) -> ObjectAddress:
+        """Returns the address of a key's null entry, given that of the key as a whole."""
+        name = whole_key.name[:-1]
+        return ObjectAddress(*whole_key[:3], name, self.secrets.hash_path(*name.split("/", 3)[1:]))
 
     def address_for_change(self, path: BackendPath, policy_index: int) -> ObjectAddress:
         """Raises BadRequest for a non-numeric partition, which would create a directory that no daemon visits."""

@@ -10,7 +10,7 @@ interim response was requested. A peer's failure raises no exception. The proxy'
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import NamedTuple, Protocol, cast
@@ -23,6 +23,7 @@ from objstore.http.status import HTTPStatus
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.wire.consistency.times import TIMES
+from objstore.wire.entries import path_of_latest
 
 _FINAL = HTTPStatus.OK
 """The lowest status that ends an exchange."""
@@ -59,6 +60,11 @@ class BackendRequest(NamedTuple):
     headers: Sequence[tuple[str, str]]
     body: bytes = b""
     subject: tuple[str, str, str] | None = None
+
+    def of_latest(self, headers: Mapping[str, str]) -> BackendRequest:
+        """Returns the request for the entry that a response describes, if this one names a whole key."""
+        path = path_of_latest(self.path, headers)
+        return self if path is self.path else self._replace(path=path, subject=None)
 
     def target(self, node: ReplicaLocation) -> str:
         return _device_prefix(node.name) + self.path

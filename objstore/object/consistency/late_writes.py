@@ -13,10 +13,12 @@ yet, and its row may not be on a majority. The server therefore sends that row f
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 
-from objstore.core.errors import Conflict
+from objstore.core.entries import key_of, whole_key
+from objstore.core.errors import Conflict, DomainError
 from objstore.core.http.headers import LATER, is_true
-from objstore.core.timestamp import Timestamp
+from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.dispatch import Handler
 from objstore.http.wsgi.errors import refused
@@ -27,6 +29,7 @@ from objstore.object.context import ObjectContext
 from objstore.object.updates.container_updates import MoreHeaders, RowUpdate, container_replicas
 from objstore.object.updates.stored_row import row_of
 from objstore.storage.address import ObjectAddress
+from objstore.storage.keys import id_in
 from objstore.wire import update_targets
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.consistency.times import timestamp_in
@@ -61,13 +64,26 @@ class LateWrites:
         self, address: ObjectAddress, timestamp: Timestamp, method: str, etag: str, age_s: float = 0.0
     ) -> None:
         """Notes a replicated write or a POST that was stored without a handler, and that no later POST has changed."""
-        self._notes.note(key(address, timestamp, method, etag if method == "PUT" else ""), 1, age_s)
+        if method != "PUT" or self._is_greatest(address):
+            self._notes.note(key(address, timestamp, method, etag if method == "PUT" else ""), 1, age_s)
+
+    def _is_greatest(self, address: ObjectAddress) -> bool:
+        """Returns False for an entry that has arrived below another one. Its proxy's write would have been refused."""
+        own, context = id_in(address), self._context
+        if own is None:
+            return True
+        with suppress(DomainError):
+            null = context.null_address(address._replace(name=whole_key(key_of(address.name))))
+            page = context.threads.read_short(address.device, context.key_engine(null).entry_page, null, ZERO)
+            return page.greatest == own
+        return False
 
     def _remembering(self, handler: Handler) -> Handler:
         def handle(request: Request) -> Response:
             response = handler(request)
             if is_stored(request, response) and LATER not in response.headers:
-                self._notes[self._key(request)] = 1
+                if request.method != "PUT" or self._is_greatest(self._context.locate(request)[1]):
+                    self._notes[self._key(request)] = 1
             return response
 
         return handle

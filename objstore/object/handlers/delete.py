@@ -6,7 +6,7 @@ doc/formats/servers.md. Source: tests/vectors/wire.
 
 from __future__ import annotations
 
-from objstore.core.errors import Conflict
+from objstore.core.errors import Conflict, KeyPromised
 from objstore.core.http.headers import LATER
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
@@ -16,6 +16,7 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
 from objstore.object.context import ObjectContext
 from objstore.object.handlers.expiry import ExpiryUpdates
+from objstore.object.handlers.promise import retry_while_promised
 from objstore.object.updates.container_updates import (
     NO_MORE_HEADERS,
     MoreHeaders,
@@ -28,6 +29,7 @@ from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_TYPE, Absent, StoredObject
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.container_update import ContainerUpdate
+from objstore.wire.entries import KEY_PROMISE, KEYED
 from objstore.wire.object_change import TYPE, if_delete_at, is_replicated, replacement_headers
 from objstore.wire.object_lock import UNCHECKED, is_unchecked
 from objstore.wire.object_read import CHANGED
@@ -39,6 +41,14 @@ class DeleteHandler:
         self._expiries = ExpiryUpdates(context)
 
     def __call__(self, request: Request) -> Response:
+        if request.header(KEYED) is None:
+            return self._delete(request)
+        try:
+            return retry_while_promised(lambda: self._delete(request), lambda error: type(error) is not KeyPromised)
+        except KeyPromised as error:
+            return refused(error, {KEY_PROMISE: error.timestamp.internal})
+
+    def _delete(self, request: Request) -> Response:
         path, address = self._context.locate_for_change(request)
         timestamp = request.timestamp()
         if_delete_at_s = if_delete_at(request.header)

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
+from objstore.core.entries import listed_type
 from objstore.core.errors import BadRequest, Conflict, InvalidTimestamp
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
@@ -148,7 +149,8 @@ class MetadataChange(NamedTuple):
         size, _, etag = listing_values(stored.size, stored.headers)
         return ContainerUpdate(
             "PUT", *path.of_object, policy_index, stored.data_timestamp,
-            size, self.content_type, etag, self.typed_at, max(self.timestamp, stored.timestamp),
+            size, listed_type(self.content_type, self.headers), etag,
+            self.typed_at, max(self.timestamp, stored.timestamp),
         )  # fmt: skip
 
     def response_headers(self, order: WriteOrder) -> dict[str, str]:

@@ -11,9 +11,11 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.object.consistency.aborted_writes import AbortedWrites
 from objstore.object.context import ObjectContext
+from objstore.object.handlers.keys import promise_key
 from objstore.object.handlers.times import times_response
 from objstore.runtime import green
 from objstore.storage.address import ObjectAddress
+from objstore.storage.keys import names_whole_key
 from objstore.storage.promises import HELD_S
 from objstore.wire.consistency.promise import (
     UnresolvedPromise,
@@ -60,6 +62,10 @@ class PromiseHandler:
             own |= self._withdrawals.withdraw(address, timestamp, primaries).headers()
         elif is_abort(request.header):
             context.threads.run_short(address.device, context.engine(address).withdraw, address, timestamp)
+        elif names_whole_key(address):
+            own |= promise_key(context, address, timestamp, request)
+            own |= unresolved_headers(each for each in self._unresolved(address) if not each.is_held)
+            own |= context.sync_headers(address)
         else:
             context.threads.run_short(
                 address.device,

@@ -43,6 +43,7 @@ from objstore.object.updates.container_updates import (
 from objstore.storage.engine import ETAG, Absent, StoredObject
 from objstore.wire.container_update import ContainerUpdate, listing_values
 from objstore.wire.object_change import replacement_headers
+from objstore.wire.object_lock import UNCHECKED, is_unchecked
 from objstore.wire.object_put import SAME_WRITE
 from objstore.wire.write_identity import is_same_write
 
@@ -124,6 +125,8 @@ class PutHandler:
             return refused(Conflict(upload.address.name, upload.timestamp), headers)
         if stored.data_timestamp > upload.timestamp:
             raise Conflict(upload.address.name, stored.data_timestamp)
+        if is_unchecked(request.header, stored.headers):
+            return plain(HTTPStatus.FORBIDDEN, UNCHECKED)
         later = {LATER: stored.timestamp.internal} if stored.timestamp > upload.timestamp else {}
         return _Replaced(stored.delete_at_s, later, replacement_headers(stored.headers))
 

@@ -27,7 +27,7 @@ from objstore.object.handlers.promise import retry_while_promised
 from objstore.object.shared_upload import MEMORY_FILES, is_worth_sharing, shared_blocks
 from objstore.object.upload import UploadReceiver
 from objstore.runtime.checksum import parse_crc
-from objstore.storage.address import DeletionAddress, ObjectAddress
+from objstore.storage.address import ObjectAddress, with_reserve
 from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, ETAG, StoredObject, Writer, has_foreign_crc
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.container_update import SENT_OVERRIDE
@@ -77,7 +77,7 @@ def parse_put(context: ObjectContext, request: Request) -> PutParameters | None:
     """Parses the request. Returns None if it has neither Content-Length nor chunked encoding. Raises BadRequest."""
     path, address = context.locate_for_change(request)
     if request.header(USES_RESERVE):
-        address = DeletionAddress(*address)
+        address = with_reserve(address)
     timestamp = request.timestamp()
     content_type = request.header("content-type")
     if not content_type:

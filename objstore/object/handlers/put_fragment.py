@@ -35,6 +35,7 @@ from objstore.wire.fragments import (
     parse_index,
 )
 from objstore.wire.object_change import is_replicated, replacement_headers
+from objstore.wire.object_lock import UNCHECKED, is_unchecked
 from objstore.wire.update_targets import AGAIN
 from objstore.wire.write_identity import is_same_write
 
@@ -91,7 +92,7 @@ class FragmentPut:
         if is_unwanted(self._context, request, stored):
             return plain(HTTPStatus.PRECONDITION_FAILED, "The object exists")
         if stored.data_timestamp < timestamp:
-            return None
+            return plain(HTTPStatus.FORBIDDEN, UNCHECKED) if is_unchecked(request.header, stored.headers) else None
         conflict = Conflict(address.name, versions.fragments[0].timestamp if versions.fragments else stored.timestamp)
         if stored.data_timestamp > timestamp:
             raise conflict

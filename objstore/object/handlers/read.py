@@ -6,9 +6,10 @@ See doc/formats/servers.md. Source: object.jsonl and direct-object.jsonl in test
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
+from objstore.core.errors import Corrupt
 from objstore.core.http import ranges
 from objstore.core.http.conditional import Conditions, PreconditionResult, range_applies
 from objstore.core.http.ranges import ByteSpan
@@ -16,15 +17,20 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
 from objstore.object.context import ObjectContext
+from objstore.object.handlers.keys import page_response
 from objstore.object.response_body import TINY_BYTES, StoredResponseBody
 from objstore.object.verification import BodyVerification, intact_block
 from objstore.peers.local.archive_slice import read_slice
 from objstore.peers.local.objects import object_headers
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, Absent, StoredObject
+from objstore.storage.keys import names_whole_key
+from objstore.wire.entries import ENTRIES_BELOW, KEY_HEAD
 from objstore.wire.fragments import OBJECT_RANGE, VERIFIES_SEALS, preferences_in
 from objstore.wire.object_read import VERIFIED, compared_etag, ignores_range, not_found_headers, opens_expired
 from objstore.wire.stubs import OUTDATED_PROXY, is_misread
+
+_KEY_ATTEMPTS = 3
 
 
 class ReadHandler:
@@ -37,10 +43,32 @@ class ReadHandler:
     def __call__(self, request: Request) -> Response:
         _, address = self._context.locate(request)
         primaries = self._context.primaries(address)
-        read = partial(self._read, request, address)
+        is_of_key = names_whole_key(address)
+        if is_of_key and (below := request.header(ENTRIES_BELOW)) is not None:
+            return page_response(self._context, address, below)
+        read = partial(self._read_latest if is_of_key else self._read, request, address)
         sync_headers, found = self._context.threads.open_short(address.device, read, _close_found)
         found.headers |= sync_headers | primaries
         return found
+
+    def _read_latest(self, request: Request, whole_key: ObjectAddress) -> tuple[dict[str, str], Response]:
+        """Works like _read() for the latest entry of a key. It starts again if that changes in between."""
+        null = self._context.null_address(whole_key)
+        for attempts_left in reversed(range(_KEY_ATTEMPTS)):
+            before, latest = self._context.read_vouched(null, self._context.key_engine(null).latest_entry)
+            if not latest.head.position:
+                return before, not_found(Absent(latest.last_removal, None), {KEY_HEAD: latest.head.dump()})
+            try:
+                after, response = self._read(request, latest.address(null))
+            except Corrupt:
+                if not attempts_left:
+                    raise
+                continue
+            if latest.is_described_by(response.headers):
+                response.headers[KEY_HEAD] = latest.head.dump()
+                return before or after, response
+            _close_found((after, response))
+        return before, not_found(Absent(), {KEY_HEAD: latest.head._replace(is_unsettled=True).dump()})
 
     def _read(self, request: Request, address: ObjectAddress) -> tuple[dict[str, str], Response]:
         """Opens the object and builds the response. All of it runs in a thread of the drive, so a small object costs
@@ -145,9 +173,9 @@ def _boundary(stored: StoredObject, content_type: str) -> str:
     return hashlib.sha256(identity.encode(errors="replace")).hexdigest()[:32]
 
 
-def not_found(stored: StoredObject | Absent) -> Response:
+def not_found(stored: StoredObject | Absent, more: Mapping[str, str] = {}) -> Response:
     """Returns the 404 for an object that is absent or has expired."""
-    headers = not_found_headers(stored.timestamp)
+    headers = {**not_found_headers(stored.timestamp), **more}
     return plain(HTTPStatus.NOT_FOUND, headers=headers | stored.versions.headers() if stored.versions else headers)
 
 

@@ -23,10 +23,12 @@ from objstore.replication.objects.drive_source import DriveSource
 from objstore.replication.objects.ssync_sender import SsyncPartition, SsyncSender
 from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.storage.address import ObjectAddress
+from objstore.storage.keys import names_whole_key
 from objstore.storage.replicas import ObjectReplica, times_of
 from objstore.storage.resolve import versions_of
 from objstore.wire.consistency.times import PROTOCOL, TO, devices_in, response_line, timestamp_in
-from objstore.wire.object_read import CHANGED, WRITTEN
+from objstore.wire.entries import KEY_HEAD
+from objstore.wire.object_read import CHANGED, WRITTEN, not_found_headers
 
 
 class TimesHandler:
@@ -58,10 +60,18 @@ class TimesHandler:
 def times_response(context: ObjectContext, address: ObjectAddress) -> Response:
     """Returns the response to TIMES."""
     primaries = context.primaries(address)
-    sync_headers, live = context.threads.read_short(
-        address.device, context.read_vouched, address, context.engine(address).live
-    )
-    headers = sync_headers | primaries
+    if names_whole_key(address):
+        null = context.null_address(address)
+        read = context.key_engine(null).latest_entry
+        sync_headers, latest = context.threads.read_short(address.device, context.read_vouched, null, read)
+        headers, live = {**sync_headers, **primaries, KEY_HEAD: latest.head.dump()}, latest.live
+        if not latest.head.position:
+            return Response(HTTPStatus.NOT_FOUND, headers | not_found_headers(latest.last_removal))
+    else:
+        sync_headers, live = context.threads.read_short(
+            address.device, context.read_vouched, address, context.engine(address).live
+        )
+        headers = sync_headers | primaries
     if live.fragments:
         headers |= versions_of(live).headers()
     if live.timestamp is not None:

@@ -35,6 +35,7 @@ from objstore.storage.separate_writes import SeparateWrites
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.consistency.times import STALE_HEADERS
 from objstore.wire.container_update import ContainerUpdate
+from objstore.wire.entries import KEYED
 from objstore.wire.fragments import COMMIT, NO_COMMIT, CommitResult, is_prepare_only
 from objstore.wire.object_change import cleans_queue, if_delete_at, replacement_headers
 from objstore.wire.object_lock import is_unchecked
@@ -132,6 +133,8 @@ class RecordCommits:
                 return self._parse_commit(device, policy_index, record)
             parsed = ObjectRecord.parse(device, record.fields)
             address = self._context.address_for_change(parsed.path, policy_index)
+            if KEYED in parsed.headers:
+                address = self._context.keyed(address)
             crc = crc32c(record.body) if (staged := _staged_of(parsed)) is None else staged.crc
             if NO_COMMIT in parsed.headers:
                 if not is_erasure_coded or parsed.crc is None or not is_prepare_only(parsed.headers.get):
@@ -209,6 +212,8 @@ class RecordCommits:
             return DECLINED
         if not _agrees_with_expiry(stored, headers):
             return DECLINED
+        if not isinstance(stored, Absent) and is_unchecked(headers.get, stored.headers):
+            return DECLINED
         if parsed.crc is not None:
             kept, fragment = self._context.record_headers_to_store(headers), None
             if address.policy_index in self._context.schemes:
@@ -223,8 +228,6 @@ class RecordCommits:
                 with self._context.resume(address, staged) as writer:
                     writer.commit(parsed.timestamp, kept, order=order, fragment=fragment)
             return HTTPStatus.CREATED
-        if not isinstance(stored, Absent) and is_unchecked(headers.get, stored.headers):
-            return DECLINED
         batch.delete(address, parsed.timestamp, order=parsed.order)
         return HTTPStatus.NOT_FOUND if isinstance(stored, Absent) else HTTPStatus.NO_CONTENT
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from objstore.core.entries import listed_type
 from objstore.core.names import BackendPath
 from objstore.storage.engine import CONTENT_TYPE, Absent, StoredObject
 from objstore.wire.container_update import ContainerUpdate, listing_values
@@ -18,7 +19,7 @@ def row_of(
     size, content_type, etag = listing_values(stored.size, stored.headers, sent)
     row = ContainerUpdate("PUT", *path.of_object, policy_index, stored.data_timestamp, size, content_type, etag)
     if stored.content_type_timestamp > stored.data_timestamp:
-        row = row._replace(content_type=stored.headers.get(CONTENT_TYPE, ""))
+        row = row._replace(content_type=listed_type(stored.headers.get(CONTENT_TYPE, ""), stored.headers))
     if stored.timestamp > stored.data_timestamp:
         row = row._replace(content_type_timestamp=stored.content_type_timestamp, meta_timestamp=stored.timestamp)
     return row

@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, cast
 from urllib.parse import unquote
 
 from objstore.config.errors import ConfigError
@@ -27,7 +27,7 @@ from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import title
-from objstore.core.names import backend_path
+from objstore.core.names import RESERVED, backend_path
 from objstore.core.policy import Policies, policy_directory
 from objstore.http.protocol.head import ResponseHead
 from objstore.http.status import HTTPStatus
@@ -58,6 +58,7 @@ from objstore.storage.engine import (
     CRC_HEADER,
     ETAG,
     Absent,
+    CachedKeyReader,
     CachedReader,
     StoredObject,
 )
@@ -65,6 +66,7 @@ from objstore.storage.engines import local_readers_for
 from objstore.storage.replicas import DamagedObject, NameMismatch
 from objstore.storage.resolve import LiveSet, versions_of
 from objstore.wire.consistency.times import TIMES
+from objstore.wire.entries import KEY_HEAD, is_agreed_head
 from objstore.wire.fragments import OBJECT_RANGE, PREFERENCES
 from objstore.wire.identity import cluster_id
 from objstore.wire.object_read import CHANGED, DURABLE, WRITTEN, add_timestamps, not_found_headers
@@ -188,7 +190,9 @@ class LocalObjects:
                 key = device.ip, device.port, device.device, policy_index
                 drive = self._local.get(key) or self._local.setdefault(key, self._new_drive(node, policy_index))
                 address = ObjectAddress(device.device, partition, policy_index, name, hash_hex)
-                if not steps and drive.reader.has_directories and (found := self._cached(drive, address, method)):
+                if name.endswith(RESERVED):
+                    steps.append((drive.gate, partial(self._read_latest, drive, address, method, opens_files, wanted)))
+                elif not steps and drive.reader.has_directories and (found := self._cached(drive, address, method)):
                     cached.append(found)
                 else:
                     steps.append((drive.gate, partial(self._read_checked, drive, address, method, opens_files, wanted)))
@@ -198,6 +202,10 @@ class LocalObjects:
             return None
         read = self._thread.read(steps) if steps else []
         if read is None:
+            return None
+        if name.endswith(RESERVED) and not is_agreed_head({each.head.headers[KEY_HEAD] for each, _, _ in read}):
+            for response, _, _ in read:
+                response.close()
             return None
         for response, directory, token in read:
             if directory is not None and token is not None and response.file is None and not wanted:
@@ -215,6 +223,32 @@ class LocalObjects:
         if not drive.is_known_in_sync(address) or (directory := drive.reader.directory(address)) is None:
             return None
         return self._recent.find(directory, method, drive.change_token(directory))
+
+    def _read_latest(
+        self, drive: LocalDrive, whole_key: ObjectAddress, method: str, opens_files: bool, wanted: str
+    ) -> _Found | None:
+        """Works like _read_checked() for the latest entry of a key."""
+        reader, name = drive.reader, whole_key.name[:-1]
+        null = whole_key._replace(name=name, hash_hex=self._secrets.hash_path(*name.split("/", 3)[1:]))
+        try:
+            if not (hasattr(reader, "latest_entry") and drive.is_in_sync(null)):
+                return None
+            generation, latest = reader.generation, cast(CachedKeyReader, reader).latest_entry(null)
+            if latest.head.is_unsettled or (reader.generation != generation and not drive.is_in_sync(null)):
+                return None
+            if not latest.head.position:
+                response = _not_found(Absent(latest.last_removal))
+            elif method == TIMES:
+                response = _times(latest.live)
+            else:
+                response = self._read(reader, latest.address(null), method, opens_files and drive.gate.is_local, wanted)
+        except (OSError, DomainError, DamagedObject, NameMismatch):
+            return None
+        if response is None:
+            return None
+        is_same = not latest.head.position or latest.is_described_by(response.head.headers)
+        response.head.headers[KEY_HEAD] = latest.head._replace(is_unsettled=not is_same).dump()
+        return response, None, None
 
     def _read_checked(
         self, drive: LocalDrive, address: ObjectAddress, method: str, opens_files: bool = False, wanted: str = ""
