@@ -102,6 +102,7 @@ class Cluster:
     usage_names_max: int = 0
     """0 if usage is not counted."""
     prefers_repair: bool = False
+    stored_format: int = 4
 
 
 def _target_names(value: str) -> tuple[str, ...]:
@@ -133,6 +134,13 @@ class OwnSettings(Settings):
         networks,
         "The addresses or networks of hosts that cannot prove the cluster key, such as Swift's nodes and proxies. "
         "They are admitted by address, and traffic with them is not encrypted.",
+    )
+    stored_format: int = setting(
+        "4",
+        number(4, 5),
+        "The newest format in which servers store data. With 5, buckets on packed policies keep their versions in the "
+        "native format, which release 0.4 cannot read.",
+        advanced=True,
     )
     prefer: str = setting(
         "clients",
@@ -281,7 +289,7 @@ def load_cluster(swift_dir: Path) -> Cluster:
         own.bucket_log_interval,
     )
     hosts, usage_names_max = own.unauthenticated_hosts, own.usage_names_max if own.usage else 0
-    rest = traffic, hosts, recording, usage_names_max, own.prefer == "repair"
+    rest = traffic, hosts, recording, usage_names_max, own.prefer == "repair", own.stored_format
     return Cluster(swift_dir, secrets, policies, limits.limits(), is_strong, *rest)
 
 
