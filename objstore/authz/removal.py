@@ -27,6 +27,7 @@ from typing import Protocol
 
 from objstore.authz.object_lock import BYPASSES, LIFTED_HOLD, ROLLS_BACK
 from objstore.authz.snapshots import PinsUnavailable, snapshot_objection
+from objstore.core.entries import names_entry
 from objstore.core.errors import ClocksUnavailable, DomainError
 from objstore.core.info import ContainerInfo
 from objstore.core.names import VERSIONS_PREFIX
@@ -187,7 +188,7 @@ def expected_refusal(write: Environ, rules: Sequence[RemovalRule] = RULES) -> Re
     info = infos.container(write, *names[:2])
     if is_unavailable(info):
         return page(HTTPStatus.SERVICE_UNAVAILABLE)
-    if not is_guarded(*names[:2], info):
+    if not is_guarded(*names[:2], info) or (info.has_entries and info.keeps_versions and not names_entry(path.obj)):
         return None
     stored = infos.stored_object(write, *names)
     if not is_success(stored.status):

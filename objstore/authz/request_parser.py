@@ -25,6 +25,7 @@ from objstore.authz.operation import (
 )
 from objstore.authz.policy.condition_keys import COPY_SOURCE, REQUEST_TAG
 from objstore.authz.s3_acl import grants_only_bucket_owner
+from objstore.core.entries import entry_id, key_of, names_entry
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import environ_key
 from objstore.core.listing import OF_VERSIONS
@@ -32,6 +33,7 @@ from objstore.core.names import RESERVED, wsgi_of
 from objstore.core.object_tags import stored_tags
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.core.undo import AT
+from objstore.core.version_names import NULL
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, client_path_of
 from objstore.http.wsgi.listing import selection_of
@@ -246,6 +248,8 @@ def _names(environ: Environ) -> tuple[str, str, str | None, str]:
     path = client_path_of(environ)
     assert path is not None and path.account is not None and path.container is not None
     bucket = visible_container(path.container)
+    if path.obj is not None and names_entry(path.obj):
+        return path.account, bucket, key_of(path.obj), entry_id(path.obj) or NULL
     if bucket == path.container or path.obj is None or not path.obj.startswith(RESERVED):
         return path.account, bucket, path.obj, ""
     key, _, inverted = path.obj[1:].rpartition(RESERVED)

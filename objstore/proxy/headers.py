@@ -17,6 +17,7 @@ from objstore.http.wsgi.environ import TRANSACTION_ID, Environ
 from objstore.runtime.process.current import own_pid
 from objstore.wire.consistency.lease import LEASED
 from objstore.wire.consistency.times import DIGEST, PAGE_DIGEST, PRIMARIES, STALE
+from objstore.wire.entries import KEY_HEAD
 from objstore.wire.stubs import AGENT_MARK, PROXY_AGENT
 from objstore.wire.update_targets import NEVER_OF_CLIENTS
 
@@ -29,7 +30,7 @@ _NEVER_SENT = frozenset({
 }) | IDENTITY_HEADERS | NEVER_OF_CLIENTS  # fmt: skip
 _NEVER_RETURNED = frozenset({
     "connection", "keep-alive", "transfer-encoding", "date", "server", "trailer", LATER, LEASED, DIGEST, STALE,
-    PAGE_DIGEST, PRIMARIES,
+    PAGE_DIGEST, PRIMARIES, KEY_HEAD,
 })  # fmt: skip
 _CONTAINER_KEPT = frozenset({"x-container-read", "x-container-write", "x-container-sync-key", "x-container-sync-to",
                              "x-versions-location"})  # fmt: skip

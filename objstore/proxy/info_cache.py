@@ -20,22 +20,26 @@ from dataclasses import dataclass, replace
 from functools import partial
 from urllib.parse import unquote
 
+from objstore.core.entries import ENTRIES_FORMAT, names_entry, stored_name
 from objstore.core.events.watchers import WATCHED, marks_in
 from objstore.core.http.headers import is_true
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
 from objstore.core.names import SHARDS_PREFIX, text_of
 from objstore.core.policy import Policy
 from objstore.core.stubs import without_stub
-from objstore.core.version_names import LINK_TARGET
+from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import LINK_TARGET, VERSION_ID
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import TRANSACTION_ID, Environ
 from objstore.http.wsgi.request import Request
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy import lock_servers as servers
 from objstore.proxy.consistency.removal_check import read_stored
+from objstore.proxy.entries.reads import OPENS_EXPIRED, KeyReader
+from objstore.proxy.entries.survey import EntriesUnavailable
 from objstore.proxy.headers import trace_headers
-from objstore.proxy.moves.forms import Names, object_reader
-from objstore.proxy.object_policy import object_policy
+from objstore.proxy.moves.forms import Names, object_reader, spanned_policies
+from objstore.proxy.object_policy import names_policy, object_policy
 from objstore.proxy.policy_types.interface import ObjectReader, ObjectReadResult
 from objstore.proxy.services import REPLICATION_FLAG, RingLocation, Services, uses_replication
 from objstore.proxy.shards.deletion import head_of_deleted_root
@@ -47,6 +51,7 @@ from objstore.wire import account_info, container_info
 from objstore.wire.account_update import AccountUpdate
 from objstore.wire.consistency.lease import ABSENT_S, LEASE_S, seconds_leased
 from objstore.wire.container_change import ABANDONED_S
+from objstore.wire.object_read import CHANGED
 from objstore.wire.request import RESERVED_TOO, of_policy
 
 MACHINE_LIFE_S = 5.0
@@ -165,6 +170,8 @@ class InfoCache:
         return status, row
 
     def object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
+        if (info := self.container(environ, account, container)).has_entries and not names_entry(obj):
+            return self._current_entry(environ, (account, container, obj), info, self._services.clock.now())
         found = self._fetch_object(environ, account, container, obj)
         if not is_true(found.headers.get(_IS_LINK_TO_VERSION)):
             return found
@@ -172,15 +179,37 @@ class InfoCache:
         return self._fetch_object(environ, account, text_of(hidden), text_of(version))
 
     def stored_object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
+        if (info := self.container(environ, account, container)).has_entries and not names_entry(obj):
+            if not names_policy(environ):
+                return self._current_entry(environ, (account, container, obj), info, None)
         return self._read_object(environ, (account, container, obj), partial(read_stored, environ=environ))
+
+    def _current_entry(self, environ: Environ, names: Names, info: ContainerInfo, now: Timestamp | None) -> ObjectInfo:
+        """Returns the current object of a key with its id. A 404 has the timestamp of any latest entry."""
+        policies = spanned_policies(environ, info) or (info.policy_index,)
+        try:
+            latest = KeyReader(self._services, environ, names, policies).stored()
+        except EntriesUnavailable:
+            return ObjectInfo(HTTPStatus.SERVICE_UNAVAILABLE)
+        headers = latest.found.headers
+        if latest.exists(now):
+            return ObjectInfo(HTTPStatus.OK, {**without_stub(headers), VERSION_ID.lower(): latest.id})
+        return ObjectInfo(HTTPStatus.NOT_FOUND, {CHANGED: headers[CHANGED]} if CHANGED in headers else {})
 
     def replica_time(self, environ: Environ, account: str, container: str, obj: str) -> float:
         index = self.container(environ, account, container).policy_index
-        place = self._services.object_place(index, account, container, obj)
+        place = self._services.object_place(index, account, container, stored_name(obj))
         return servers.replica_time(self._services, place, uses_replication(environ))
 
     def check_lock_support(self, policy_index: int | None, *, for_snapshots: bool = False) -> None:
         servers.check_support(self._services, policy_index, for_snapshots=for_snapshots)
+
+    def keeps_entries(self, policy_index: int | None) -> bool:
+        services = self._services
+        index = services.cluster.policies.default.index if policy_index is None else policy_index
+        if services.cluster.stored_format < ENTRIES_FORMAT or index not in services.batched_policies:
+            return False
+        return self.is_strong and services.object_place(index, "account", "container", "object").settings.is_strong
 
     def storage_classes(self) -> Mapping[str, Policy]:
         return self._services.cluster.policies.by_class
@@ -329,7 +358,8 @@ class InfoCache:
 
     def _fetch_object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
         def head(reader: ObjectReader, path: str, policy_index: int) -> ObjectReadResult:
-            return reader.head(BackendRequest("HEAD", path, [*self._headers(environ), of_policy(policy_index)]))
+            more = [OPENS_EXPIRED] if names_entry(obj) else []
+            return reader.head(BackendRequest("HEAD", path, [*self._headers(environ, more), of_policy(policy_index)]))
 
         return self._read_object(environ, (account, container, obj), head)
 
@@ -341,8 +371,9 @@ class InfoCache:
         index = object_policy(environ, info)
         if index is None:
             return ObjectInfo(HTTPStatus.NOT_FOUND)
-        place = self._services.object_place(index, *names)
-        found = read(object_reader(self._services, environ, info, names, place), place.path, index)
+        stored = *names[:2], stored_name(names[2])
+        place = self._services.object_place(index, *stored)
+        found = read(object_reader(self._services, environ, info, stored, place), place.path, index)
         if found.status == HTTPStatus.NOT_FOUND and self.has_moved_on(environ, *names[:2], info):
             if not self.container(environ, *names[:2]).exists:
                 return ObjectInfo(HTTPStatus.SERVICE_UNAVAILABLE)

@@ -8,6 +8,7 @@ from objstore.consistency.quorum import majority
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.response import HTML, Response, page
 from objstore.proxy.write.replicated_write import ReplicatedWrite
+from objstore.wire.entries import REMOVED_MARKER
 from objstore.wire.object_change import REPLACED_UPLOAD
 from objstore.wire.stubs import REPLACED_STUB
 
@@ -46,6 +47,11 @@ def replaced_stub(write: ReplicatedWrite) -> dict[str, str]:
         if REPLACED_STUB in reply.headers and is_success(reply.status):
             return {REPLACED_STUB: reply.headers[REPLACED_STUB]}
     return {}
+
+
+def removed_marker(write: ReplicatedWrite) -> dict[str, str]:
+    """Returns the header that says that a DELETE has removed a delete marker, if it has."""
+    return {REMOVED_MARKER: "yes"} if any(REMOVED_MARKER in reply.headers for reply in write.replies) else {}
 
 
 def failure(status: int, headers: dict[str, str] | None = None) -> Response:

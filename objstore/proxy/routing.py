@@ -15,7 +15,7 @@ from objstore.core.constraints import check_name
 from objstore.core.errors import BadRequest, InvalidName
 from objstore.core.http.headers import NO_ROUTE, is_true
 from objstore.core.limits import Limits
-from objstore.core.names import ClientPath, is_reserved
+from objstore.core.names import RESERVED, ClientPath, is_reserved
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, client_path_of
 from objstore.http.wsgi.response import Response, page
@@ -63,4 +63,6 @@ def _reserved_is_allowed(environ: Environ, path: ClientPath) -> bool:
     names = [name for name in (path.account, path.container, path.obj) if name is not None]
     if any("\0" in name and not is_reserved(name) for name in names[:2]):
         return False
+    if path.obj is not None and path.obj.endswith(RESERVED) and not is_reserved(path.obj):
+        return False  # Only the proxy itself names a key as a whole.
     return path.obj is None or is_reserved(path.obj) == is_reserved(path.container or "")

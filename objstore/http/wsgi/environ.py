@@ -9,11 +9,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
 from objstore.core.names import ClientPath, client_path
 from objstore.core.policy import Policy
+from objstore.core.timestamp import Timestamp
 from objstore.http.body import TransferBody
 
 Environ = dict[str, Any]
@@ -106,6 +107,8 @@ S3_REQUEST = "objstore.s3_request"
 rules (object_layer/versions/__init__.py)."""
 ON_CONFLICT = "objstore.on_conflict"
 """The ConflictRule of a write whose X-Timestamp the object store has chosen (object_layer/store.py)."""
+ENTRY_TERMS = "objstore.entry_terms"
+"""The EntryTerms of a PUT or DELETE in a bucket whose versions are entries. It is usually absent."""
 OPERATION = "objstore.operation"
 """The Operation that the request was before a filter rewrote it (authz/request_parser.py). It is usually absent."""
 COPY_SOURCE = "objstore.copy_source"
@@ -145,6 +148,21 @@ class ConflictRule(Enum):
 
     TENTATIVE = "a later write keeps it from a quorum"
     UNIQUE = "any replica has another write of the name, because the timestamp is the id of a new version"
+
+
+class EntryTerms(NamedTuple):
+    """What a write to a key's entries does besides the obvious (proxy/handlers/key_writes.py).
+
+    leaves_key_absent: A DELETE adds no marker, and no previous version becomes current.
+    is_expiry: The delete marker is not replicated.
+    is_version: The new entry has an id, even while versioning is suspended.
+    id: The only id that the new entry may have.
+    """
+
+    leaves_key_absent: bool = False
+    is_expiry: bool = False
+    is_version: bool = False
+    id: Timestamp | None = None
 
 
 @dataclass(slots=True)
@@ -203,6 +221,9 @@ class InfoService(Protocol):
 
     def check_lock_support(self, policy_index: int | None, *, for_snapshots: bool = False) -> None:
         """Raises LockRefused unless the cluster can keep object locks, or snapshots, in a policy or the default one."""
+
+    def keeps_entries(self, policy_index: int | None) -> bool:
+        """Returns whether buckets in a policy, or in the default one, may have the native format of versions."""
 
     def storage_classes(self) -> Mapping[str, Policy]:
         """Returns the policy of each storage class that has one."""

@@ -34,6 +34,7 @@ _NOT_INHERITED = frozenset(
         keys.COPIES_TAGS,
         keys.COPY_SOURCE,
         keys.ACCESS_REASON,
+        keys.ENTRY_TERMS,
         keys.NEVER_EXPIRES,
         keys.OBJECT_CALL,
         keys.ON_CONFLICT,

@@ -51,10 +51,19 @@ class PromiseRound:
         self._headers = plain_headers(headers)
         self._use_replication = use_replication
         self.given: list[ReplicaLocation] = []
+        self.heads: dict[int, ResponseHead] = {}
+        """The responses to the last request for promises, by member."""
         self.unsettled = ZERO
         """The timestamp of the latest in-doubt write that the promising servers had promised earlier."""
 
-    def acquire(self, stamp: Timestamp, seen: ReplicaTimes, *, has_body: bool = False) -> PromiseOutcome:
+    def acquire(
+        self,
+        stamp: Timestamp,
+        seen: ReplicaTimes,
+        *,
+        has_body: bool = False,
+        more_headers: Sequence[tuple[str, str]] = (),
+    ) -> PromiseOutcome:
         """Requests promises for a write with this timestamp, provided that the object is still as `seen`.
 
         Promises that do not add up to a quorum are released. The quorum is a majority, unless the write stores a body
@@ -64,11 +73,11 @@ class PromiseRound:
         slots = replica_slots_of(members)
         is_coded = self._place.policy_type == ERASURE_CODING
         needed = fragment_write_quorum(self._place.erasure) if is_coded and has_body else slots.majority
-        pending = self._start(members, promise_headers(stamp, seen))
+        pending = self._start(members, [*promise_headers(stamp, seen), *more_headers])
         deadline_s = green.monotonic() + PROMISE_TIMEOUT_S
         statuses: list[int] = []
         self.given, self.unsettled, in_sync = [], ZERO, InSyncReplicas(slots)
-        heads: dict[int, ResponseHead] = {}
+        heads = self.heads = {}
         while pending and HTTPStatus.METHOD_NOT_ALLOWED not in statuses:
             completed = wait_for_completed(pending, deadline_s)
             if not completed:

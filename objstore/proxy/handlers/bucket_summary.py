@@ -104,7 +104,7 @@ class BucketSummaries:
                 "is_public": _is_public(environ, bucket, info),
                 "may_have_public_objects": owns and _may_have_public_objects(path.container, info),
                 "is_versioned": info.keeps_versions,
-                "has_versions": bool(info.sysmeta.get("versions-container")),
+                "has_versions": info.has_versions,
                 "has_object_lock": info.has_object_lock,
                 "quota_bytes": _quota(info, "quota-bytes"),
                 "quota_count": _quota(info, "quota-count"),

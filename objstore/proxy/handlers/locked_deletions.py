@@ -20,7 +20,7 @@ from objstore.proxy.responses import failure
 def container_refusal(infos: InfoCache, environ: Environ, account: str, container: str) -> Response | None:
     """Refuses to delete a bucket with object lock before its versions container, which must be empty for that."""
     info = infos.container(environ, account, container)
-    if info.has_object_lock:
+    if info.has_object_lock and not info.has_entries:
         info = infos.container(environ, account, versions_container(container), fresh=True)
         if info.exists:
             return page(HTTPStatus.CONFLICT, "The container still has object versions. List them with ?versions.")

@@ -13,6 +13,7 @@ from objstore.authz.bucket_access import OBJECT_ACL, OBJECT_ACLS
 from objstore.authz.object_lock import BYPASSES, LOCK_CHANGE, MERGED_LOCK, lock_refusal
 from objstore.authz.removal import KEEPS_CONTENT
 from objstore.authz.request_parser import visible_container
+from objstore.core.entries import HIDES_VERSIONS, SHARES_BODIES
 from objstore.core.errors import ClocksUnavailable
 from objstore.core.http.headers import environ_key
 from objstore.core.info import ContainerInfo
@@ -44,7 +45,8 @@ def put_refusal(environ: Environ, container: ContainerInfo) -> Response | None:
     """Refuses a PUT whose lock would not be enforced, or that has passed the object layer without becoming a
     version. Both happen if a filter had outdated container info. The reconciler, which names a policy, is exempt."""
     is_unguarded = LOCK_KEY in environ and not container.holds_locks
-    is_unversioned = container.has_object_lock and _VERSION_LINK_KEY not in environ and _POLICY_KEY not in environ
+    has_links = container.has_object_lock and not container.has_entries
+    is_unversioned = has_links and _VERSION_LINK_KEY not in environ and _POLICY_KEY not in environ
     return lock_refusal(_UNGUARDED) if is_unguarded or is_unversioned else None
 
 
@@ -57,6 +59,8 @@ def is_post_guarded(change: ObjectChange) -> bool:
         info = environ[INFO].container(environ, account, bucket)
     tags = environ.get(environ_key(TAGS_HEADER))
     if CHANGED_TAGS in info.sysmeta and (tags is None or isinstance(tags, _Carried)):
+        return True
+    if info.has_entries and (HIDES_VERSIONS in info.sysmeta or SHARES_BODIES in info.sysmeta):
         return True
     return OBJECT_ACLS in info.sysmeta or environ_key(OBJECT_ACL) in environ
 

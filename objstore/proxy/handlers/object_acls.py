@@ -43,8 +43,14 @@ def mark_container(
     account, container = path.account, visible_container(path.container)
     if container != path.container:
         info = infos.container(environ, account, container)
-    if flag in info.sysmeta:
-        return None
+    return None if flag in info.sysmeta else set_flag(services, infos, environ, (account, container), flag)
+
+
+def set_flag(
+    services: Services, infos: InfoCache, environ: Environ, names: tuple[str, str], flag: str
+) -> Response | None:
+    """Stores an item of a container's system metadata, and waits until all proxies know it. Returns any error."""
+    account, container = names
     place = services.container_place(account, container)
     headers = [
         ("Host", "localhost"),

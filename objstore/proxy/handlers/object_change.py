@@ -15,6 +15,7 @@ from objstore.authz.removal import is_guarded
 from objstore.consistency.quorum import quorum_size
 from objstore.consistency.write_quorum import is_done
 from objstore.core.bucket_move import only_announces
+from objstore.core.entries import entry_name, key_of
 from objstore.core.http.headers import title
 from objstore.core.info import ContainerInfo
 from objstore.core.names import VERSIONS_PREFIX
@@ -78,6 +79,7 @@ from objstore.runtime import green
 from objstore.runtime.concurrency import cohorts
 from objstore.wire.consistency.promise import WriteOrder, plain_headers
 from objstore.wire.consistency.times import ReplicaTimes
+from objstore.wire.entries import KEY_PROMISE, KEYED
 from objstore.wire.fragments import COMMIT
 from objstore.wire.object_change import CLEANS_QUEUE, NEXT_PART_POWER
 from objstore.wire.object_lock import CHECKED
@@ -86,6 +88,7 @@ from objstore.wire.update_targets import CONTAINER, QUEUE, QUEUE_CONTAINER, SHAR
 
 NO_BODY = ("Content-Length", "0")
 _CLEANS = title(CLEANS_QUEUE)
+_KEYED = (title(KEYED), "yes")
 _QUEUE_CLEANERS = 2
 """The number of requests that remove an old entry from the expiry queue."""
 _MISMATCHING_ETAG = "0" * 32
@@ -96,11 +99,24 @@ _SET_HERE = frozenset({
 })  # fmt: skip
 
 
+class Addition(NamedTuple):
+    """The terms of a PUT that adds an entry to its key (proxy/handlers/entry_additions.py).
+
+    original: The time of an imported version, which becomes its id if that makes it the latest entry.
+    fixed: The only timestamp that the entry may have.
+    """
+
+    is_null: bool
+    original: Timestamp | None = None
+    fixed: Timestamp | None = None
+
+
 class ObjectChange(NamedTuple):
     """An authorized and timestamped request to change an object.
 
     names: The account, container and object.
     expires: The object's expiry time, in whole seconds.
+    is_keyed: Whether servers check the write against the other entries of its key, as they do for every addition.
     """
 
     request: Request
@@ -111,6 +127,12 @@ class ObjectChange(NamedTuple):
     stamp: Timestamp
     expires: int | None
     is_replicated: bool
+    addition: Addition | None = None
+    is_keyed: bool = False
+
+    @property
+    def key(self) -> str:
+        return key_of(self.names[2])
 
     @property
     def is_strictly_ordered(self) -> bool:
@@ -211,6 +233,27 @@ class ObjectChanges:
             return change
         return change._replace(container=replace(change.container, move=move))
 
+    def admits(self, change: ObjectChange) -> bool:
+        """Returns whether a PUT may end in its policy. Otherwise it tries to reopen that for a retry."""
+        move = change.container.move
+        if self._records is None or move is None or move.admits(change.policy_index):
+            return True
+        self._records.admit(change.request.environ, *change.names[:2], change.policy_index)
+        return False
+
+    def of_name(self, change: ObjectChange, name: str) -> ObjectChange:
+        """Returns the change for another name in its container."""
+        names = *change.names[:2], name
+        return change._replace(names=names, place=self._services.object_place(change.policy_index, *names))
+
+    def of_attempt(self, change: ObjectChange, stamp: Timestamp) -> ObjectChange:
+        """Returns the change that an attempt makes. The name of a new version includes its timestamp."""
+        if change.addition is None:
+            return change
+        if not change.addition.is_null:
+            change = self.of_name(change, entry_name(change.key, stamp))
+        return change._replace(stamp=stamp, is_keyed=True)
+
     def _write_in_order(self, change: ObjectChange, write: Callable[[WriteAttempt], ReplicatedWrite]) -> WriteOutcome:
         """Writes so that no reader sees this write, then another, and then this one again.
 
@@ -229,6 +272,8 @@ class ObjectChanges:
         def resolve(conflict: WriteConflict) -> WriteOutcome | None:
             nonlocal is_ordered, started_s
             attempt, stamp, written, retry_at = conflict
+            if not is_done_by_quorum(written, method) and (blocked := key_promise_refusal(written)) is not None:
+                return blocked
             if is_done_by_quorum(written, method):
                 again = self.if_unchanged(change, stamp, retry_at, write)
                 return Sent(retry_at, again) if again is not None and is_success(again.status) else Sent(stamp, written)
@@ -406,9 +451,9 @@ class ObjectChanges:
         resend = partial(self._resend_row, change, older, write, change.request.method, _MISMATCHING_ETAG)
         return self._rule.fulfil(change.request, change.names, _planned_database(change, write), (), resend)
 
-    def roll_back(self, change: ObjectChange, stamp: Timestamp) -> ReplicatedWrite:
+    def roll_back(self, change: ObjectChange, stamp: Timestamp, tombstone: Timestamp | None = None) -> ReplicatedWrite:
         """Deletes what a PUT with this timestamp has stored, and its row in every database that may list it."""
-        change = change._replace(stamp=Timestamp(stamp.ticks + 1))
+        change = change._replace(stamp=tombstone or Timestamp(stamp.ticks + 1))
         write = self.writer(change).delete(self.plan(change, [*self.headers(change), NO_BODY], method="DELETE"))
         if write.stored and self._services.settings.is_strong:
             planned = _planned_database(change, write)
@@ -443,6 +488,8 @@ class ObjectChanges:
             found.append(("X-Delete-At", str(change.expires)))
         if change.container.holds_locks:
             found.append(CHECKED)
+        if change.is_keyed and turn.order is not WriteOrder.BY_DATE:
+            found.append(_KEYED)
         return found
 
     def plan(self, change: ObjectChange, common: Headers, body: bytes = b"", method: str = "") -> RequestPlan:
@@ -495,6 +542,12 @@ class ObjectChanges:
         ):
             headers.append((title(QUEUE_CONTAINER), queue))
             headers += target_headers(QUEUE, place.partition, nodes, use_replication=replicated)
+
+
+def key_promise_refusal(written: ReplicatedWrite) -> Response | None:
+    """Returns the response to the removal of an entry if a server requires that a promise be resolved first."""
+    promises = [reply.headers[KEY_PROMISE] for reply in written.replies if KEY_PROMISE in reply.headers]
+    return failure(HTTPStatus.SERVICE_UNAVAILABLE, {KEY_PROMISE: promises[0]}) if promises else None
 
 
 def _routing(change: ObjectChange, database: str) -> Headers:

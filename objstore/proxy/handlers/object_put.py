@@ -31,6 +31,7 @@ from objstore.http.wsgi.response import HTML, Response, page
 from objstore.object_layer.unversioned_writes import NOT_WRITTEN
 from objstore.proxy.consistency.conditional_write import TOO_LATE, WriteAttempt, is_conditional, may_be_stored
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
+from objstore.proxy.handlers.entry_additions import EntryAddition
 from objstore.proxy.handlers.object_change import ObjectChange, ObjectChanges, WriteComparison
 from objstore.proxy.moves.write import SpanningWrite
 from objstore.proxy.policy_types.interface import ObjectUpload
@@ -42,6 +43,7 @@ from objstore.proxy.write.staged_upload import StagedObject, StagedUpload
 from objstore.proxy.write.timestamps import (
     Overwritten,
     Sent,
+    WriteOutcome,
     is_done_by_quorum,
     timestamp_after_upload,
     write_with_retries,
@@ -92,6 +94,12 @@ class ObjectPuts:
                 self._budget.give_back(length)
         return self._put_large(change, length)
 
+    def comparison(self, change: ObjectChange) -> WriteComparison | EntryAddition | None:
+        """Works like ObjectChanges.comparison(). Every addition of an entry has one."""
+        if change.addition is None:
+            return self._changes.comparison(change)
+        return EntryAddition(self._services, self._changes, change)
+
     def _may_lack_space(self, change: ObjectChange) -> bool:
         """Returns whether full drives will probably refuse the write.
 
@@ -126,7 +134,7 @@ class ObjectPuts:
 
     def _put_small(self, change: ObjectChange, length: int) -> Response:
         request = change.request
-        conditional = self._changes.comparison(change)
+        conditional = self.comparison(change)
         if conditional is not None and (request.header("expect") is not None or BEFORE_COMMIT in request.environ):
             # Check the condition before the client sends a body after 100 Continue, and before a filter changes the
             # object.
@@ -139,7 +147,11 @@ class ObjectPuts:
         return self._write(change, conditional, body, hashlib.md5(body, usedforsecurity=False).hexdigest())
 
     def _write(
-        self, change: ObjectChange, conditional: WriteComparison | None, body: bytes | StagedObject, etag: str
+        self,
+        change: ObjectChange,
+        conditional: WriteComparison | EntryAddition | None,
+        body: bytes | StagedObject,
+        etag: str,
     ) -> Response:
         """Writes the object after its body has been received."""
         request = change.request
@@ -151,26 +163,30 @@ class ObjectPuts:
         if refused is not None:
             return refused
         if (later := self._changes.with_current_move(change)) is not change:
-            change, conditional = later, self._changes.comparison(later)
-        writer, planner = self._changes.writer(change), partial(self._changes.plan, change)
+            change, conditional = later, self.comparison(later)
+        changes = self._changes
         timestamps: list[Timestamp] = []
 
         def store(attempt: WriteAttempt) -> ReplicatedWrite:
             timestamps.append(attempt.stamp)
-            headers = self._changes.headers(change, attempt)
+            own = changes.of_attempt(change, attempt.stamp)
+            headers = changes.headers(own, attempt)
             if footers:
                 headers = [*(item for item in headers if item[0] not in footers), *footers.items()]
-            return writer.put(planner, headers, body, etag, attempt.order)
+            return changes.writer(own).put(partial(changes.plan, own), headers, body, etag, attempt.order)
 
-        written = self._changes.execute(change, conditional, store)
+        if isinstance(conditional, EntryAddition):
+            written: WriteOutcome = conditional.execute(store)
+        else:
+            written = changes.execute(change, conditional, store)
         if isinstance(written, Sent):
-            return self._stored(change, *written, etag)
+            return self._stored(changes.of_attempt(change, written.stamp), *written, etag)
         if isinstance(written, Overwritten):
             doubt = self._check_container(change, written.stamp)
             status = HTTPStatus.CONFLICT if written.reply is None else HTTPStatus.CREATED
             return _put_response(doubt or status, etag, written.stamp)
         if timestamps:
-            self._check_container(change, max(timestamps))
+            self._check_container(changes.of_attempt(change, max(timestamps)), max(timestamps))
         if written.status == HTTPStatus.ACCEPTED:
             written.headers["etag"] = etag
         return written
@@ -184,7 +200,7 @@ class ObjectPuts:
         return refused
 
     def _put_large(self, change: ObjectChange, length: int | None) -> Response:
-        conditional = self._changes.comparison(change)
+        conditional = self.comparison(change)
         refused = conditional.evaluate() if conditional is not None else None
         if refused is not None:
             return refused
@@ -193,6 +209,9 @@ class ObjectPuts:
             with closing(writer.stage(headers, length, is_strong=conditional is not None)) as staging:
                 if not staging.is_declined:
                     return self._put_staged(change, length, staging)
+        if isinstance(conditional, EntryAddition):
+            self._services.logger.error("policy=%d: a large version needs the packed engine", change.policy_index)
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         return self._put_with_footers(change, length, conditional)
 
     def _staging_headers(self, change: ObjectChange) -> Headers:
@@ -215,7 +234,7 @@ class ObjectPuts:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         if change.own_timestamp is None:
             change = change._replace(stamp=timestamp_after_upload(change.stamp, self._services.clock, change.expires))
-        return self._write(change, self._changes.comparison(change), staged, upload.etag)
+        return self._write(change, self.comparison(change), staged, upload.etag)
 
     def _put_with_footers(
         self, change: ObjectChange, length: int | None, conditional: WriteComparison | None

@@ -5,29 +5,44 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from objstore.authz.check import denial
-from objstore.core.http.headers import environ_key, is_true, title
+from objstore.core.entries import (
+    HIDDEN,
+    LATEST_MARKER,
+    SHARERS,
+    SHOWN_HIDDEN,
+    SHOWN_SHARERS,
+    key_of,
+    names_entry,
+    stored_name,
+)
+from objstore.core.http.headers import environ_key, is_true
+from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.core.stubs import STUB
+from objstore.core.version_names import VERSION_ID
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import RESOLVES_IN_DOUBT, Environ
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
+from objstore.proxy.entries.reads import OPENS_EXPIRED, KeyReader, has_expired
+from objstore.proxy.entries.survey import EntriesUnavailable, close_body, name_at
 from objstore.proxy.handlers.stub_read import followed
 from objstore.proxy.headers import client_headers, object_headers, trace_headers
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.moves.forms import Names, for_policy, object_reader, spanned_policies
-from objstore.proxy.object_policy import object_policy
+from objstore.proxy.object_policy import names_policy, object_policy
 from objstore.proxy.policy_types.interface import ObjectReadResult
 from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.responses import failure
 from objstore.proxy.services import Services, uses_replication
 from objstore.proxy.write.update_targets import Headers
 from objstore.runtime.concurrency import cohorts
-from objstore.wire.object_read import CHANGED, OPEN_EXPIRED
+from objstore.wire.object_read import CHANGED
 from objstore.wire.request import POLICY_INDEX, of_policy
 
+_VERSION_ID = VERSION_ID.lower()
 _POLICY_KEY = environ_key(POLICY_INDEX)
 _WITH_RANGES = frozenset(
     {
@@ -50,20 +65,22 @@ class ObjectReads:
         assert account is not None and container is not None and obj is not None
         services, environ = self._services, request.environ
         info = self._infos.container(environ, account, container)
-        denied = denial(request, info.read_acl, info)
+        denied = denial(request, None if names_entry(obj) else info.read_acl, info)
         if denied is not None:
             return denied
         index = object_policy(environ, info)
         if index is None:
             return failure(info.status if info.status == HTTPStatus.NOT_FOUND else HTTPStatus.SERVICE_UNAVAILABLE)
-        place = services.object_place(index, account, container, obj)
         policy, own = of_policy(index), object_headers(environ)
         if _POLICY_KEY in environ:
             own = [item for item in own if item[0] != policy[0]]
         headers = [("X-Timestamp", services.clock.now().internal), policy, *own, *trace_headers(environ)]
         if services.settings.allow_open_expired and is_true(environ.get("HTTP_X_OPEN_EXPIRED")):
-            headers.append((title(OPEN_EXPIRED), "true"))
-        name = f"/{account}/{container}/{obj}"
+            headers.append(OPENS_EXPIRED)
+        if info.has_entries and not names_policy(environ):
+            return self._read_entry(request, path, info, headers, lost_stub)
+        obj = stored_name(obj)
+        place, name = services.object_place(index, account, container, obj), f"/{account}/{container}/{obj}"
         subject = str(place.partition), name, place.digest.hex()
         backend = BackendRequest(request.method, place.path, headers, b"", subject)
         names, resolves = (account, container, obj), RESOLVES_IN_DOUBT in environ
@@ -75,15 +92,61 @@ class ObjectReads:
             reader = object_reader(services, environ, info, names, place)
         cohorts.next_stage()
         found = reader.read(backend, name, is_newest=is_true(environ.get("HTTP_X_NEWEST")), is_agreed=resolves)
+        return self._response(request, path, info, names, found, lost_stub)
+
+    def _read_entry(
+        self, request: Request, path: ClientPath, info: ContainerInfo, headers: Headers, lost_stub: str
+    ) -> Response:
+        """Reads the current entry of a key, or the entry that the path names. Only the current one can expire."""
+        assert path.account is not None and path.container is not None and path.obj is not None
+        environ, key, name = request.environ, key_of(path.obj), stored_name(path.obj)
+        policies = spanned_policies(environ, info) or (info.policy_index,)
+        reader = KeyReader(self._services, environ, (path.account, path.container, key), policies)
+        now = None if OPENS_EXPIRED in headers else self._services.clock.now()
+        is_newest = is_true(environ.get("HTTP_X_NEWEST"))
+        cohorts.next_stage()
+        try:
+            if path.obj == key:
+                latest = reader.read(request.method, headers, is_newest=is_newest)
+                found, name, is_shown = latest.found, name_at(key, latest.position), latest.exists(now)
+                marks = {_VERSION_ID: latest.id} if is_shown else {LATEST_MARKER: latest.id} if latest.is_marker else {}
+            else:
+                headers = headers if now is None else [*headers, OPENS_EXPIRED]
+                found, is_shown, marks = reader.read_entry(name, request.method, headers, is_newest=is_newest), True, {}
+                if now is not None and found.is_found and has_expired(found.headers, now):
+                    del found.headers["x-delete-at"]
+                    is_shown = name != key or reader.stored().position.is_version
+        except EntriesUnavailable:
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        if found.is_found and not is_shown:
+            close_body(found)
+            found = ObjectReadResult(HTTPStatus.NOT_FOUND, {CHANGED: found.headers[CHANGED]})
+        for stored, shown in ((HIDDEN, SHOWN_HIDDEN), (SHARERS, SHOWN_SHARERS)):
+            if value := found.headers.pop(stored, ""):
+                marks[shown] = value
+        response = self._response(request, path, info, (path.account, path.container, name), found, lost_stub)
+        response.headers = marks | response.headers
+        return response
+
+    def _response(
+        self,
+        request: Request,
+        path: ClientPath,
+        info: ContainerInfo,
+        names: Names,
+        found: ObjectReadResult,
+        lost_stub: str,
+    ) -> Response:
         if STUB in found.headers and found.is_found:
-            stub, found = found.headers[STUB], followed(services, request, names, found)
+            stub, found = found.headers[STUB], followed(self._services, request, names, found)
             if found.status == HTTPStatus.NOT_FOUND:
                 if stub != lost_stub:
                     return self.read(request, path, stub)  # A write has replaced the stub since it was read.
-                services.logger.error("name=%r stub=%r: the body is missing from its storage policy", name, stub)
+                why = "name=%r stub=%r: the body is missing from its storage policy"
+                self._services.logger.error(why, "/" + "/".join(names), stub)
                 return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         if found.body is None:
-            if found.status == HTTPStatus.NOT_FOUND and self._infos.has_moved_on(environ, account, container, info):
+            if found.status == HTTPStatus.NOT_FOUND and self._infos.has_moved_on(request.environ, *names[:2], info):
                 return self.read(request, path)
             return _absent(request, found)
         return _found(request, found)

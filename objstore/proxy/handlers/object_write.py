@@ -9,6 +9,7 @@ from objstore.authz.check import denial
 from objstore.authz.removal import is_unavailable
 from objstore.authz.snapshot_checks import post_refusal
 from objstore.core.constraints import check_metadata, check_name
+from objstore.core.entries import key_of, names_entry, stored_name
 from objstore.core.errors import BadRequest, BodyTooLarge
 from objstore.core.http.headers import is_true, title
 from objstore.core.info import ContainerInfo
@@ -26,9 +27,10 @@ from objstore.proxy.consistency.conditional_write import WriteAttempt
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
 from objstore.proxy.handlers.expiry import delete_at
+from objstore.proxy.handlers.key_writes import KeyWrites
 from objstore.proxy.handlers.locked_writes import guard_post, is_post_guarded, put_refusal, stamp_attributes
 from objstore.proxy.handlers.object_acls import mark_container
-from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectChanges
+from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectChanges, key_promise_refusal
 from objstore.proxy.handlers.object_put import ObjectPuts
 from objstore.proxy.handlers.stub_bodies import ClassBodies
 from objstore.proxy.handlers.stub_put import CLASS_KEY, ClassUploads
@@ -37,7 +39,7 @@ from objstore.proxy.moves.records import MoveRecords
 from objstore.proxy.moves.write import Rerouted
 from objstore.proxy.object_policy import names_policy, object_policy
 from objstore.proxy.policy_types.table import reader_of
-from objstore.proxy.responses import failure, replaced_stub, replaced_upload, write_response
+from objstore.proxy.responses import failure, removed_marker, replaced_stub, replaced_upload, write_response
 from objstore.proxy.services import Services, uses_replication
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import ATTEMPTS, Overwritten, timestamp_after, timestamp_of
@@ -81,6 +83,7 @@ class ObjectWrites:
         self._puts = ObjectPuts(services, deletions, self._changes, self._last_check)
         self._bodies: ClassBodies = ClassBodies(infos, self._changes, self._puts)
         self._with_class = ClassUploads(services, self._changes, self._puts, self._bodies)
+        self._keys = KeyWrites(services, infos, self._changes, self._put_object, self._post_object, self._delete_object)
 
     def put(self, request: Request, path: ClientPath) -> Response:
         authorized = self._authorize(request, path)
@@ -92,7 +95,7 @@ class ObjectWrites:
             return Response(HTTPStatus.LENGTH_REQUIRED, {"content-type": _TEXT}, b"Missing Content-Length header.")
         if length is not None and length > limits.max_file_size:
             raise BodyTooLarge(limits.max_file_size)
-        name = _names(path)[2]
+        name = key_of(_names(path)[2])
         check_name(name, "Object", limits.max_object_name_length + (_RESERVED_EXTRA if is_reserved(name) else 0))
         check_metadata(request.headers(), "object", limits, request.environ.get(META_VALUE_LENGTH))
         refused = put_refusal(request.environ, authorized[1]) or self._set_content_type(request, path)
@@ -100,7 +103,10 @@ class ObjectWrites:
             return refused
         cohorts.next_stage()
         change = self._change(request, path, *authorized, may_expire=True)
-        puts = self._with_class if CLASS_KEY in request.environ else self._puts
+        return self._keys.put(change, length) if _is_of_key(change, path) else self._put_object(change, length)
+
+    def _put_object(self, change: ObjectChange, length: int | None) -> Response:
+        puts = self._with_class if CLASS_KEY in change.request.environ else self._puts
         return self._released(change, puts.put(change, length))
 
     def _released(self, change: ObjectChange, response: Response) -> Response:
@@ -121,6 +127,9 @@ class ObjectWrites:
             request.headers(), "object", self._services.cluster.limits, request.environ.get(META_VALUE_LENGTH)
         )
         change = self._change(request, path, *authorized, may_expire=True)
+        return self._keys.post(change) if _is_of_key(change, path) else self._post_object(change)
+
+    def _post_object(self, change: ObjectChange) -> Response:
         return self._last_check(change) or self._where_stored(change, self._post)
 
     def _last_check(self, change: ObjectChange) -> Response | None:
@@ -240,7 +249,14 @@ class ObjectWrites:
         if isinstance(authorized, Response):
             return authorized
         change = self._change(request, path, *authorized, may_expire=False)
-        return self._last_check(change) or self._released(change, self._where_stored(change, self._delete))
+        if (refused := self._last_check(change)) is not None:
+            return refused
+        if change.container.has_entries and not names_policy(request.environ):
+            return self._keys.delete(change, names_entry=not _is_of_key(change, path))
+        return self._delete_object(change)
+
+    def _delete_object(self, change: ObjectChange) -> Response:
+        return self._released(change, self._where_stored(change, self._delete))
 
     def _delete(self, change: ObjectChange) -> Response:
         written = self._changes.execute(change, self._changes.comparison(change), partial(self._remove, change))
@@ -252,11 +268,13 @@ class ObjectWrites:
             response.headers[CHANGED] = written.stamp.internal
             return response
         timestamp, write = written
+        if write.status == HTTPStatus.CONFLICT and (blocked := key_promise_refusal(write)) is not None:
+            return blocked
         if not self._changes.is_visible(change, timestamp, write):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         response = write_response(write)
         response.headers.setdefault(CHANGED, timestamp.internal)
-        response.headers |= replaced_upload(write) | replaced_stub(write)
+        response.headers |= replaced_upload(write) | replaced_stub(write) | removed_marker(write)
         return response
 
     def _remove(self, change: ObjectChange, attempt: WriteAttempt) -> ReplicatedWrite:
@@ -270,7 +288,7 @@ class ObjectWrites:
             info = self._deletions.wait_for_info(request, account, container)
         else:
             info = self._infos.container(request.environ, account, container)
-        denied = denial(request, info.write_acl, info)
+        denied = denial(request, None if names_entry(path.obj or "") else info.write_acl, info)
         denied = denied or mark_container(self._services, self._infos, request.environ, path, info)
         if denied is not None:
             return denied
@@ -301,7 +319,7 @@ class ObjectWrites:
         given = environ.get("CONTENT_TYPE", "")
         own = environ.get(CONTENT_TYPE_PARAMETERS, "")
         if not given or is_true(request.header("x-detect-content-type")):
-            environ["CONTENT_TYPE"] = (guess_media_type(_names(path)[2]) or _DEFAULT_TYPE) + own
+            environ["CONTENT_TYPE"] = (guess_media_type(key_of(_names(path)[2])) or _DEFAULT_TYPE) + own
             return None
         try:
             text_of(given)
@@ -325,4 +343,9 @@ def _post_response(outcome: Overwritten | Response) -> Response:
 
 def _names(path: ClientPath) -> tuple[str, str, str]:
     assert path.account is not None and path.container is not None and path.obj is not None
-    return path.account, path.container, path.obj
+    return path.account, path.container, stored_name(path.obj)
+
+
+def _is_of_key(change: ObjectChange, path: ClientPath) -> bool:
+    """Returns whether a request concerns the current entry of a key, and not one stored object."""
+    return change.container.has_entries and not (names_entry(path.obj or "") or names_policy(change.request.environ))

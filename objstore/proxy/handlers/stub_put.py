@@ -12,8 +12,8 @@ from objstore.core.errors import EtagMismatch
 from objstore.core.http.headers import environ_key
 from objstore.core.policy import Policy
 from objstore.core.row_etag import PLACED, with_parameters
-from objstore.core.stubs import STORED_CLASS, STUB, ClassUnsupported, Stub
-from objstore.core.version_names import ID_TAKEN
+from objstore.core.stubs import FROM_ID, STORED_CLASS, STUB, ClassUnsupported, Stub
+from objstore.core.version_names import CHOSEN_ID, ID_TAKEN
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import CONDITION, UPLOAD_FOOTERS
 from objstore.http.wsgi.request import Request
@@ -56,7 +56,7 @@ class ClassUploads:
             self._bodies.check_support(change.policy_index, policy.index)
         except ClassUnsupported as error:
             return response_for_error(HTTPStatus.NOT_IMPLEMENTED, error)
-        comparison = self._changes.comparison(change)
+        comparison = self._puts.comparison(change)
         if comparison is not None and (refused := comparison.evaluate()) is not None:
             return refused
         stub = self._store_body(change, length, policy)
@@ -81,7 +81,7 @@ class ClassUploads:
 
     def _store_body(self, change: ObjectChange, length: int | None, policy: Policy) -> Stub | Response:
         environ = change.request.environ
-        stub = Stub(policy.index, environ[CLASS_KEY], os.urandom(16).hex(), 0, "")
+        stub = Stub(policy.index, environ[CLASS_KEY], _body_id(change), 0, "")
         stored = self._bodies.store(environ, change.names, stub, change.request.body, length, environ["CONTENT_TYPE"])
         if stored.status != HTTPStatus.CREATED:
             return stored
@@ -103,7 +103,17 @@ class ClassUploads:
         environ[_ROW_KEY] = with_parameters(environ.get(_ROW_KEY, stub.etag), {PLACED: stub.storage_class})
         environ.setdefault(environ_key(f"{KEPT_OVERRIDE}size"), str(stub.size))
         if change.own_timestamp is None:
-            # A conditional write gets a new timestamp only if no server can have stored it.
-            environ.setdefault(CONDITION, lambda: None)
+            if change.addition is None:
+                # A conditional write gets a new timestamp only if no server can have stored it.
+                environ.setdefault(CONDITION, lambda: None)
             change = change._replace(stamp=timestamp_after_upload(change.stamp, self._services.clock, change.expires))
         return change._replace(request=Request(environ))
+
+
+def _body_id(change: ObjectChange) -> str:
+    """Returns a new id. If the stub will be a version whose id is not known yet, it states the least possible one."""
+    addition, random = change.addition, os.urandom(16).hex()
+    if addition is None or addition.is_null:
+        return random
+    known = (addition.original, addition.fixed, *change.request.environ.get(CHOSEN_ID, ()))
+    return f"{random}{FROM_ID}{min([change.stamp, *filter(None, known)]).normal}"

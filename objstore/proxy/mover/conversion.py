@@ -35,7 +35,7 @@ from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.mover.stored_name import ConversionFailed as ConversionFailed
 from objstore.proxy.mover.stored_name import StoredName, stored_headers
 from objstore.proxy.moves.forms import Names, PolicyForm, SpanningReader
-from objstore.proxy.moves.outcome import is_replaced, retire
+from objstore.proxy.moves.retirement import is_replaced, retire
 from objstore.proxy.services import Services, uses_replication
 from objstore.runtime import green
 from objstore.storage.metadata_merge import MANIFEST

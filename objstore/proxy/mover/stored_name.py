@@ -26,7 +26,7 @@ from objstore.proxy.handlers.object_change import ObjectChange
 from objstore.proxy.handlers.object_put import ObjectPuts
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.moves.forms import Names, PolicyForm
-from objstore.proxy.moves.outcome import system_headers
+from objstore.proxy.moves.retirement import system_headers
 from objstore.proxy.policy_types.interface import ObjectReadResult
 from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.services import uses_replication

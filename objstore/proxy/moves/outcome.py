@@ -9,25 +9,18 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from objstore.consistency.object_forms import original_timestamp, retiring_timestamp
+from objstore.consistency.object_forms import original_timestamp
 from objstore.core.bucket_move import BucketMove, only_announces
-from objstore.core.http.headers import title
 from objstore.core.stubs import Stub
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.request import Request
-from objstore.peers.exchange import BackendRequest
-from objstore.proxy.headers import trace_headers
 from objstore.proxy.moves.forms import FormUnavailable, Names, PolicyForm, SpanningReader, current_form
 from objstore.proxy.moves.records import MoveRecords
+from objstore.proxy.moves.retirement import is_replaced, retire
 from objstore.proxy.moves.write import OTHER_FORMS
-from objstore.proxy.policy_types.table import writer_of
-from objstore.proxy.services import Services, uses_replication
-from objstore.proxy.write.update_targets import Headers, plan_without_targets
-from objstore.wire.object_change import CLEANS_QUEUE
-from objstore.wire.object_lock import CHECKED
-from objstore.wire.request import RESERVED_TOO, of_policy
+from objstore.proxy.services import Services
 
 ReleaseBody = Callable[[Environ, Names, Stub], object]
 """Deletes the body of a stub (proxy/handlers/stub_bodies.py)."""
@@ -72,31 +65,3 @@ def is_write_visible(
             if release is not None and (stub := Stub.of(form.headers)) is not None:
                 release(environ, names, stub)
     return True
-
-
-def is_replaced(form: PolicyForm, written: Timestamp) -> bool:
-    """Returns whether a form is an object that a PUT or DELETE with this timestamp has replaced. A copy does not."""
-    return form.times.is_there and original_timestamp(form.times.data) < original_timestamp(written)
-
-
-def retire(services: Services, environ: Environ, form: PolicyForm) -> None:
-    """Tries to remove an object whose successor is in another policy.
-
-    The name lives on, so neither its row nor its entry in the expiry queue changes, and its lock does not apply.
-    """
-    headers = [*system_headers(environ, form.policy_index, retiring_timestamp(form.times)), ("Content-Length", "0")]
-    plan = plan_without_targets(BackendRequest("DELETE", form.place.path, headers))
-    writer_of(services, form.place, uses_replication(environ)).delete(plan)
-
-
-def system_headers(environ: Environ, policy_index: int, stamp: Timestamp) -> Headers:
-    """Returns the headers of a write that changes the form of an object and nothing else."""
-    return [
-        ("X-Timestamp", stamp.internal),
-        of_policy(policy_index),
-        ("Host", "localhost"),
-        RESERVED_TOO,
-        CHECKED,
-        (title(CLEANS_QUEUE), "f"),
-        *trace_headers(environ),
-    ]

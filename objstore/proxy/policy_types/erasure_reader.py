@@ -35,6 +35,7 @@ from objstore.proxy.services import RingLocation, Services
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.concurrency import cohorts
 from objstore.wire.consistency.times import NOTHING, ReplicaTimes, timestamp_in
+from objstore.wire.entries import KEY_HEAD, is_agreed_head
 from objstore.wire.fragments import (
     BY_SEALS,
     FRAGMENTS,
@@ -102,11 +103,15 @@ class ErasureReader:
             try:
                 asks_all = is_thorough or failed is not None or (is_newest and not is_strong)
                 times = read.run(is_strong=is_strong, asks_all=asks_all, is_thorough=is_thorough and is_strong)
+                if (heads := read.key_heads) and not is_agreed_head(heads):
+                    return _UNAVAILABLE
                 if times is None or times == failed:
                     # Without strong consistency, handoffs may have acknowledged a version that no primary has.
                     found = None if is_strong else self._result(read, NOTHING, plain, header, name)
                     return found if found is not None and found.is_found else _UNAVAILABLE
                 if (result := self._result(read, times, plain, header, name)) is not None:
+                    if heads and times.is_known:
+                        result.headers[KEY_HEAD] = min(heads)
                     return result
                 failed = times
             finally:
@@ -233,6 +238,7 @@ class ErasureReader:
             if data is not None:
                 return ObjectReadResult(status, headers | {"content-length": str(span.size)}, data)
         cohorts.next_stage()
+        plain = plain.of_latest(head.headers)
         sources = FragmentSources(self._services, self._place, plain, self._use_replication, version, nodes)
         while exchanges:
             sources.adopt(exchanges.pop())

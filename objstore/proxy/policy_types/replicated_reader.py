@@ -66,6 +66,7 @@ class ReplicatedReader:
                 break
             if length > SMALL_BODY_BYTES:
                 extent = Extent.of(head.status, head.headers, length)
+                request = request.of_latest(head.headers)
                 resumer = _Resumer(self._services, self._place, request, head.headers, self._use_replication, extent)
                 streamed = ObjectBody(winner, length, extent or Extent(0, length), resumer.resume, stall_s, name)
                 return ObjectReadResult(head.status, head.headers, streamed)
@@ -128,6 +129,8 @@ class ReplicatedReader:
         calls = services.primary_calls(place, request, use_replication)
         quorum_read = ObjectQuorumRead(calls, services.clock, is_thorough=is_thorough)
         quorum_read.run()
+        if calls.has_differing_heads:
+            quorum_read.knows_nothing = False
         return self._choose_handoff(request, quorum_read) if quorum_read.knows_nothing else quorum_read
 
     def _choose_handoff(

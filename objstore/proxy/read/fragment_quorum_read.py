@@ -70,6 +70,11 @@ class FragmentQuorumRead:
             self._collect()
         return self._agreed(is_thorough) if is_strong else self._newest()
 
+    @property
+    def key_heads(self) -> set[str]:
+        """The heads in the responses, if the request names a whole key."""
+        return self._calls.key_heads or set()
+
     def holders_first(self, timestamp: Timestamp) -> list[ReplicaLocation]:
         """Returns the members in read order: first those that have a version, and last those that lack it."""
         ranks = {member: -1 if versions.indexes(timestamp) else 1 for member, versions in self.versions.items()}

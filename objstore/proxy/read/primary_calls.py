@@ -26,7 +26,9 @@ from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
 from objstore.wire.consistency.lease import LESSEE
+from objstore.wire.consistency.promise import PROMISE
 from objstore.wire.consistency.times import SPREAD, TIMES, TO, devices_in
+from objstore.wire.entries import KEY_HEAD, is_agreed_head, is_whole_key
 from objstore.wire.request import POLICY_INDEX, TRANSACTION
 
 RETRY_S = 600.0
@@ -87,6 +89,12 @@ class PrimaryCalls:
         self._waiting = deque(primaries)
         self.active: list[BackendExchange] = []
         self.has_postponed_repair = False
+        self.key_heads: set[str] | None = set() if request.method != PROMISE and is_whole_key(request.path) else None
+        """The heads in the responses to a read of a whole key. Once they differ, no request is sent or answered."""
+
+    @property
+    def has_differing_heads(self) -> bool:
+        return bool(self.key_heads) and not is_agreed_head(self.key_heads or ())
 
     def send_next(self, request: BackendRequest) -> bool:
         """Sends the request to the next reachable member. Returns False if none is left."""
@@ -100,6 +108,8 @@ class PrimaryCalls:
             self.send(self._waiting.popleft(), request)
 
     def send(self, node: ReplicaLocation, request: BackendRequest) -> bool:
+        if self.key_heads and self.has_differing_heads:
+            return False
         if request.method == TIMES and node in self._context.plain:
             request = request._replace(method="HEAD")
         exchange = self._context.caller.start(node, request, use_replication=self._use_replication)
@@ -124,6 +134,15 @@ class PrimaryCalls:
                 self._context.timings.record(exchange.node, green.monotonic() - exchange.started_s)
         if not completed:
             self._hedge_or_time_out()
+        elif self.key_heads is not None:
+            self.key_heads.update(
+                each.head.headers[KEY_HEAD] for each in completed if each.head and KEY_HEAD in each.head.headers
+            )
+            if self.has_differing_heads:
+                for exchange in completed:
+                    self.let_go(exchange) if exchange.head is not None else exchange.discard()
+                self.close()
+                return []
         return completed
 
     def wait_for_heads(self, until_s: float = math.inf) -> list[tuple[ReplicaLocation, ResponseHead]]:
@@ -180,6 +199,8 @@ class PrimaryCalls:
         self, holder: ReplicaLocation, lacking: Sequence[int], more_headers: Sequence[tuple[str, str]] = ()
     ) -> list[int] | None:
         """Does what repair_push_from() does, but returns None if the pushing replica itself has failed."""
+        if self.key_heads is not None:
+            return None  # Only single entries are pushed (proxy/entries/survey.py).
         ids = {self.nodes[primary].id: primary for primary in lacking}
         headers = [*self.how_new.headers, (TO, ",".join(map(str, ids))), *more_headers]
         request = self.how_new._replace(method=SPREAD, headers=headers)

@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from urllib.parse import unquote
 
 from objstore.consistency.write_quorum import is_done
+from objstore.core.http.headers import title
 from objstore.http.client.write_channels import RecordCall, WriteChannel, wait_for_results
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendRequest
@@ -30,6 +31,7 @@ from objstore.ring.model import ReplicaLocation
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.concurrency import cohorts
 from objstore.wire.consistency.promise import WriteOrder
+from objstore.wire.entries import KEYED
 from objstore.wire.staging import STAGED_TITLE, StagedBody
 from objstore.wire.write_batches import DECLINED
 from objstore.wire.write_records import object_fields, post_fields, record_headers, reported_row, row_fields
@@ -37,7 +39,7 @@ from objstore.wire.write_records import object_fields, post_fields, record_heade
 PROMPT_S = 0.1
 """The time that all replicas get to store their records, before the timeouts of ReplicatedWrite begin."""
 _NOT_REPEATED = frozenset(
-    {"Content-Length", "Transfer-Encoding", "Etag", STAGED_TITLE, *[order.value for order in WriteOrder]}
+    {"Content-Length", "Transfer-Encoding", "Etag", STAGED_TITLE, title(KEYED), *[order.value for order in WriteOrder]}
 )
 
 Channels = list[tuple[ReplicaLocation, WriteChannel]]
@@ -113,7 +115,10 @@ class BatchedWrite:
         else:
             write.run(whom, can_be_dated_again=can_be_retried, records=dict(sent))
             stored = self._stored(sent)
-        if stored:
+        if stored and plan.method == "PUT" and KEYED in headers and not write.quorum.has_success:
+            # The attempt will probably be withdrawn, so listings should not show it. Its servers hold the row.
+            write.row_replicas = {name: [] for name in row_channels}
+        elif stored:
             if plan.method == "POST":
                 results = [call.headers for node, call in sent if node in stored]
                 write.row_replicas = self._send_reported_rows(row_channels, results)

@@ -32,6 +32,7 @@ from objstore.runtime.checksum import crc_text
 from objstore.runtime.concurrency import cohorts
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.container_update import SENT_OVERRIDE
+from objstore.wire.entries import KEYED
 from objstore.wire.fragments import (
     COMMIT,
     FRAGMENT_INDEX,
@@ -48,7 +49,7 @@ from objstore.wire.write_records import commit_fields, object_fields, record_hea
 
 _Sent = list[tuple[ReplicaLocation, RecordCall]]
 _Archives = Sequence[bytes | StagedBody]
-_NOT_IN_COMMIT = frozenset(order.value for order in WriteOrder) | {"If-None-Match"}
+_NOT_IN_COMMIT = frozenset(order.value for order in WriteOrder) | {"If-None-Match", title(KEYED)}
 
 
 def archive_metadata(scheme: ErasureScheme, index: int, etag: str, size: int) -> dict[str, str]:

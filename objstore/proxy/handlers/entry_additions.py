@@ -1,0 +1,322 @@
+"""Adds an entry to a key, after all entries that the key has had.
+
+The write is that of a plain object, with one wider check: a server refuses an id unless it follows every entry,
+tombstone and promise of the key. The first row that applies to an attempt decides:
+
+    a quorum has it                       It stands. If another write has had its id, it is stored again above that.
+    no server has refused it              It is in doubt, or has failed as a plain write would.
+    it cannot be aborted                  It is in doubt, because a read may have returned it.
+    another write may have won its id     It is retried once that write has replaced it everywhere.
+    otherwise                             Its id gets a tombstone, and it is retried with a later one.
+
+A conditional write first reads the latest entry, and obtains the key's promises (entries/promises.py). So does every
+write while the bucket is moved, from both policies.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from http import HTTPStatus
+from itertools import count
+from random import randrange
+
+from objstore.consistency.entry_quorum import Position
+from objstore.core.entries import BODY_OF, entry_name
+from objstore.core.http.conditional import WRITE_CONDITIONS
+from objstore.core.http.headers import environ_key, title
+from objstore.core.replicas import JITTER_OFFSETS
+from objstore.core.stubs import STUB
+from objstore.core.timestamp import ZERO, Timestamp
+from objstore.core.version_names import CHOSEN_ID, ID_TAKEN, follow_up_timestamp
+from objstore.http.status import is_success
+from objstore.http.wsgi.environ import CONDITION
+from objstore.http.wsgi.hooks import BeforeCommit
+from objstore.http.wsgi.response import Response, page
+from objstore.proxy.consistency.backoff import backoff_s
+from objstore.proxy.consistency.conditional_write import (
+    CONTENTION_TIMEOUT_S,
+    TOO_LATE,
+    WriteAttempt,
+    is_conditional,
+    may_be_stored,
+)
+from objstore.proxy.entries.promises import KeyPromises
+from objstore.proxy.entries.reads import Headers, KeyReader, LatestRead
+from objstore.proxy.entries.survey import EntriesUnavailable, write_quorum_of
+from objstore.proxy.handlers.object_change import ObjectChange, ObjectChanges
+from objstore.proxy.responses import failure
+from objstore.proxy.services import Services
+from objstore.proxy.write.replicated_write import ReplicatedWrite, WriteReply
+from objstore.proxy.write.timestamps import Sent, timestamp_after
+from objstore.runtime import green
+from objstore.wire.consistency.promise import WriteOrder
+from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.entries import ABOVE_ALL, KeyHead
+from objstore.wire.object_put import SAME_WRITE
+from objstore.wire.object_read import CHANGED, ETAG_IS_AT, WRITTEN
+
+_ORIGINAL_IDS = 10
+"""How many consecutive ids an imported version tries if versions with those ids have been removed."""
+_RIVAL_PAUSES_S = (0.0, 0.01, 0.05, 0.2, 0.5, 1.0, 2.0)
+_OF_ETAGS = ("If-Match", "If-None-Match", title(ETAG_IS_AT))
+_STUB_KEY = environ_key(STUB)
+_REPEATED = "The object already has a version with this time."
+
+
+def key_reader(services: Services, change: ObjectChange) -> KeyReader:
+    """Returns the reader of a change's key, in all policies that the change must consider."""
+    move, names = change.container.move, (*change.names[:2], change.key)
+    others = move.policies if move is not None and change.spans_policies else ()
+    return KeyReader(services, change.request.environ, names, list(dict.fromkeys([change.policy_index, *others])))
+
+
+def key_promises(services: Services, changes: ObjectChanges, change: ObjectChange) -> list[KeyPromises]:
+    """Returns the promises of a change's key, in the order of the policies' indexes."""
+
+    def withdraw(policy_index: int, stamp: Timestamp) -> bool:
+        return withdraw_id(services, changes, change._replace(policy_index=policy_index), stamp)
+
+    headers = changes.headers(change)
+    return [
+        KeyPromises(services, survey, change.key, headers, withdraw, use_replication=change.is_replicated)
+        for survey in key_reader(services, change).surveys()
+    ]
+
+
+def withdraw_id(services: Services, changes: ObjectChanges, change: ObjectChange, stamp: Timestamp) -> bool:
+    """Writes the tombstone of an aborted id. Replication recognizes it by its offset (core/replicas.py)."""
+    tombstone = Timestamp(max(stamp.ticks + 1, services.clock.now().ticks), randrange(2, JITTER_OFFSETS))
+    written = changes.roll_back(changes.of_name(change, entry_name(change.key, stamp)), stamp, tombstone)
+    return is_success(written.status) or written.status == HTTPStatus.NOT_FOUND
+
+
+class EntryAddition:
+    """The addition of one request, whose change has an `addition`."""
+
+    def __init__(self, services: Services, changes: ObjectChanges, change: ObjectChange) -> None:
+        assert change.addition is not None
+        self._services = services
+        self._changes = changes
+        self._change = change
+        self._terms = change.addition
+        self._is_conditional = is_conditional(change.request) or self._terms.original is not None
+        self._promises: list[KeyPromises] = []
+        self._heads: list[KeyHead] = []
+        self._latest: LatestRead | None = None
+        self._met = ZERO
+        """The latest timestamp that a refusal has named."""
+        self._original = self._terms.original
+
+    def evaluate(self) -> Response | None:
+        """Returns the error response if a condition fails or cannot be evaluated, and otherwise None."""
+        try:
+            return self._checked(is_thorough=False) if self._is_conditional else None
+        except EntriesUnavailable:
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+
+    def execute(self, write: Callable[[WriteAttempt], ReplicatedWrite]) -> Sent | Response:
+        """Calls write() until an attempt stands. It stores the entry whose id is the attempt's timestamp."""
+        try:
+            return self._execute(write)
+        except EntriesUnavailable:
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+
+    def _execute(self, write: Callable[[WriteAttempt], ReplicatedWrite]) -> Sent | Response:
+        give_up_s = green.monotonic() + CONTENTION_TIMEOUT_S
+        for retry_count in count():
+            started_s = green.monotonic()
+            attempt = self._next_attempt(retry_count)
+            if isinstance(attempt, Response):
+                return attempt
+            if attempt is not None:
+                self._change.request.environ.get(CHOSEN_ID, [])[:] = [attempt.stamp]
+                if (outcome := self._outcome(attempt, write(attempt), write)) is not None:
+                    return outcome
+            if green.monotonic() > give_up_s:
+                break
+            if retry_count % 2:
+                # The attempt after a pause may have an outdated id, so the next one follows it at once.
+                green.sleep(backoff_s(retry_count // 2, green.monotonic() - started_s))
+        raise EntriesUnavailable
+
+    def _next_attempt(self, retry_count: int) -> WriteAttempt | Response | None:
+        """Returns the attempt, a final response, or None if the promises were refused."""
+        if self._is_conditional or self._change.spans_policies:
+            if self._latest is None and (refusal := self._checked(is_thorough=retry_count > 1)) is not None:
+                return refusal
+            return self._promised()
+        stamp = self._stamp(self._met)
+        return stamp if isinstance(stamp, Response) else WriteAttempt(stamp, WriteOrder.LAST)
+
+    def _stamp(self, after: Timestamp) -> Timestamp | Response:
+        """Returns the timestamp of an attempt that must follow another one."""
+        if (fixed := self._terms.fixed) is not None:
+            return fixed if fixed > after else page(HTTPStatus.CONFLICT, headers={ID_TAKEN: "true"})
+        first = next(iter(self._change.request.environ.get(CHOSEN_ID, ())), self._change.stamp)
+        return first if first > after and not self._met.is_set() else timestamp_after(self._services.clock, after)
+
+    # The outcome of an attempt
+
+    def _outcome(
+        self, attempt: WriteAttempt, written: ReplicatedWrite, write: Callable[[WriteAttempt], ReplicatedWrite]
+    ) -> Sent | Response | None:
+        """Applies the table of this module. Returns None if the write is to be retried."""
+        stamp, own = attempt.stamp, self._change.policy_index
+        for promises in self._promises if attempt.is_promised else ():
+            if promises.survey.policy_index != own:
+                promises.release(stamp)
+        refusals = [reply for reply in written.replies if reply.status in TOO_LATE]
+        rivals = [reply for reply in refusals if _is_rival(reply, stamp)]
+        copy_count = sum(reply.is_primary and SAME_WRITE in reply.headers for reply in written.counted_replies)
+        if (
+            written.prepare_replies
+            or written.quorum.success_count + attempt.is_promised * copy_count >= written.quorum.quorum
+        ):
+            if rivals and not written.fragment_quorum:
+                write(WriteAttempt(follow_up_timestamp(stamp)))
+            return Sent(stamp, written)
+        if not refusals:
+            return Sent(stamp, written)
+        self._met = max(self._met, stamp, *(timestamp_in(reply.headers, CHANGED) for reply in refusals))
+        entry = self._changes.of_attempt(self._change, stamp)
+        if may_be_stored(written) or written.replicas.unanswered:
+            # Another write that replaces a null stub deletes its body, so that is never stored with two timestamps.
+            is_final = self._terms.is_null and _STUB_KEY in entry.request.environ
+            if is_final or not self._changes.is_withdrawn(entry, stamp, written):
+                raise EntriesUnavailable
+            if not self._terms.is_null:
+                self._remove_copies(entry, written)
+        for promises in self._promises if attempt.is_promised else ():
+            if promises.survey.policy_index == own:
+                promises.release(stamp)
+        return None
+
+    def _remove_copies(self, entry: ObjectChange, written: ReplicatedWrite) -> None:
+        """Makes sure that an aborted attempt never appears as a version."""
+        stamp, place = entry.stamp, entry.place
+        decided = [each for each in written.counted_replies if each.is_primary and not _is_rival(each, stamp)]
+        if len(place.primaries) - len(decided) < write_quorum_of(place):
+            if not withdraw_id(self._services, self._changes, self._change, stamp):
+                raise EntriesUnavailable
+        elif not written.fragment_quorum:  # The fragments of two writes are told apart by their metadata.
+            survey = key_reader(self._services, entry).surveys()
+            own = next(each for each in survey if each.policy_index == entry.policy_index)
+            for pause_s in _RIVAL_PAUSES_S:
+                green.sleep(pause_s)
+                headers = own.head_of(entry.names[2]).headers
+                if timestamp_in(headers, WRITTEN if WRITTEN in headers else CHANGED) > stamp:
+                    return
+            raise EntriesUnavailable
+
+    # Conditions
+
+    def _checked(self, *, is_thorough: bool) -> Response | None:
+        """Evaluates the conditions. No write that is in doubt can take effect after they have failed."""
+        refusal = self._evaluated(is_thorough=is_thorough)
+        if refusal is None or refusal.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            return refusal
+        if all([each.resolve() == {head.dump()} for each, head in zip(self._promises, self._heads, strict=True)]):
+            return refusal
+        return self._evaluated(is_thorough=True)
+
+    def _evaluated(self, *, is_thorough: bool) -> Response | None:
+        change, request = self._change, self._change.request
+        reader = key_reader(self._services, change)
+        self._promises = self._promises or key_promises(self._services, self._changes, change)
+        names = (*WRITE_CONDITIONS, ETAG_IS_AT)
+        conditions = [(title(name), value) for name in names if (value := request.header(name)) is not None]
+        latest = None if is_thorough or len(self._promises) > 1 else reader.stored(conditions)
+        if latest is not None and latest.head is not None:
+            self._heads = [latest.head]
+        else:
+            latest = self._read_agreed(reader, conditions)
+        self._latest = None
+        if not self._holds(reader, latest, conditions):
+            return failure(HTTPStatus.PRECONDITION_FAILED)
+        if latest.position == Position(self._terms.original.ticks if self._terms.original else -1, True):
+            return page(HTTPStatus.PRECONDITION_FAILED, _REPEATED)
+        check: BeforeCommit | None = request.environ.get(CONDITION)
+        if check is not None and (refusal := check()) is not None:
+            return refusal
+        self._latest = latest
+        return None
+
+    def _read_agreed(self, reader: KeyReader, conditions: Headers) -> LatestRead:
+        for _ in range(_ORIGINAL_IDS):
+            self._heads = [each.survey.agreed_head() for each in self._promises]
+            if latest := reader.latest_among([*map(Position.of, self._heads)], "HEAD", reader.headers(conditions)):
+                return latest
+        raise EntriesUnavailable
+
+    def _holds(self, reader: KeyReader, latest: LatestRead, conditions: Headers) -> bool:
+        """Returns whether the client's conditional headers hold. The servers have evaluated them."""
+        if not latest.exists(self._services.clock.now()):
+            return self._change.request.header("if-match") is None
+        holder = latest.found.headers.get(BODY_OF)
+        if holder is None or not conditions:
+            return is_success(latest.found.status)
+        # The ETag of a version that shares a body is that of the body's holder.
+        names = {False: Timestamp(latest.position.ticks), True: Timestamp.parse(holder)}
+        for is_of_etag, at in names.items():
+            own = reader.headers([item for item in conditions if (item[0] in _OF_ETAGS) == is_of_etag])
+            found = reader.read_entry(entry_name(self._change.key, at), "HEAD", own, is_agreed=True)
+            if not found.is_found:
+                raise EntriesUnavailable
+            if not is_success(found.status):
+                return False
+        return True
+
+    def _promised(self) -> WriteAttempt | Response | None:
+        latest, self._latest = self._latest, None
+        assert latest is not None
+        started_s, touched = green.monotonic(), timestamp_in(latest.found.headers, CHANGED)
+        stamp = self._original_id(latest) or self._stamp(
+            max(
+                Timestamp(max(latest.position.ticks, *(each.survey.greatest for each in self._promises))),
+                touched if self._terms.is_null else ZERO,
+                self._met,
+                *(each.met for each in self._promises),
+            )
+        )
+        if isinstance(stamp, Response):
+            return stamp
+        given: list[KeyPromises] = []
+        try:
+            for promises, head in zip(self._promises, self._heads, strict=True):
+                # Only the latest entry matters for the conditions, so that of the other policy may change.
+                seen = touched if Position.of(head) == latest.position else ABOVE_ALL
+                if not promises.acquire(stamp, head, seen):
+                    return None
+                given.append(promises)
+            if not self._is_policy_current():
+                return None
+            given = []
+            return WriteAttempt(stamp, WriteOrder.PROMISED, promised_s=started_s)
+        finally:
+            for promises in given:
+                promises.release(stamp)
+
+    def _original_id(self, latest: LatestRead) -> Timestamp | None:
+        """Returns the next id for an imported version, if one of them would make it the latest entry."""
+        first, wanted = self._terms.original, self._original
+        if first is None or wanted is None or not latest.position.ticks < wanted.ticks < first.ticks + _ORIGINAL_IDS:
+            return None
+        if self._met >= wanted:
+            self._original = Timestamp(wanted.ticks + 1)
+            self._met = ZERO
+        return self._original
+
+    def _is_policy_current(self) -> bool:
+        """Returns whether the write has considered all policies, and may end in its own. It adopts a new move."""
+        change = self._change
+        later = self._changes.with_current_move(change)
+        if later is change and self._changes.admits(change):
+            return True
+        self._change, self._promises = self._changes.with_current_move(later), []
+        return False
+
+
+def _is_rival(reply: WriteReply, stamp: Timestamp) -> bool:
+    """Returns whether a server has refused a write because another one has its timestamp."""
+    is_other = reply.status == HTTPStatus.CONFLICT and SAME_WRITE not in reply.headers
+    return is_other and timestamp_in(reply.headers, CHANGED).ticks == stamp.ticks
