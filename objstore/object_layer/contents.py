@@ -62,7 +62,7 @@ _NOT_COPIED = frozenset(
     {
         "accept-ranges", "content-length", "content-location", "content-range", "content-type", "date", "etag",
         "last-modified", "x-timestamp", "x-trans-id", "x-openstack-request-id", "x-put-timestamp",
-        "x-object-sysmeta-objstore-crc32c", *LINK_HEADERS,
+        "x-object-version-id", "x-object-sysmeta-objstore-crc32c", *LINK_HEADERS,
     }
 )  # fmt: skip
 _OF_ORIGIN = (

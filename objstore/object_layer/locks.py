@@ -34,9 +34,10 @@ from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_layer.errors import OperationRefused
+from objstore.object_layer.formats import format_of
 from objstore.object_layer.request import ObjectRequest, at_version
 from objstore.object_layer.store import ObjectStore
-from objstore.object_layer.versions import deletions, reads, writes
+from objstore.object_layer.versions import deletions
 from objstore.object_layer.versions.key import CurrentObject, KeyVersions, contended
 
 _NO_EXPIRY = "Objects in a container with object lock cannot expire. Remove X-Delete-At, and use a lifecycle rule."
@@ -47,7 +48,7 @@ _NO_S3_HEADERS = "The Swift API cannot lock an object. Send the x-amz-object-loc
 def get(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     """Leaves out the parts of the lock that an S3 client may not read. The gatekeeper hides it from the others."""
     asked = dict(request.environ)
-    response = reads.get(store, request)
+    response = format_of(request.info).get(store, request)
     if LOCK not in response.headers or not request.is_s3:
         return response
     lock = lock_of(response.headers)
@@ -74,7 +75,7 @@ def put(store: ObjectStore, request: ObjectRequest) -> SubResponse:
         check_lockable(lambda name: environ.get(environ_key(name)))
     if lock != VersionLock():
         environ[LOCK_KEY] = lock.dump()  # A restore that only moves the link does not use it.
-    return writes.put(store, request)
+    return format_of(request.info).put(store, request)
 
 
 def post(store: ObjectStore, request: ObjectRequest) -> SubResponse:
@@ -82,21 +83,23 @@ def post(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     _authorize(request)
     if LOCK_CHANGE in environ:
         _note_bypass(environ)
-        _pin(key, parse_id(request.version_id or NULL))
+        if not request.info.has_entries:
+            _pin(key, parse_id(request.version_id or NULL))
     elif not request.is_s3:
         _check_swift_headers(environ)
         # The POST changes the link first, which must not happen if the version then refuses it.
-        at = key.current().version
+        at = None if request.info.has_entries else key.current().version
         removal = at and {**at_version(environ, key.path, at), "REQUEST_METHOD": "DELETE"}
         if removal and (refused := expected_refusal(removal, [ObjectLockRule()])):  # A snapshot shares the metadata.
             raise OperationRefused(refused)
-    return writes.post(store, request)
+    return format_of(request.info).post(store, request)
 
 
 def delete(store: ObjectStore, request: ObjectRequest) -> SubResponse:
-    if not request.version_id:
-        return deletions.delete(store, request)
-    _note_bypass(request.environ)
+    if request.version_id:
+        _note_bypass(request.environ)
+    if not request.version_id or request.info.has_entries:
+        return format_of(request.info).delete(store, request)
     key = KeyVersions(store, request.environ, request.path)
     before = key.current().version
     response = deletions.delete(store, request)

@@ -35,6 +35,7 @@ from objstore.core.version_names import legacy_prefix, version_name, versions_co
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import DeletionService, Environ
 from objstore.http.wsgi.listing_rows import Row
+from objstore.object_layer.entries.key import KeyEntries
 from objstore.object_layer.errors import StoreUnavailable
 from objstore.object_layer.legacy import container_named, location_of
 from objstore.object_layer.store import ObjectStore, is_gone
@@ -117,6 +118,9 @@ class PartCleanup:
         The key comes first, because an object is stored as a version before it leaves its key.
         """
         assert path.container is not None and path.obj is not None
+        if info.has_entries:
+            yield from ((path.container, name) for name in self._entry_names(environ, path, uploaded))
+            return
         yield path.container, path.obj
         if info.sysmeta.get("versions-container"):
             kept, prefix = versions_container(path.container), f"\0{path.obj}\0"
@@ -134,6 +138,14 @@ class PartCleanup:
             etag = split(row["hash"])[1].get("s3_etag", "").strip('"')
             if etag and row["name"] != own and (not uploaded.etag or etag == uploaded.etag):
                 yield kept, row["name"]
+
+    def _entry_names(self, environ: Environ, path: ClientPath, uploaded: UploadedObject) -> Iterator[str]:
+        key = KeyEntries(self.store, environ, path)
+        yield from (path.obj or "", key.name_of(None).obj or "")  # The current entry may exist before its row does.
+        for entry in key.entries():
+            etag = split(entry.row["hash"])[1].get("s3_etag", "").strip('"')
+            if etag and not entry.is_null and (not uploaded.etag or etag == uploaded.etag):
+                yield entry.row["name"]
 
     # Removal
 

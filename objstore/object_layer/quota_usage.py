@@ -25,7 +25,7 @@ def remaining_quota(environ: Environ, account: str, container: str) -> QuotaAllo
     if max_bytes is None and max_objects is None:
         return NO_QUOTA
     info = infos.container(environ, account, container, fresh=True)
-    used_bytes, used_count = info.bytes_used, info.object_count
+    used_bytes, used_count = info.bytes_used, info.entry_count
     if info.sysmeta.get("versions-container"):
         hidden = infos.container(environ, account, versions_container(container), fresh=True)
         used_bytes += hidden.bytes_used

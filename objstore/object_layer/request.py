@@ -71,7 +71,7 @@ class ObjectRequest(NamedTuple):
     @property
     def has_versions(self) -> bool:
         """Whether the container uses the object versioning API, whether versioning is enabled or suspended."""
-        return bool(self.info.sysmeta.get("versions-container"))
+        return self.info.has_versions
 
     @property
     def adds_again(self) -> bool:
@@ -108,8 +108,13 @@ def at_version(environ: Environ, path: ClientPath, at: Timestamp) -> Environ:
     The request is authorized again at the version's path, because a pre-authorization only covers its own path. A
     system request from another filter keeps its permissions.
     """
+    return redirected_to(environ, version_of(path, at))
+
+
+def redirected_to(environ: Environ, version: ClientPath) -> Environ:
+    """Works like at_version(), given the name under which the version is stored."""
     is_authorized = keys.SOURCE in environ and keys.AUTHORIZE_OVERRIDE in environ
-    child = redirected(environ, version_of(path, at), is_authorized=is_authorized)
+    child = redirected(environ, version, is_authorized=is_authorized)
     child["QUERY_STRING"] = without_id(environ)
     return child
 

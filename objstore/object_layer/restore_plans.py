@@ -10,11 +10,11 @@ from objstore.core.undo import ALL, CHANGES, NO_VERSION, SNAPSHOT, TRASH
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_layer import past
 from objstore.object_layer.page_reads import PageReads
 from objstore.object_layer.request import ObjectRequest
 from objstore.object_layer.snapshots.reads import SnapshotReader
 from objstore.object_layer.store import ObjectStore
-from objstore.object_layer.versions import past
 from objstore.object_layer.versions.history import KeyHistory, RowOfKey
 
 

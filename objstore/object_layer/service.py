@@ -6,7 +6,7 @@ A container's settings select the rules that a change passes, from the outside i
     events.py       queues its event; optional_events.py sends it to watchers
     conditions.py   evaluates its conditions
     locks.py        gives a new version its lock
-    versions/       keeps the old object as a version; so does legacy.py in a container with an archive
+    formats.py      keeps the old object as a version; so does legacy.py in a container with an archive
     replicas/       merges the versions of another cluster instead
     store.py        executes the steps
 """
@@ -38,9 +38,10 @@ from objstore.http.wsgi.query import parameter
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer import events, legacy, listings, locks, optional_events, restore_plans
+from objstore.object_layer import events, legacy, locks, optional_events, past, restore_plans
 from objstore.object_layer.conditions import conditional
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
+from objstore.object_layer.formats import format_of, history_of
 from objstore.object_layer.order import Order
 from objstore.object_layer.parts import PartCleanup, UploadedObject, uploaded_object
 from objstore.object_layer.replicas.merge import IncomingReplica, ReplicaMerge
@@ -49,7 +50,7 @@ from objstore.object_layer.snapshots.reads import list_snapshot
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.subrequests import internal_environ, path_of
 from objstore.object_layer.uploads import StoredUpload, UploadContainer
-from objstore.object_layer.versions import deletions, past, reads, restore, restore_terms, writes
+from objstore.object_layer.versions import restore, restore_terms
 from objstore.object_layer.versions.key import with_version
 from objstore.runtime.clock import Clock
 from objstore.wire.object_change import REPLACED_UPLOAD
@@ -79,19 +80,22 @@ class ObjectService:
         sysmeta = request.info.sysmeta
         if NOTIFICATIONS in sysmeta or WATCHED in sysmeta:
             return optional_events.accessed(request, partial(self._read, request), self.store.clock)
-        return self._run(request, locks.get, reads.get, _without_versions)
+        return self._run(request, locks.get, format_of(request.info).get, _without_versions)
 
     def put(self, request: ObjectRequest) -> SubResponse:
+        locked: Operation = locks.put
+        versioned = format_of(request.info).put
         if request.version_id:
-            locked, versioned = (partial(restore_terms.admitted, put) for put in (locks.put, writes.put))
-            return self.change(request, lambda: self._run(request, locked, versioned, legacy.put))
-        return self.change(request, lambda: self._run(request, locks.put, writes.put, legacy.put))
+            history = history_of(self.store, request)
+            locked, versioned = (partial(restore_terms.admitted, put, history) for put in (locked, versioned))
+        return self.change(request, lambda: self._run(request, locked, versioned, legacy.put))
 
     def post(self, request: ObjectRequest) -> SubResponse:
-        return self._run(request, locks.post, writes.post, _without_versions)
+        return self._run(request, locks.post, format_of(request.info).post, _without_versions)
 
     def delete(self, request: ObjectRequest) -> SubResponse:
-        return self.change(request, lambda: self._run(request, locks.delete, deletions.delete, legacy.delete))
+        versioned = format_of(request.info).delete
+        return self.change(request, lambda: self._run(request, locks.delete, versioned, legacy.delete))
 
     def expire(self, request: ObjectRequest, order: Order) -> SubResponse:
         """Executes a lifecycle rule's DELETE. `order` is the tombstone's, unless a delete marker determines that."""
@@ -108,10 +112,10 @@ class ObjectService:
 
     def list_objects(self, request: ObjectRequest) -> SubResponse:
         """Executes the GET of a bucket."""
-        return responding(_listing_of(request, listings.of_objects), self.store, request)
+        return responding(_listing_of(request, format_of(request.info).list_objects), self.store, request)
 
     def list_versions(self, request: ObjectRequest) -> SubResponse:
-        return responding(_listing_of(request, listings.of_versions), self.store, request)
+        return responding(_listing_of(request, format_of(request.info).list_versions), self.store, request)
 
     # Multipart uploads. These operations raise OperationRefused, and are requested with OBJECT_CALL.
 
@@ -158,7 +162,7 @@ class ObjectService:
 
     def _read(self, request: ObjectRequest) -> SubResponse:
         """Executes a GET or a HEAD without an event."""
-        return self._run(request, locks.get, reads.get, _without_versions)
+        return self._run(request, locks.get, format_of(request.info).get, _without_versions)
 
     def _run(self, request: ObjectRequest, locked: Operation, versioned: Operation, archived: Operation) -> SubResponse:
         """Executes the operation that the container's settings select."""
@@ -187,8 +191,8 @@ class ObjectService:
         is_of_version = request.version_id and environ["REQUEST_METHOD"] == "DELETE"
         if not info.sysmeta.get(BUCKET_FLAG) or (is_enabled(info) and not is_of_version):
             return execute()  # The bucket has had no uploads, or the old object remains as a version.
-        # With versions or during a move, the write itself does not meet the object that it removes.
-        is_direct = not (request.has_versions or info.has_legacy_versions or info.is_moving)
+        # With links to versions or during a move, the write itself does not meet the object that it removes.
+        is_direct = (info.has_entries or not request.has_versions) and not (info.has_legacy_versions or info.is_moving)
         if is_direct and info.policy_index in self._own_policies:
             response = execute()
             upload = response.headers.get(REPLACED_UPLOAD)
@@ -238,7 +242,7 @@ def uploads_for_daemon(client: InternalClient, account: str, bucket: str) -> Upl
 def responding(operation: Operation, store: ObjectStore, request: ObjectRequest) -> SubResponse:
     """Evaluates the conditions of a write that may keep a version, executes the operation, and returns its errors."""
     try:
-        if request.environ["REQUEST_METHOD"] not in ("GET", "HEAD"):
+        if request.environ["REQUEST_METHOD"] not in ("GET", "HEAD") and not request.info.has_entries:
             request = conditional(store, request)
         return operation(store, request)
     except LockRefused as error:

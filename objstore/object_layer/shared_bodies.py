@@ -6,8 +6,10 @@ sees an ordinary object. versions/sharing.py creates these versions, and keeps t
 
 from __future__ import annotations
 
+from objstore.core import entries
 from objstore.core.encryption import ENCRYPTION
 from objstore.core.http.conditional import parse_http_date
+from objstore.core.http.headers import title
 from objstore.core.row_etag import joined, split
 from objstore.core.timestamp import Timestamp, http_date
 from objstore.core.undo import BODY_OF_PARAMETER
@@ -19,8 +21,7 @@ from objstore.http.wsgi.subrequest import SubResponse, call
 from objstore.object_layer.links import OVERRIDE_ETAG
 from objstore.object_layer.subrequests import redirected
 
-BODY_OF = "x-object-sysmeta-objstore-body-of"
-"""The id of the version that has the body."""
+BODY_OF = entries.BODY_OF
 SHOWN_BODY_OF = "x-backend-objstore-body-of"
 """The same in a joined response, under a name that no copy takes over."""
 OF_BODY = frozenset(
@@ -33,13 +34,14 @@ _CIPHERTEXT = "x-object-sysmeta-crypto-"
 _UNMODIFIED, _MODIFIED, _IF_RANGE = "HTTP_IF_UNMODIFIED_SINCE", "HTTP_IF_MODIFIED_SINCE", "HTTP_IF_RANGE"
 _CONDITIONS = (_UNMODIFIED, _MODIFIED, _IF_RANGE, "HTTP_IF_MATCH", "HTTP_IF_NONE_MATCH", "HTTP_RANGE")
 _EARLIEST, _LATEST = http_date(0), http_date(9_999_999_999)
+_BODY_OF_TITLE = title(BODY_OF)
 _ATTEMPTS = 3
 
 
 def read_joined(app: WSGIApp, environ: Environ) -> SubResponse:
     """Executes the GET or HEAD of any object. A version that shares a body responds with that body."""
     response = call(app, environ)
-    if "\0" not in environ["PATH_INFO"]:
+    if not any(name == _BODY_OF_TITLE for name, _ in response.header_list):
         return response
     for _ in range(_ATTEMPTS):
         if BODY_OF not in response.headers:
@@ -65,8 +67,9 @@ def _body_request(environ: Environ, own: dict[str, str]) -> Environ:
     """Returns the request for the body. Its conditions on dates have the results that they have for the version."""
     path = client_path_of(environ)
     assert path is not None
-    key, _ = parse_version_name(path.obj or "") or ("", "")
-    holder = path._replace(obj=version_name(key, Timestamp.parse(own[BODY_OF])))
+    at, linked = Timestamp.parse(own[BODY_OF]), parse_version_name(path.obj or "")
+    name = version_name(linked[0], at) if linked else entries.entry_name(entries.key_of(path.obj or ""), at)
+    holder = path._replace(obj=name)
     request = redirected(environ, holder, is_authorized=True)
     modified_s = parse_http_date(own.get("last-modified", "")) or 0
     for name in (_UNMODIFIED, _MODIFIED):

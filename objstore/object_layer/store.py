@@ -163,6 +163,7 @@ class ObjectStore:
         expected: int = 0,
         delimiter: str = "",
         reverse: bool = False,
+        more: Mapping[str, str] | None = None,
     ) -> Iterator[Row]:
         """Yields the listing rows with a prefix. `expected` is how many the caller needs. Raises StoreUnavailable."""
         name, size = container.container or "", min(expected or self.page_rows, self.page_rows or expected)
@@ -176,6 +177,7 @@ class ObjectStore:
             marker=after,
             delimiter=delimiter,
             reverse=reverse,
+            more=more,
         )
 
     def write(
@@ -279,16 +281,25 @@ class ObjectStore:
             delete[ROLLS_BACK] = True
         return self._send(delete, order)
 
-    def touch(self, environ: Environ, name: ClientPath, found: NameState, *, renews_row: bool = False) -> WriteResult:
+    def touch(
+        self,
+        environ: Environ,
+        name: ClientPath,
+        found: NameState,
+        *,
+        renews_row: bool = False,
+        more: Mapping[str, str] | None = None,
+    ) -> WriteResult:
         """Repeats an object's metadata in a conditional POST, which conflicts if the object has changed since `found`.
 
         Clients see no change, but a conditional write that has read the object before has to read it again.
 
         renews_row: The listing row changes too. That takes a later tick, because a row does not keep a POST's offset.
+        more: Headers of the store that the POST sets.
         """
         post = internal_environ(environ, "POST", path_of(name))
         posted = (pair for pair in found.headers.items() if not pair[0].startswith(SYSMETA) or pair[0] == ENCRYPTION)
-        copy_metadata(post, dict(posted))
+        copy_metadata(post, {**dict(posted), **(more or {})})
         post |= {keys.CONDITION: lambda: None, KEEPS_CONTENT: True}
         stamp = Timestamp(found.changed.ticks + 1) if renews_row else follow_up_timestamp(found.changed)
         result = self._send(post, Exactly(stamp))

@@ -71,15 +71,17 @@ def list_rows(
     delimiter: str = "",
     reverse: bool = False,
     page_rows: int = 0,
+    more: Mapping[str, str] | None = None,
 ) -> Iterator[Row]:
     """Yields the rows with a prefix from a container in the same account. A missing container has no rows.
 
     page_rows: The number of rows to request at a time, or 0 for the server's limit. With 0, the end of the listing
     is only known from an empty page, which costs another request.
 
+    more: Further parameters.
     Raises StoreUnavailable.
     """
-    query = {"prefix": prefix, "marker": marker, "reverse": str(reverse).lower()}
+    query = {"prefix": prefix, "marker": marker, "reverse": str(reverse).lower(), **(more or {})}
     query |= {name: str(value) for name, value in (("limit", page_rows), ("delimiter", delimiter)) if value}
     while True:
         rows = list_page(app, environ, path._replace(container=container), query)

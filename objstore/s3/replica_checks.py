@@ -45,7 +45,7 @@ def admitted(
         raise S3Error("InvalidRequest", "The ACL is not valid.")
     sender = None if is_site else sender or ReplicaSender(call)
     native = _checked_reference(call, version, sender)
-    if info.sysmeta.get("versions-container"):
+    if info.has_versions:
         native.pop("delete-at", None)  # Versions do not expire.
     if "delete-at" in native:
         if not (native["delete-at"].isascii() and native["delete-at"].isdigit() and len(native["delete-at"]) < 12):

@@ -36,7 +36,7 @@ class ExportRights:
     def __init__(self, caller: Environ, account: str, bucket: str, info: ContainerInfo) -> None:
         """caller: A request that the auth filters have identified."""
         self._caller, self._account, self._bucket = caller, account, bucket
-        self._has_versions = bool(info.sysmeta.get("versions-container"))
+        self._has_versions = info.has_versions
         has_users = keys.AUTHORIZE in caller
         self._author = RuleAuthor.of_request(caller, account, bucket, info) if has_users else None
         # The policy of a session is not stored with the rule, so it has to be satisfied once and for all.

@@ -16,6 +16,7 @@ import hashlib
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
+from objstore.core.entries import key_of
 from objstore.core.names import ClientPath, wsgi_of
 from objstore.middleware.encryption.crypto import mac
 from objstore.middleware.encryption.crypto_meta import CryptoMeta, DecryptionError, KeyId
@@ -135,4 +136,4 @@ def _utf8(path: str) -> bytes:
 
 def _names(path: ClientPath) -> tuple[str, str, str]:
     assert path.account is not None and path.container is not None and path.obj is not None
-    return path.account, path.container, path.obj
+    return path.account, path.container, key_of(path.obj)  # The id of an entry is chosen after its encryption.

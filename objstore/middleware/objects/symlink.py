@@ -21,6 +21,7 @@ from urllib.parse import unquote
 from objstore.authz.request_parser import keep_plain_read
 from objstore.config.boot import settings_for
 from objstore.config.settings import Settings, number, reads, setting
+from objstore.core.entries import LATEST_MARKER
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath, quoted, text_of, wsgi_of
@@ -125,10 +126,16 @@ class Symlink:
         if parameter(environ, "symlink") == "get":
             start_response(response.status_line, _link_headers(response))
             return response.body
+        entry_id = response.headers.get(VERSION_ID.lower())
         try:
             response, version_headers = self._follow(environ, path, response)
         except _Refused as refused:
             return refused.response(environ, start_response)
+        if entry_id is not None:  # The proxy has reported the id of the link, which is a version in the native format.
+            headers = [pair for pair in (*response.header_list, *version_headers) if pair[0] != VERSION_ID]
+            response.header_list, version_headers = headers, [(VERSION_ID, entry_id)]
+        if response.status == HTTPStatus.NOT_FOUND:  # A delete marker of the target is not one of the link.
+            response.header_list = [pair for pair in response.header_list if pair[0].lower() != LATEST_MARKER]
         start_response(response.status_line, [*response.header_list, *version_headers])
         return response.body
 

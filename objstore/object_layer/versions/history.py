@@ -110,6 +110,10 @@ class BucketHistory:
         self._hidden = self._bucket._replace(container=versions_container(bucket.container or ""))
         self._at = at
 
+    @property
+    def _few_rows(self) -> int:
+        return _FEW_ROWS
+
     def of_key(self, name: str) -> KeyHistory:
         current = self._reads.rows(self._bucket, 1, prefix=name)
         versions = self._reads.rows(self._hidden, _FEW_ROWS, prefix=f"\0{name}\0")

@@ -8,7 +8,6 @@ from contextlib import closing, suppress
 from dataclasses import dataclass
 from functools import partial
 from itertools import islice, takewhile
-from typing import NamedTuple
 
 from objstore.authz.check import denial
 from objstore.consistency.object_forms import original_timestamp
@@ -20,6 +19,7 @@ from objstore.core.names import ClientPath
 from objstore.core.replicas import METADATA_CHANGED, NULL_DELETION, deletion_time
 from objstore.core.row_etag import split
 from objstore.core.timestamp import ZERO, InvalidTimestamp, Timestamp
+from objstore.core.undo import NO_VERSION
 from objstore.core.version_names import (
     NULL,
     NULL_PARAMETER,
@@ -56,6 +56,7 @@ from objstore.object_layer.store import (
     Written,
     is_gone,
 )
+from objstore.object_layer.version_history import VersionRow
 from objstore.object_layer.versions.restored_copy import RestoredCopy
 from objstore.object_layer.versions.sharing import guard_of_removal
 from objstore.wire.consistency.times import timestamp_in
@@ -99,21 +100,8 @@ class CurrentObject:
         return self.version is not None and self.stamp == Committing(self.version).stamp
 
 
-class VersionRow(NamedTuple):
-    """A version or delete marker, as it appears in the listing. `written` differs from `at` only for a null version."""
-
-    at: Timestamp
-    is_null: bool
-    is_marker: bool
-    written: Timestamp = ZERO
-
-    @property
-    def id(self) -> str:
-        return NULL if self.is_null else self.at.normal
-
-
 class KeyVersions:
-    """The versions of the object `path`, for the request `environ`. The methods raise OperationRefused.
+    """The VersionHistory of the key `path`, and its link, for the request `environ`.
 
     began_s: A monotonic time before the request has stored any version.
     """
@@ -176,6 +164,16 @@ class KeyVersions:
 
     def newest(self) -> VersionRow | None:
         return next(self.listed(is_brief=True), None)
+
+    def find(self, at: Timestamp) -> tuple[ClientPath, NameState]:
+        name = version_of(self.path, at)
+        return name, self.store.head(self.environ, name)
+
+    def latest_id(self, current: CurrentObject | None = None) -> str:
+        current = current or self.current()
+        if current.is_there:
+            return current.version.normal if current.version is not None else NULL
+        return row.at.normal if (row := self.newest()) is not None else NO_VERSION
 
     def locate(self, version_id: str, acl: str | None) -> tuple[Timestamp, bool]:
         """Returns the timestamp for an id of S3, and whether the object itself is that version, the null version.

@@ -9,34 +9,37 @@ The functions raise OperationRefused.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
 
 from objstore.authz.bucket_access import OBJECT_ACL_HEADERS
+from objstore.authz.check import side_effect_denial
 from objstore.core.encryption import ENCRYPTION_KEY
+from objstore.core.errors import BadRequest
 from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath
 from objstore.core.object_lock import LOCK_KEY, check_lockable
 from objstore.core.row_etag import joined
 from objstore.core.timestamp import Timestamp
-from objstore.core.undo import BODY_OF_PARAMETER, IF_LATEST, MADE_PRIVATE, NO_VERSION
+from objstore.core.undo import BODY_OF_PARAMETER, IF_LATEST, MADE_PRIVATE
 from objstore.core.uploads import S3_ETAG, UPLOAD_ID, is_id
-from objstore.core.version_names import NULL, VERSION_ID, is_deleted
+from objstore.core.version_names import VERSION_ID, is_deleted, parse_id
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.query import parameter
-from objstore.http.wsgi.response import Response, page
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, bad_request, page
 from objstore.http.wsgi.subrequest import BytesInput, SubResponse
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.links import OVERRIDE_ETAG
 from objstore.object_layer.order import Committing
 from objstore.object_layer.request import ObjectRequest, RestoreTerms, is_enabled, version_of
 from objstore.object_layer.shared_bodies import BODY_OF, OF_BODY, SHOWN_BODY_OF
-from objstore.object_layer.store import Applied, InDoubt, Refused, WriteResult
+from objstore.object_layer.store import Applied, InDoubt, ObjectStore, Refused, WriteResult
 from objstore.object_layer.upload_copy import UploadCopy
 from objstore.object_layer.versions import sharing
 from objstore.object_layer.versions.commit import commit, new_id, roll_back
@@ -47,7 +50,7 @@ from objstore.wire.object_read import CHANGED
 
 _REFERENCES = ("x-static-large-object", "x-object-manifest")
 _ROW_KEY = environ_key(OVERRIDE_ETAG)
-_CHANGED_SINCE = "The object has changed since the restore was planned."
+CHANGED_SINCE = "The object has changed since the restore was planned."
 
 
 def parameter_problem(request: ObjectRequest) -> str:
@@ -66,17 +69,13 @@ def with_latest_condition(key: KeyVersions, request: ObjectRequest) -> None:
     if expected is None:
         return
     seen = key.current()
-    if seen.is_there:
-        latest = seen.version.normal if seen.version is not None else NULL
-    else:
-        latest = row.at.normal if (row := key.newest()) is not None else NO_VERSION
-    if latest != expected:
-        raise OperationRefused(page(HTTPStatus.PRECONDITION_FAILED, _CHANGED_SINCE))
+    if key.latest_id(seen) != expected:
+        raise OperationRefused(page(HTTPStatus.PRECONDITION_FAILED, CHANGED_SINCE))
     others: BeforeCommit = request.environ.get(keys.CONDITION) or (lambda: None)
 
     def refusal() -> Response | None:
         try:
-            return others() if key.current() == seen else page(HTTPStatus.PRECONDITION_FAILED, _CHANGED_SINCE)
+            return others() if key.current() == seen else page(HTTPStatus.PRECONDITION_FAILED, CHANGED_SINCE)
         except OperationRefused as refused:
             return refused.response
 
@@ -89,14 +88,53 @@ def add_again(key: KeyVersions, request: ObjectRequest, source: Timestamp) -> Su
     with_latest_condition(key, request)
     terms = request.restore_terms
     if terms is None:
-        raise _no_version()
-    if terms.encryption is not None:
-        headers = key.store.head(key.environ, version_of(key.path, source)).headers
-        if is_id(upload := headers.get(UPLOAD_ID, "")):
-            parts = UploadCopy(key.store, request, upload, terms.encryption)
-            add = partial(_add, key, request, partial(_store, key, source, terms, parts))
-            return parts.complete(add, headers.get(S3_ETAG, ""))
-    return _add(key, request, partial(_store, key, source, terms, None))
+        raise no_version()
+    headers = {} if terms.encryption is None else key.find(source)[1].headers
+    return with_parts(
+        key.store,
+        request,
+        headers,
+        lambda parts: _add(key, request, partial(_store, key, request, source, terms, parts)),
+    )
+
+
+def authorized_source(request: ObjectRequest, at_version: Callable[[Timestamp], Environ]) -> Timestamp:
+    """Checks a PUT that names a version, and returns its id. at_version() redirects the request to a version."""
+    environ, at = request.environ, parse_id(request.version_id)
+    if at is None:
+        raise BadRequest("A restore cannot name the version null. Use the id that the Swift API lists for it.")
+    if environ.get("CONTENT_LENGTH", "0") not in ("", "0") or environ["wsgi.input"].read(1):
+        raise OperationRefused(bad_request("PUT version-id requests require a zero byte body"))
+    request.authorize()
+    # Every reader of the object will see the version's content, so the client must be allowed to read it.
+    if denied := side_effect_denial(Request({**at_version(at), "REQUEST_METHOD": "GET"}), request.info.read_acl):
+        raise OperationRefused(denied)
+    return at
+
+
+def with_parts(
+    store: ObjectStore,
+    request: ObjectRequest,
+    source: Mapping[str, str],
+    add: Callable[[UploadCopy | None], SubResponse],
+) -> SubResponse:
+    """Calls add(), with a copy of the parts if the version with the headers `source` needs another encryption."""
+    encryption = request.restore_terms and request.restore_terms.encryption
+    if not (encryption and is_id(upload := source.get(UPLOAD_ID, ""))):
+        return add(None)
+    parts = UploadCopy(store, request, upload, encryption)
+    return parts.complete(partial(add, parts), source.get(S3_ETAG, ""))
+
+
+def may_share_body(store: ObjectStore, request: ObjectRequest, source: Mapping[str, str]) -> bool:
+    """Returns whether the restore of a version with these headers shares its body. Raises LockRefused too."""
+    environ, terms = request.environ, request.restore_terms
+    if LOCK_KEY in environ:
+        check_lockable(source.get)
+    has_body = source.get("content-length") != "0" and not any(name in source for name in _REFERENCES)
+    # A shared body does not count towards a quota, although every version gets a copy when its holder is deleted.
+    is_own = terms is None or terms.encryption is not None or keys.QUOTAS in environ
+    return has_body and not is_own and sharing.may_share(store, environ, request.path)
 
 
 def _add(key: KeyVersions, request: ObjectRequest, store: Callable[[Timestamp], Timestamp]) -> SubResponse:
@@ -118,22 +156,22 @@ def _add(key: KeyVersions, request: ObjectRequest, store: Callable[[Timestamp], 
 
 
 def _store(
-    key: KeyVersions, source: Timestamp, terms: RestoreTerms, parts: UploadCopy | None, wanted: Timestamp
+    key: KeyVersions,
+    request: ObjectRequest,
+    source: Timestamp,
+    terms: RestoreTerms,
+    parts: UploadCopy | None,
+    wanted: Timestamp,
 ) -> Timestamp:
     """Stores the content of a version under a new id, and returns that."""
     store, environ = key.store, key.environ
     is_there, headers, response = store.open(environ, version_of(key.path, source))
     with closing(response):
         if not is_there or is_deleted(headers.get("content-type", "")):
-            raise _no_version()
-        if LOCK_KEY in environ:
-            check_lockable(headers.get)
-        has_body = headers.get("content-length") != "0" and not any(name in headers for name in _REFERENCES)
-        # A shared body does not count towards a quota, although every version gets a copy when its holder is deleted.
-        is_own = terms.encryption is not None or keys.QUOTAS in environ
-        is_shared = has_body and not is_own and sharing.may_share(store, environ, key.path)
+            raise no_version()
+        is_shared = may_share_body(store, request, headers)
         holder = Timestamp.parse(headers.get(SHOWN_BODY_OF, source.normal)) if is_shared else source
-        content = _Restored(
+        content = RestoredVersion(
             parts.manifest(response) if parts else response, source, holder if is_shared else None, terms
         )
         at, result = store.add_version(environ, key.path, content, max(wanted, Timestamp(source.ticks + 1)))
@@ -152,12 +190,12 @@ def _store(
     return at
 
 
-def _no_version() -> OperationRefused:
+def no_version() -> OperationRefused:
     return OperationRefused(page(HTTPStatus.NOT_FOUND, "The specified version does not exist."))
 
 
 @dataclass(frozen=True, slots=True)
-class _Restored:
+class RestoredVersion:
     """The version `source` as a new one. It has the request's lock, and the body of `holder` if that is given."""
 
     found: SubResponse

@@ -30,19 +30,23 @@ from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_layer.conditions import with_guard
 from objstore.object_layer.errors import OperationRefused
-from objstore.object_layer.request import ObjectRequest, RestoreTerms, is_enabled, version_of
+from objstore.object_layer.request import ObjectRequest, RestoreTerms, is_enabled
 from objstore.object_layer.store import ObjectStore
+from objstore.object_layer.version_history import VersionHistory
 
 _CONTENT_BYTES = "x-object-sysmeta-slo-size"
 _NEEDS_NEW_VERSION = "The bucket no longer accepts this version's ACL or encryption. Enable versioning to restore it."
 
 
 def admitted(
-    put: Callable[[ObjectStore, ObjectRequest], SubResponse], store: ObjectStore, request: ObjectRequest
+    put: Callable[[ObjectStore, ObjectRequest], SubResponse],
+    history: VersionHistory,
+    store: ObjectStore,
+    request: ObjectRequest,
 ) -> SubResponse:
     """Executes a PUT that names a version with put(), once the version's attributes have been admitted."""
     at = parse_id(request.version_id)
-    found = None if at is None else store.head(request.environ, version_of(request.path, at))
+    found = None if at is None else history.find(at)[1]
     if found is None or not found.is_there:
         return put(store, request)
     if parameter(request.environ, IF_LATEST) is not None and _denial(request, Admission()) is not None:

@@ -18,6 +18,7 @@ from contextlib import closing
 from dataclasses import dataclass
 
 from objstore.authz.removal import KEEPS_CONTENT
+from objstore.core.entries import HIDDEN, SHARES_BODIES, SHOWN_HIDDEN
 from objstore.core.names import ClientPath
 from objstore.core.object_lock import LockRefused
 from objstore.core.row_etag import split
@@ -37,8 +38,6 @@ from objstore.object_layer.store import ObjectStore, Overtaken, Written
 from objstore.object_layer.subrequests import internal_environ, path_of
 from objstore.wire.object_read import WRITTEN
 
-SHARES_BODIES = "objstore-shared-bodies"
-"""The flag in the system metadata of a bucket."""
 _ATTEMPTS = 5
 _ENCRYPTED = "x-object-sysmeta-crypto-body-meta"
 
@@ -79,7 +78,7 @@ def guard_of_removal(
             if row["name"] >= own:
                 break
             if split(row["hash"])[1].get(BODY_OF_PARAMETER) == at.normal:
-                _store_own_body(store, environ, hidden._replace(obj=row["name"]))
+                store_own_body(store, environ, hidden._replace(obj=row["name"]))
 
     def refusal() -> Response | None:
         try:
@@ -91,7 +90,7 @@ def guard_of_removal(
     return refusal if others is None else lambda: others() or refusal()
 
 
-def _store_own_body(store: ObjectStore, environ: Environ, name: ClientPath) -> None:
+def store_own_body(store: ObjectStore, environ: Environ, name: ClientPath) -> None:
     """Stores a version again with the body that it shares. Its id, its time and its metadata stay."""
     for _ in range(_ATTEMPTS):
         found = store.open(environ, name)
@@ -102,7 +101,9 @@ def _store_own_body(store: ObjectStore, environ: Environ, name: ClientPath) -> N
                 raise StoreUnavailable("A restored version shares this body, and the pipeline cannot decrypt it.")
             written = found.headers.get(WRITTEN, "").partition("_")[0]
             is_posted = written != found.changed.normal
-            copy = _OwnBody(ExactCopy(found.response, headers={NULL_WRITTEN: written} if is_posted else {}))
+            kept = {NULL_WRITTEN: written} if is_posted else {}
+            kept |= {HIDDEN: "true"} if SHOWN_HIDDEN in found.headers else {}
+            copy = _OwnBody(ExactCopy(found.response, headers=kept))
             result = store.write(environ, name, copy, Exactly(follow_up_timestamp(found.changed)))
             if not isinstance(result, Written | Overtaken):
                 break

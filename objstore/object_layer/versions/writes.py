@@ -23,12 +23,12 @@ from objstore.core.bucket_replication.rules import REPLICATION
 from objstore.core.errors import BadRequest
 from objstore.core.lifecycle.rules import STORED as LIFECYCLE
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import NULL, VERSION_ID, parse_id
+from objstore.core.version_names import NULL, VERSION_ID
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import Response, bad_request, page
+from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_layer.contents import LINK_KEYS, ClientUpload, ExactCopy
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
@@ -54,7 +54,7 @@ from objstore.object_layer.store import (
 from objstore.object_layer.subrequests import redirected
 from objstore.object_layer.versions.commit import commit, new_id
 from objstore.object_layer.versions.key import KeyVersions, with_version
-from objstore.object_layer.versions.restore import add_again
+from objstore.object_layer.versions.restore import add_again, authorized_source
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_change import READ_AT
 from objstore.wire.object_read import CHANGED, WRITTEN
@@ -113,14 +113,7 @@ def _copy(key: KeyVersions, at: Timestamp, later: Timestamp) -> Timestamp:
 
 def _restore(key: KeyVersions, request: ObjectRequest) -> SubResponse:
     """Makes an existing version current."""
-    environ, at = request.environ, parse_id(request.version_id)
-    if at is None:
-        raise BadRequest("A restore cannot name the version null. Use the id that the Swift API lists for it.")
-    if environ.get("CONTENT_LENGTH", "0") not in ("", "0") or environ["wsgi.input"].read(1):
-        raise OperationRefused(bad_request("PUT version-id requests require a zero byte body"))
-    request.authorize()
-    # Every reader of the object will see the version's content, so the client must be allowed to read it.
-    _check_side_effect({**at_version(environ, key.path, at), "REQUEST_METHOD": "GET"}, request.info.read_acl)
+    environ, at = request.environ, authorized_source(request, partial(at_version, request.environ, key.path))
     # A link that is moved does not travel, so a replicated bucket gets a new version.
     is_replicated = REPLICATION in request.info.sysmeta
     if is_replicated and not is_enabled(request.info):

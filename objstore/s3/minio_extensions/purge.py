@@ -139,7 +139,7 @@ class _Purge:
 
     def _delete(self, key: str, version_id: str) -> None:
         # In a bucket that has never had versioning, the permission to delete objects suffices.
-        query = {"versionId": version_id} if self._call.bucket_info.sysmeta.get("versions-container") else {}
+        query = {"versionId": version_id} if self._call.bucket_info.has_versions else {}
         deletion = step(self._call, "DELETE", key, query)
         amend(deletion.environ, {}, _NOT_DENIED)
         try:

@@ -69,7 +69,7 @@ def facts(call: S3Call) -> Response:
     if (denied := ReplicaSender(call).denial(None, "s3:ListBucket")) is not None:
         raise call.failure(call_with_errors(denied, {}))
     info = call.bucket_info
-    content = {"versions": bool(info.sysmeta.get("versions-container")), "lock": info.has_object_lock}
+    content = {"versions": info.has_versions, "lock": info.has_object_lock}
     return Response(HTTPStatus.OK, _JSON, json.dumps(content).encode())
 
 

@@ -72,7 +72,7 @@ class BucketReader:
         if info.has_legacy_versions:
             raise RulesNotApplied("the container has X-Versions-Location or X-History-Location; remove that header")
         self._confirm(quoted(f"/{partition}/{account}/{name}"), partition, stored)
-        has_versions, is_enabled = bool(info.sysmeta.get("versions-container")), info.sysmeta.get("versions-enabled")
+        has_versions, is_enabled = info.has_versions, info.sysmeta.get("versions-enabled")
         return LifecycleBucket(account, name, partition, rules, has_versions, is_true(is_enabled), trash)
 
     def _confirm(self, path: str, partition: int, stored: tuple[LifecycleRules, Trash | None]) -> None:

@@ -7,12 +7,14 @@ containers are empty. See doc/formats/objects.md.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import suppress
 
 from objstore.authz.bucket_access import POLICY
 from objstore.authz.check import caller_has_policies, denial, is_owner
 from objstore.authz.object_lock import lock_refusal
 from objstore.authz.snapshots import dependence_refusal
 from objstore.core.bucket_replication.rules import own_replication
+from objstore.core.entries import HAS_ENTRIES
 from objstore.core.http.headers import environ_key, is_true, title
 from objstore.core.info import ContainerInfo
 from objstore.core.lifecycle.trash import TRASH_DAYS, TRASH_SYSMETA, TrashNotEmpty
@@ -50,6 +52,7 @@ _ENABLED_KEY = "HTTP_X_VERSIONS_ENABLED"
 _LOCK_KEY = environ_key(f"x-container-sysmeta-{BUCKET_LOCK}")
 _SYS_ENABLED, _SYS_CONTAINER = "X-Container-Sysmeta-Versions-Enabled", "X-Container-Sysmeta-Versions-Container"
 _SYS_LOCATION, _SYS_MODE = "X-Container-Sysmeta-Versions-Location", "X-Container-Sysmeta-Versions-Mode"
+_SYS_ENTRIES = f"x-container-sysmeta-{HAS_ENTRIES}"
 _SYS_UPLOADS = f"x-container-sysmeta-{BUCKET_FLAG}"
 _LOCATION_KEYS = {"HTTP_X_VERSIONS_LOCATION": STACK, "HTTP_X_HISTORY_LOCATION": HISTORY}
 _REMOVAL_KEYS = ("HTTP_X_REMOVE_VERSIONS_LOCATION", "HTTP_X_REMOVE_HISTORY_LOCATION")
@@ -124,8 +127,7 @@ class ContainerVersions:
             created.discard()
             info = info_of(environ, path)
         self._mark_account(environ, path)
-        self._create_hidden(environ, path, info.policy_index, holds_locks=True)
-        self._set_enabled(post, path)
+        self._prepare(post, path, info, holds_locks=True)
         return self._app(post, start_response)
 
     def _mark_account(self, environ: Environ, path: ClientPath) -> None:
@@ -150,7 +152,7 @@ class ContainerVersions:
         if location:
             if not self._settings.allow_versioned_writes:
                 raise OperationRefused(page(HTTPStatus.PRECONDITION_FAILED, "Versioned Writes is disabled"))
-            if _ENABLED_KEY in environ or info.sysmeta.get("versions-container"):
+            if _ENABLED_KEY in environ or info.has_versions:
                 why = "A container cannot have both X-Versions-Enabled and X-Versions-Location."
                 raise OperationRefused(page(HTTPStatus.BAD_REQUEST, why))
             archive = container_named(location)
@@ -192,8 +194,7 @@ class ContainerVersions:
             return self._create_versioned(environ, start_response, path)
         if info.exists:
             # In S3, a bucket with suspended versioning also needs the hidden container, for delete markers.
-            self._create_hidden(environ, path, info.policy_index, holds_locks=info.has_object_lock)
-            self._set_enabled(environ, path, is_on=is_on)
+            self._prepare(environ, path, info, holds_locks=info.has_object_lock, is_on=is_on)
         return self._app(environ, start_response)
 
     def _create_versioned(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
@@ -202,9 +203,8 @@ class ContainerVersions:
         response = call(self._app, environ)
         if response.is_success:
             info = info_of(environ, path)
-            self._create_hidden(environ, path, info.policy_index, holds_locks=info.has_object_lock)
             post = internal_environ(environ, "POST", environ["PATH_INFO"])
-            self._set_enabled(post, path)
+            self._prepare(post, path, info, holds_locks=info.has_object_lock)
             posted = call(self._app, post)
             posted.discard()
             if not posted.is_success:
@@ -233,9 +233,17 @@ class ContainerVersions:
     def _has_move(self, environ: Environ, path: ClientPath) -> bool:
         return environ[keys.INFO].container(environ, path.account, path.container).move is not None
 
-    def _set_enabled(self, environ: Environ, path: ClientPath, *, is_on: bool = True) -> None:
-        environ[_key(_SYS_ENABLED)] = str(is_on)
-        environ[_key(_SYS_CONTAINER)] = quoted(versions_container(path.container or ""))
+    def _prepare(
+        self, post: Environ, path: ClientPath, info: ContainerInfo, *, holds_locks: bool, is_on: bool = True
+    ) -> None:
+        """Makes a POST enable or suspend versioning. A container keeps its format. Raises OperationRefused."""
+        post[_key(_SYS_ENABLED)] = str(is_on)
+        policies = info.move.policies if info.move is not None and info.is_moving else (info.policy_index,)
+        if not info.has_versions and all(map(post[keys.INFO].keeps_entries, policies)):
+            post[_key(_SYS_ENTRIES)] = "true"
+        elif not info.has_entries:
+            self._create_hidden(post, path, info.policy_index, holds_locks=holds_locks)
+            post[_key(_SYS_CONTAINER)] = quoted(versions_container(path.container or ""))
 
     # Removal
 
@@ -261,14 +269,27 @@ class ContainerVersions:
             hidden = call(self._app, internal_environ(environ, "DELETE", _hidden_path(path)))
             hidden.discard()
             if hidden.status == HTTPStatus.CONFLICT:
-                if own.headers.get(STORED_HEADER):
-                    return response_for_error(HTTPStatus.CONFLICT, TrashNotEmpty())(environ, start_response)
-                return page(HTTPStatus.CONFLICT, "The container still has object versions. List them with ?versions.")(
-                    environ, start_response
-                )
+                return _not_empty(has_trash=bool(own.headers.get(STORED_HEADER)))(environ, start_response)
             if not (hidden.is_success or hidden.status == HTTPStatus.NOT_FOUND):
                 return _unavailable("The versions container could not be deleted.")(environ, start_response)
         return self._app(environ, start_response)
+
+    def delete_with_entries(
+        self, environ: Environ, start_response: StartResponse, info: ContainerInfo
+    ) -> Iterable[bytes]:
+        """Deletes a container in the native format, and explains a refusal that is due only to its versions."""
+        denied = denial(Request(environ)) or dependence_refusal(info, "BucketNotEmpty", "delete it")
+        if denied is not None:
+            return denied(environ, start_response)
+        response = call(self._app, environ)
+        if response.status == HTTPStatus.CONFLICT:
+            first = call(self._app, internal_environ(environ, "GET", environ["PATH_INFO"], "format=json&limit=1"))
+            with suppress(ListingFailed):
+                if not rows_of(first, environ["PATH_INFO"]):
+                    response.discard()
+                    return _not_empty(has_trash=TRASH_SYSMETA in info.sysmeta)(environ, start_response)
+        start_response(response.status_line, response.header_list)
+        return response.body
 
     # Reading
 
@@ -329,6 +350,12 @@ def _check_archive(environ: Environ, *containers: ContainerInfo) -> None:
             denied = page(HTTPStatus.FORBIDDEN, f"{why}, so only an owner of the account may set this.")
         if denied is not None:
             raise OperationRefused(denied)
+
+
+def _not_empty(*, has_trash: bool) -> Response:
+    if has_trash:
+        return response_for_error(HTTPStatus.CONFLICT, TrashNotEmpty())
+    return page(HTTPStatus.CONFLICT, "The container still has object versions. List them with ?versions.")
 
 
 def _key(name: str) -> str:

@@ -108,8 +108,10 @@ class VersionedWrites:
             return self._containers.change(environ, start_response, path, info)
         if method != "DELETE":
             return self._containers.read(environ, start_response, path, info)
-        has_versions = info.sysmeta.get("versions-container")
-        response = call(partial(self._containers.delete, path=path) if has_versions else self._app, environ)
+        if info.has_entries:
+            response = call(partial(self._containers.delete_with_entries, info=info), environ)
+        else:
+            response = call(partial(self._containers.delete, path=path) if info.has_versions else self._app, environ)
         if response.is_success and info.sysmeta.get(BUCKET_FLAG):
             self._objects.clear_uploads(environ, path)
         start_response(response.status_line, response.header_list)

@@ -42,7 +42,7 @@ def convert_trash(environ: Environ, info: ContainerInfo, versioning: str | None,
         if old is not None and (old.is_on or (old.owns_versioning and not is_enabled(info))):
             trash = replace(old, days=int(text), until_s=None)
         else:
-            since_s = now_s if info.sysmeta.get("versions-container") else 0.0
+            since_s = now_s if info.has_versions else 0.0
             trash = Trash(int(text), since_s, owns_versioning=not is_enabled(info))
         needed = versioning or "true"
     elif text is not None and old is not None and old.is_on:

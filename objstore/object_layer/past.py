@@ -28,6 +28,7 @@ from objstore.http.wsgi.listing_rows import Row, is_json_listing
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import SubResponse, call
+from objstore.object_layer.entries.history import EntryHistory
 from objstore.object_layer.errors import OperationRefused
 from objstore.object_layer.listing_rows import send_listing
 from objstore.object_layer.page_reads import PageReads
@@ -50,7 +51,7 @@ def get(read: Callable[[ObjectRequest], SubResponse], store: ObjectStore, reques
     for _ in range(_READ_ATTEMPTS):
         history = KeyHistory(request.path.obj or "")
         if request.has_versions:
-            history = BucketHistory(PageReads(store, request.environ), request.path, at).of_key(history.name)
+            history = _history(PageReads(store, request.environ), request, at).of_key(history.name)
         version = history.version_at(at)
         admission = _admitted(request, history, version)
         if version is None:
@@ -71,6 +72,10 @@ def get(read: Callable[[ObjectRequest], SubResponse], store: ObjectStore, reques
         if not store.head(request.environ, request.path).changed > at:
             raise OperationRefused(page(HTTPStatus.NOT_FOUND))  # The object has expired, and still has its row.
     raise contended()
+
+
+def _history(reads: PageReads, request: ObjectRequest, at: Timestamp) -> BucketHistory:
+    return (EntryHistory if request.info.has_entries else BucketHistory)(reads, request.path, at)
 
 
 def _admitted(request: ObjectRequest, history: KeyHistory, version: HistoryEntry | None) -> Admission:
@@ -139,7 +144,7 @@ def listing(
     if selection.reverse or selection.end_marker or selection.path is not None or "versions" in Request(environ).query:
         raise BadRequest("This listing does not accept reverse, end_marker, path or versions.")
     reads = PageReads(store, environ)
-    rows, next_marker = BucketHistory(reads, request.path, at).page(selection, rows_of_keys(reads))
+    rows, next_marker = _history(reads, request, at).page(selection, rows_of_keys(reads))
     response.header_list += [(SHOWN_AT, at.normal), *([(NEXT_MARKER, quoted(next_marker))] if next_marker else [])]
     return call(partial(send_listing, response, rows), request.environ)
 

@@ -1,0 +1,174 @@
+"""The listings of a bucket's objects and of their versions. The proxy authorizes the first request as the client's."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from functools import partial
+from itertools import groupby
+from urllib.parse import urlencode
+
+from objstore.authz.request_parser import keep_operation
+from objstore.core.entries import entry_name
+from objstore.core.entry_bounds import after_entries
+from objstore.core.entry_rows import ListedEntry
+from objstore.core.errors import BadRequest
+from objstore.core.http.headers import environ_key, is_true
+from objstore.core.listing import OF_VERSIONS, POSITION, VERSION_ID_KEY, Selection
+from objstore.core.names import RESERVED
+from objstore.core.timestamp import Timestamp
+from objstore.core.undo import RESTORED_PARAMETER
+from objstore.core.version_names import NULL, parse_id, with_id
+from objstore.http.wsgi.environ import ACCEPTS_ROWS
+from objstore.http.wsgi.listing_rows import Row, is_json_listing, rows_of
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.subrequest import SubResponse, call
+from objstore.object_layer.listing_rows import pop_parameters, rewrite_listing, send_listing
+from objstore.object_layer.request import ObjectRequest
+from objstore.object_layer.store import ObjectStore
+from objstore.object_layer.subrequests import list_page
+from objstore.object_layer.versions.listing import VERSION_PARAMETERS
+from objstore.wire.request import ALLOW_RESERVED, MAY_END_EARLY
+
+_RESERVED = {environ_key(ALLOW_RESERVED): "true"}
+_SPARE_ROWS = 3
+"""The rows that a page may read without showing them: that of the marker, and null entries at both ends."""
+
+_Rank = tuple[str, bool]
+
+
+def of_objects(store: ObjectStore, request: ObjectRequest) -> SubResponse:
+    """Lists the current objects. For the Swift API, the row of a version has the path with its id."""
+    container = None if request.is_s3 else "/{}/{}/{}/".format(*request.path[:3])
+    mark = RESTORED_PARAMETER if request.is_s3 else VERSION_ID_KEY
+    show = partial(_show_current, container)
+    return call(partial(rewrite_listing, store.app, mark=mark.encode(), change=show), request.environ)
+
+
+def _show_current(container: str | None, row: Row) -> None:
+    pop_parameters(row, VERSION_PARAMETERS)
+    if container is not None and (version_id := row.pop(VERSION_ID_KEY, None)) is not None:
+        row.pop("symlink_etag", None)
+        row.pop("symlink_bytes", None)
+        row |= {"symlink_path": with_id(container + row["name"], version_id), "version_symlink": True}
+
+
+def of_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:
+    """Lists all entries. For S3, the row of a null entry has `position`, the version_marker that continues after it."""
+    environ = request.environ
+    keep_operation(environ)
+    given = {name: value for name, value in Request(environ).query.items() if name != "versions"}
+    marker, version_marker = given.get("marker", ""), given.pop("version_marker", "")
+    at, reverse, limit = parse_id(version_marker or NULL), is_true(given.get("reverse")), given.get("limit", "")
+    if version_marker and not marker:
+        raise BadRequest("version_marker needs a marker")
+    heads = _heads(store, request, marker) if version_marker else []
+    null = next((each for each in heads if each.is_null), None)
+    at = Timestamp.parse(null.position) if at is None and null is not None else at
+    count = min(int(limit[:20]), store.page_rows) if limit.isascii() and limit.isdigit() else store.page_rows
+    query = _query(given, at if version_marker else None, is_within_key=bool(version_marker))
+    if not limit or (limit.isascii() and limit.isdigit() and int(limit[:20]) <= store.page_rows):
+        query["limit"] = str(min(count + _SPARE_ROWS, store.page_rows))
+    text = urlencode(query, errors="surrogateescape")
+    first = {**environ, **_RESERVED, "QUERY_STRING": text, ACCEPTS_ROWS: True}
+    first.pop(environ_key(MAY_END_EARLY), None)  # Every row is shown, so the effort is bounded.
+    response = store.forward(first)
+    if not is_json_listing(response):
+        return response
+    rows = more = rows_of(response)
+    while more and len(more) == int(query["limit"]) and len(rows) < count + _SPARE_ROWS:
+        query |= {"marker": more[-1].get("name") or more[-1]["subdir"]}
+        query |= {"limit": str(min(count + _SPARE_ROWS - len(rows), store.page_rows))}
+        more = list_page(store.app, environ, request.path, query)
+        rows = rows + more
+    is_cut = len(rows) >= count + _SPARE_ROWS and "name" in rows[-1]
+    page = _Page(request.is_s3, reverse, {marker: heads} if version_marker else {})
+    if is_cut:
+        page.last = ListedEntry.of(rows[-1])
+        if reverse and page.last.key not in page.heads:
+            page.heads[page.last.key] = _heads(store, request, page.last.key)
+    if version_marker and at is not None:
+        page.start = marker, (at.normal, version_marker != NULL)
+    is_selected = marker.startswith(given.get("prefix", "")) and not _folder_of(given, marker)
+    shown = page.rows(rows, marker if version_marker and is_selected else "")
+    return call(partial(send_listing, response, shown[:count]), environ)
+
+
+def _query(given: Mapping[str, str], at: Timestamp | None, *, is_within_key: bool) -> dict[str, str]:
+    """Translates the parameters for the stored names. The rows begin with that of `at`."""
+    query, reverse = {**given, OF_VERSIONS: "true", "format": "json"}, is_true(given.get("reverse"))
+    marker, end_marker = given.get("marker", ""), given.get("end_marker", "")
+    if at is not None:
+        query["marker"] = entry_name(marker, Timestamp(max(at.ticks - 1, 0) if reverse else at.ticks + 1))
+    elif marker and not (is_within_key or reverse or _folder_of(given, marker) == marker):
+        query["marker"] = after_entries(marker)
+    if end_marker and reverse:
+        query["end_marker"] = after_entries(end_marker)
+    return query
+
+
+def _folder_of(given: Mapping[str, str], key: str) -> str:
+    return Selection(0, prefix=given.get("prefix", ""), delimiter=given.get("delimiter", "")).subdir_of(key)
+
+
+def _heads(store: ObjectStore, request: ObjectRequest, key: str) -> list[ListedEntry]:
+    """Returns the null entry and the greatest id of a key, which decide its latest entry."""
+    query = {"prefix": key, "end_marker": after_entries(key), "limit": "2", OF_VERSIONS: "true"}
+    return [ListedEntry.of(row) for row in list_page(store.app, request.environ, request.path, query)]
+
+
+class _Page:
+    """Puts the null entries of a page into their places, and finds the latest entries.
+
+    heads: The _heads() of the keys of which the page lacks the first rows.
+    start: The key and the rank after which the page begins.
+    last: The last entry that has been read, if further ones may follow.
+    """
+
+    def __init__(self, is_s3: bool, reverse: bool, heads: dict[str, list[ListedEntry]]) -> None:
+        self._is_s3 = is_s3
+        self._reverse = reverse
+        self.heads = heads
+        self.start: tuple[str, _Rank] | None = None
+        self.last: ListedEntry | None = None
+
+    def rows(self, rows: Iterable[Row], first_key: str) -> list[Row]:
+        """first_key: A key whose null entry may belong on the page although none of its rows has been read."""
+        found: list[Row] = []
+        for key, group in groupby(rows, lambda row: row["name"].partition(RESERVED)[0] if "name" in row else None):
+            if first_key and key != first_key:
+                found += self._of_key(first_key, [])
+            first_key = ""
+            own = list(group)
+            found += own if key is None else self._of_key(key, [*map(ListedEntry.of, own)])
+        return found + self._of_key(first_key, []) if first_key else found
+
+    def _of_key(self, key: str, entries: list[ListedEntry]) -> list[Row]:
+        heads = self.heads.get(key)
+        if heads is not None:
+            entries = [each for each in entries if not each.is_null] + [each for each in heads if each.is_null]
+        if len(entries) > 1:
+            entries.sort(key=lambda each: each.rank, reverse=not self._reverse)
+        latest = max([each.rank for each in (*entries, *(heads or ()))], default=None)
+        ids = {each.position for each in entries if not each.is_null}
+        if self.start is not None and self.start[0] == key:
+            position, is_id = self.start[1]
+            start = position, is_id and position in ids  # Otherwise the marker is the position of the null entry.
+            entries = [each for each in entries if self._follows(each.rank, start)]
+        if (last := self.last) is not None and last.key == key and not (last.is_null and self._reverse):
+            entries = [each for each in entries if not (last.is_null or self._follows(each.rank, last.rank))]
+        return [self._row(each, each.rank == latest, each.position in ids) for each in entries]
+
+    def _follows(self, rank: _Rank, other: _Rank) -> bool:
+        return rank > other if self._reverse else rank < other
+
+    def _row(self, entry: ListedEntry, is_latest: bool, is_position_taken: bool) -> Row:
+        row = entry.client_row()
+        pop_parameters(row, VERSION_PARAMETERS)
+        row["is_latest"] = is_latest and (self._is_s3 or entry.is_shown or entry.is_marker)
+        row["version_id"] = entry.id
+        if entry.is_null and not is_position_taken:
+            if self._is_s3:
+                row[POSITION] = row["written"] = entry.position
+            elif not (is_latest and entry.is_shown):
+                row["version_id"] = entry.position
+        return row
