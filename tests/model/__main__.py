@@ -32,7 +32,7 @@ def main() -> int:
     run = _runner(arguments)
     programs = ((str(path), Program.parse(path.read_text())) for path in arguments.replay)
     if not arguments.replay:
-        draw = partial(generate, has_calendar=not arguments.processes, only=arguments.only)
+        draw = partial(generate, has_calendar=not arguments.processes, only=arguments.only, native=arguments.native)
         programs = ((f"seed {each}", draw(each)) for each in arguments.seeds)
     failed, passed, totals = [], 0, Counter()
     for name, program in programs:
@@ -79,6 +79,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--seeds", type=_seeds, default=range(1, 21), metavar="A..B", help="a range, or a list such as 3,7..9")
     names = [*FEATURES, *filter(None, LINKS)]
     add("--only", nargs="+", default=[], choices=names, metavar="NAME", help=f"draw only from: {', '.join(names)}")
+    add("--native", type=int, nargs="+", default=[], choices=(0, 1), metavar="SITE", help="sites with native versions")
     add("--replay", type=Path, nargs="+", default=[], metavar="FILE", help="run these programs instead")
     add("--processes", action="store_true", help="use the clusters of `objstore up` instead of the simulator")
     add("--shrink", type=int, default=200, metavar="N", help="the most runs that shrink a failure; 0 for none")

@@ -30,11 +30,15 @@ _STEPS = (12, 20, 30, 45)
 _WEIGHTS = (0.3, 1, 1, 3)
 
 
-def generate(seed: int, *, has_calendar: bool = True, only: Collection[str] = ()) -> Program:
+def generate(
+    seed: int, *, has_calendar: bool = True, only: Collection[str] = (), native: Collection[int] = ()
+) -> Program:
     """has_calendar: The driver controls time. Without it, clocks are right, and no retention is in compliance mode.
     only: If given, the seed draws from these FEATURES and LINKS, and has more of them the fewer they are.
+    native: The sites, 0 and 1, whose buckets keep versions in the native format.
     """
-    return _Generator(seed, has_calendar, only).program()
+    program = _Generator(seed, has_calendar, only).program()
+    return program._replace(setup=program.setup | {"engine": "packed", "native": tuple(native)}) if native else program
 
 
 class _Generator:

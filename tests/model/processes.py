@@ -14,7 +14,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import ExitStack, closing, suppress
 from functools import partial
 from pathlib import Path
@@ -57,8 +57,9 @@ class RealClusters:
 
     def __init__(
         self, root: Path, stack: ExitStack, *, engine: str = "packed", erasure: bool = False, encrypts: bool = False,
-        small: bool = False,
+        small: bool = False, native: Collection[int] = (),
     ) -> None:  # fmt: skip
+        self._native = native
         self._root, self._stack, self._engine, self._erasure, self._encrypts = root, stack, engine, erasure, encrypts
         self._replicas = 1 if small else 3
         self._clusters: list[Cluster] = []
@@ -75,6 +76,7 @@ class RealClusters:
             options["nodes"] = 1 if self._replicas == 1 else 4 + erasure
             cluster = Cluster(root, policies=policies, engine=self._engine, **options).init()
             set_owner_key(cluster.directory, KeyPair.chosen(KEYS[0], OWNER, KEYS[1]), "test")
+            cluster.configure_cluster("objstore", "stored_format", 5 if len(self._clusters) in self._native else 4)
             cluster.configure_cluster("storage-policy:1", "storage_classes", "COLD")
             cluster.configure("filter:s3api", "min_segment_size", PART_BYTES_MIN)
             cluster.configure("filter:encryption", "encrypt", "all" if self._encrypts else "requested")

@@ -58,6 +58,7 @@ class Runner:
         self._last_writer = 0
 
     def play(self, program: Program) -> None:
+        self.model.native_sites = program.setup.get("native", ())
         for each in program.steps:
             self.run(each)
         self.log.append("# the end")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -47,8 +47,9 @@ class SimulatedClusters:
 
     def __init__(
         self, root: Path, errors: list[str], *, engine: str = "packed", erasure: bool = False, encrypts: bool = False,
-        eager: bool = False, small: bool = False,
+        eager: bool = False, small: bool = False, native: Collection[int] = (),
     ) -> None:  # fmt: skip
+        self._native = native
         self._world = partial(World, root, 2, (0.0,), engine, is_small=small)
         self._scheme, self._encrypts, self._is_eager, self._errors = (
             SCHEME if erasure else None,
@@ -73,7 +74,9 @@ class SimulatedClusters:
     def _cluster(self, site: int) -> SimCluster:
         while len(self.clusters) <= site:
             first = self.clusters[0].world if self.clusters else None
-            world = self._world(None if first else self._scheme, first)
+            world = self._world(
+                None if first else self._scheme, first, stored_format=4 + (len(self.clusters) in self._native)
+            )
             Route.dial = lambda route, *address, network=world.network: network.dial(*address)
 
             def directory(etc: Path, world: World = world) -> SimDirectory:

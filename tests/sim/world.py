@@ -81,7 +81,9 @@ class World:
         scheme: ErasureScheme | None = None,
         beside: World | None = None,
         is_small: bool = False,
+        stored_format: int = 4,
     ) -> None:
+        self.stored_format = stored_format
         self._first = 0 if beside is None else 10
         self.store = STORES[engine]
         self.root = root = root if beside is None else root / "second"
@@ -136,7 +138,7 @@ class World:
         conf = SWIFT_CONF.replace("simulated", "simulated" + "-second" * bool(self._first))
         conf += "" if self.scheme is None else _ERASURE_CODING.format(self.scheme)
         conf += engine + (_SECOND_POLICY + engine) * (self.policy_count - 1)
-        conf += f"[objstore]\nconsistency = {consistency}\n"
+        conf += f"[objstore]\nconsistency = {consistency}\nstored_format = {self.stored_format}\n"
         for name, directory in self.directories.items():
             (directory / "swift.conf").write_text(conf)
             self.push_rings(name)

@@ -45,6 +45,7 @@ class Key:
     current: Version | None = None
     restored: Moment | None = None
     removed: list[Removal] = field(default_factory=list)
+    is_native: bool = False
 
     @property
     def null(self) -> Version | None:
@@ -52,7 +53,11 @@ class Key:
 
     def latest(self, api: str) -> Version | None:
         """Without a current version, S3 prefers the newest delete marker. Swift needs that to be the newest of all."""
-        markers = [each for each in (self.versions if api == S3 else self.versions[-1:]) if each.is_marker]
+        markers = [
+            each
+            for each in (self.versions if api == S3 and not self.is_native else self.versions[-1:])
+            if each.is_marker
+        ]
         return self.current or next(reversed(markers or self.versions * (api == S3)), None)
 
     @property
@@ -93,6 +98,7 @@ class Bucket:
     versioning: str = ""
     has_lock: bool = False
     is_replicated: bool = False
+    is_native: bool = False
     default_retention: tuple[str, int] | None = None
     quota_bytes: int | None = None
     quota_count: int | None = None
@@ -104,6 +110,14 @@ class Bucket:
 
     def key(self, name: str) -> Key:
         return self.keys.setdefault(name, Key())
+
+    def set_format(self, *, is_native: bool) -> None:
+        """In the native format, the null version has the id null in the Swift API whenever it is current."""
+        self.is_native = is_native
+        for key in self.keys.values() if is_native else ():
+            key.is_native = True
+            for version in key.versions:
+                version.is_plain, version.may_be_plain = version.is_null and version is key.current, False
 
     def all_versions(self) -> Iterator[tuple[str, Version]]:
         return ((name, each) for name, key in sorted(self.keys.items()) for each in key.versions)
@@ -121,6 +135,8 @@ class Bucket:
         key = self.key(name)
         self.unlink(key, api, version.written)
         if self.versioning != ENABLED and not (version.is_marker and api == SWIFT):
+            if self.is_native and api == SWIFT and key.null and not (key.null.is_plain or key.null.is_marker):
+                key.null.is_null = False  # It keeps the id under which the Swift API has listed it.
             if key.null:
                 key.remove(key.null, version.written, is_expiry=is_expiry)
             version.is_null, version.is_plain = True, not version.is_marker
@@ -141,7 +157,7 @@ class Bucket:
             key.versions.append(copy)
         elif current and current.is_plain and self.versioning == ENABLED:
             current.is_plain, current.archived = False, now
-            current.is_null = api != SWIFT or bool(self.snapshots) or self.is_replicated
+            current.is_null = api != SWIFT or self.is_native or bool(self.snapshots) or self.is_replicated
         if current:
             current.may_be_plain = False
         key.current = key.restored = None

@@ -7,6 +7,7 @@ exists, so that a step keeps a meaning when others are removed from its program.
 from __future__ import annotations
 
 import math
+from collections.abc import Collection
 from dataclasses import replace
 from hashlib import md5
 from typing import NamedTuple
@@ -53,6 +54,7 @@ class Store:
     flows: The replication rules, by the site and the name of their bucket.
     active: The site that accepts writes if the sites are paired.
     marks: The moments that reads and restores can name.
+    native_sites: The sites whose new buckets keep versions in the native format.
     """
 
     def __init__(self) -> None:
@@ -62,12 +64,14 @@ class Store:
         self.is_paired = False
         self.active = 0
         self.marks: list[Moment] = []
+        self.native_sites: Collection[int] = ()
 
     def tick(self) -> None:
         self.now = Moment(self.now.day, self.now.tick + 1)
         for site, buckets in enumerate(self.sites):
             for name, bucket in buckets.items():
                 bucket.is_replicated = self.is_replicated(Place(site, S3, name, ""))
+                bucket.set_format(is_native=site in self.native_sites)
 
     # Finding what a step refers to
 
@@ -463,7 +467,7 @@ class Store:
             raise Unspecified
         if bucket.versioning != ENABLED:
             raise Unspecified
-        if adds or self.is_replicated(at) or bucket.default_retention:
+        if adds or bucket.is_native or self.is_replicated(at) or bucket.default_retention:
             self._add_again(at, named)
         else:
             _require_room(bucket, at.key, named.size)
