@@ -15,6 +15,7 @@ from typing import NamedTuple, Protocol
 from objstore.client.errors import ClientError
 from objstore.copying.errors import NotCopyable, is_transient
 from objstore.copying.records import ANNOUNCED, SUPERSEDED, CopyRecord, digest_of, dump_records, load_records
+from objstore.copying.recovery import owners_of
 from objstore.copying.s3.attributes import attributes_of, is_same
 from objstore.copying.stores import (
     APPLIED,
@@ -176,13 +177,14 @@ class _KeyCopy:
     def _recover(self) -> None:
         """Lists the key, and completes or drops the records of writes that were not acknowledged."""
         self._recent = list(islice(self._store.versions(self._key), _RECENT_VERSIONS))
+        # A write may have replaced our null version with an equal one, which only its twins can tell.
+        owners = owners_of(reversed(self._recent), [each for each in self._records if each.id != NULL])
+        found = {record: version.id for version, record in owners.items()}
         for record in reversed([each for each in self._records if each.id == ANNOUNCED]):
             if record.upload:
                 self._store.abort(self._key, record.upload)
-            owned = {each.id for each in self._records if each.id != NULL}
-            found = [each for each in self._ids_with(record.etag) if each not in owned and each not in record.twins]
-            if found:
-                self._acknowledge(record, StoredCopy(found[-1], record.etag))
+            if record in found:
+                self._acknowledge(record, StoredCopy(found[record], record.etag))
                 continue
             self._records.remove(record)
             for each in self._records if NULL in record.twins else ():

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol, runtime_checkable
 
@@ -32,7 +32,7 @@ class ObjectContent:
 
 @dataclass(frozen=True, slots=True)
 class ImportRecord:
-    """The journal's record of a write. `destination_id` is '' until the destination has acknowledged the write."""
+    """The journal's RecordedWrite. `destination_id` is '' until the destination has acknowledged the write."""
 
     number: int
     key: str
@@ -40,6 +40,15 @@ class ImportRecord:
     identity: str
     destination_id: str
     content: ObjectContent
+    twins: Sequence[str] = ()
+
+    @property
+    def id(self) -> str:
+        return self.destination_id
+
+    @property
+    def etag(self) -> str:
+        return self.content.etag
 
 
 @dataclass(frozen=True, slots=True)

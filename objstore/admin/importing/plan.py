@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from objstore.admin.importing.model import ImportRecord
+from objstore.copying.recovery import owners_of
 from objstore.copying.version import ListedObject
 from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.core.version_names import NULL
@@ -63,7 +64,9 @@ def plan_key(
     # Some stores list delete markers apart from versions. Times within a second are less reliable than the order.
     history = sorted(reversed(source), key=lambda each: (each.is_latest, each.ticks // TICKS_PER_SECOND))
     copies = list(reversed(destination))
-    owned, recovered = _owners(copies, records)
+    # The newest match is preferred, because a record has no twins that would exclude an older one.
+    owners = owners_of(destination, records)
+    owned = {index: replace(owners[it], destination_id=it.id) for index, it in enumerate(copies) if it in owners}
     candidates: dict[object, deque[int]] = defaultdict(deque)
     for index, copy in enumerate(copies):
         candidates[owned[index].identity if index in owned else (copy.etag, copy.size_bytes)].append(index)
@@ -81,29 +84,12 @@ def plan_key(
     numbers = {record.number for record in owned.values()}
     return KeyPlan(
         versions,
-        recovered,
-        [record for index, record in sorted(owned.items()) if index not in used],
+        [replace(record, destination_id=copy.id) for copy, record in owners.items() if not record.destination_id],
+        [record for index, record in owned.items() if index not in used],
         [record for record in records if record.number not in numbers],
         has_foreign=len(used | owned.keys()) < len(copies),
         newest_ticks=max((copy.ticks for copy in copies if copy.id != NULL), default=0),
     )
-
-
-def _owners(
-    copies: Sequence[ListedObject], records: Sequence[ImportRecord]
-) -> tuple[dict[int, ImportRecord], list[ImportRecord]]:
-    """Returns the records of the copies that the import wrote, by index, and those of them that were unacknowledged."""
-    acknowledged = {record.destination_id: record for record in records}
-    announced = {record.content.etag: record for record in records if not record.destination_id}
-    owned, recovered = {}, []
-    for index, copy in reversed(list(enumerate(copies))):
-        record = acknowledged.get(copy.id)
-        if record is not None and (copy.id != NULL or record.content.etag == copy.etag):
-            owned[index] = record
-        elif copy.etag in announced:
-            owned[index] = replace(announced.pop(copy.etag), destination_id=copy.id)
-            recovered.append(owned[index])
-    return owned, recovered
 
 
 def _next_after(indexes: deque[int], position: int) -> int | None:
