@@ -24,6 +24,8 @@ from objstore.copying.version import ListedObject
 SOURCE, DESTINATION = 0, 1
 _FORMAT = 1
 _PAGE_ROWS = 1000
+_TWINS = "twins {}"
+"""The fact with the twins of an unacknowledged record. Release 0.4 could not read a further column."""
 _TABLES = {"records", "facts", "listed", "work", "sqlite_sequence"}
 _SCHEMA = f"""
 PRAGMA locking_mode = EXCLUSIVE;
@@ -87,19 +89,24 @@ class ImportJournal:
 
     def records(self, bucket: str, key: str) -> list[ImportRecord]:
         rows = self._rows("SELECT * FROM records WHERE bucket = ? AND key = ? ORDER BY number", (bucket, key))
-        return [
-            ImportRecord(
-                number, key, source_id, identity, copy_id, ObjectContent(etag, json.loads(text), lost, is_done)
-            )
-            for number, _, _, source_id, identity, copy_id, etag, text, lost, is_done in rows
-        ]
+        records = []
+        for number, _, _, source_id, identity, copy_id, etag, text, lost, is_done in rows:
+            content = ObjectContent(etag, json.loads(text), lost, is_done)
+            twins = () if copy_id else tuple(json.loads(self.fact("", _TWINS.format(number)) or "[]"))
+            records.append(ImportRecord(number, key, source_id, identity, copy_id, content, twins))
+        return records
 
-    def announce(self, bucket: str, version: ListedObject, content: ObjectContent) -> ImportRecord:
+    def announce(
+        self, bucket: str, version: ListedObject, content: ObjectContent, twins: Sequence[str] = ()
+    ) -> ImportRecord:
         """Records a write that is about to be sent."""
-        values = (bucket, version.key, version.id, version.identity, "", *_columns(content))
-        with self._lock:
-            cursor = self._connection.execute("INSERT INTO records VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?)", values)
-        return ImportRecord(cursor.lastrowid or 0, version.key, version.id, version.identity, "", content)
+        values, execute = (bucket, version.key, version.id, version.identity, ""), self._connection.execute
+        with self._lock, self._connection:
+            execute("BEGIN")
+            cursor = execute("INSERT INTO records VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?)", values + _columns(content))
+            if twins:
+                execute("INSERT INTO facts VALUES ('', ?, ?)", (_TWINS.format(cursor.lastrowid), json.dumps(twins)))
+        return ImportRecord(cursor.lastrowid or 0, *values[1:], content, tuple(twins))
 
     def update(self, record: ImportRecord, destination_id: str, content: ObjectContent) -> ImportRecord:
         self._rows(
@@ -107,10 +114,16 @@ class ImportJournal:
             "WHERE number = ?",
             (destination_id, *_columns(content), record.number),
         )
-        return replace(record, destination_id=destination_id, content=content)
+        self._forget_twins(record)
+        return replace(record, destination_id=destination_id, content=content, twins=())
 
     def forget(self, record: ImportRecord) -> None:
         self._rows("DELETE FROM records WHERE number = ?", (record.number,))
+        self._forget_twins(record)
+
+    def _forget_twins(self, record: ImportRecord) -> None:
+        if record.twins:
+            self.set_fact("", _TWINS.format(record.number), "")
 
     def version_ids(self) -> Iterator[tuple[str, str, str, str]]:
         """Yields the bucket, the key and both ids of each imported version. No other thread may use the journal."""

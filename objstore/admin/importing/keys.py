@@ -106,14 +106,14 @@ class KeyImport:
     def _copy_missing(self, plan: KeyPlan, surplus: list[ImportRecord]) -> set[str]:
         """Copies and refreshes versions, and updates `surplus`. Returns the source's ids with a complete copy."""
         settled = set()
-        newest_ticks, has_written = plan.newest_ticks, False
+        newest_ticks, adopted, has_written = plan.newest_ticks, plan.adopted, False
         for version, copy, record in plan.versions:
             with self._reporting(version.id):
                 # Versions can only be appended, so those that follow a newly copied one are copied again.
                 if copy is None or has_written:
                     earlier = record
                     newest_ticks = max(version.ticks, newest_ticks + 1)
-                    record = self._copy(version, Timestamp(newest_ticks), surplus)
+                    record = self._copy(version, Timestamp(newest_ticks), surplus, adopted)
                     surplus += [earlier] if earlier is not None else []
                     has_written = True
                 if record is not None:
@@ -122,13 +122,16 @@ class KeyImport:
                 settled.add(version.id)
         return settled
 
-    def _copy(self, version: ListedObject, time: Timestamp, surplus: list[ImportRecord]) -> ImportRecord:
+    def _copy(
+        self, version: ListedObject, time: Timestamp, surplus: list[ImportRecord], adopted: list[ListedObject]
+    ) -> ImportRecord:
         """Copies a version. If that replaces an unversioned object, its record is removed from `surplus`."""
         replaces = next((record for record in surplus if record.destination_id == NULL), None)
         announced: list[ImportRecord] = []
 
         def announce(content: ObjectContent) -> None:
-            announced.append(self._journal.announce(self._pair.name, version, content))
+            twins = [each.id for each in adopted if each.etag == content.etag]
+            announced.append(self._journal.announce(self._pair.name, version, content, twins))
 
         try:
             destination_id = self._pair.copy(version, ImportWrite(time, replaces, announce))

@@ -49,6 +49,11 @@ class KeyPlan:
     def missing(self) -> list[ListedObject]:
         return [each.version for each in self.versions if each.copy is None]
 
+    @property
+    def adopted(self) -> list[ListedObject]:
+        """The copies that equal a version of the source, although the import did not write them."""
+        return [each.copy for each in self.versions if each.copy is not None and each.record is None]
+
     def has_work(self, *, rechecks: bool) -> bool:
         """Returns whether the key needs a request, a change of the journal, or a line in the report."""
         records = [each.record for each in self.versions if each.record is not None]
@@ -64,7 +69,7 @@ def plan_key(
     # Some stores list delete markers apart from versions. Times within a second are less reliable than the order.
     history = sorted(reversed(source), key=lambda each: (each.is_latest, each.ticks // TICKS_PER_SECOND))
     copies = list(reversed(destination))
-    # The newest match is preferred, because a record has no twins that would exclude an older one.
+    # The newest match is preferred, because the records of releases before 0.5 have no twins.
     owners = owners_of(destination, records)
     owned = {index: replace(owners[it], destination_id=it.id) for index, it in enumerate(copies) if it in owners}
     candidates: dict[object, deque[int]] = defaultdict(deque)

@@ -5,6 +5,8 @@ from contextlib import closing
 from pathlib import Path
 from unittest.mock import Mock
 
+import pytest
+
 from objstore.admin.importing.journal import ImportJournal
 from objstore.admin.importing.model import ObjectContent
 from objstore.admin.importing.passes import ImportPass
@@ -103,3 +105,23 @@ def test_an_import_that_release_0_4_interrupted_resumes_without_duplicates(tmp_p
     run(pair, tmp_path / "state")
     left = {key: versions for key, versions in pair.destination.items() if versions}
     assert left == {"beside-equal": [("theirs", "x")]}
+
+
+@pytest.mark.parametrize("faults", ["request", "response", "request request response"])
+@pytest.mark.parametrize("sides", [("a:x b:x", "1:x"), ("a:x b:- c:y d:-", "1:x 2:- 3:y")], ids=["object", "marker"])
+def test_a_lost_write_is_not_mistaken_for_an_equal_version_that_was_there_before(tmp_path, sides, faults):
+    pair = VersionedPair({"key": sides}, faults.split())
+    assert not run(pair, tmp_path / "state").problems
+    assert (len(pair.written), pair.removed) == (1, [])
+    assert etags(pair.destination) == etags(pair.source)
+
+
+def test_the_journal_keeps_twins_only_until_a_write_is_acknowledged_or_forgotten(tmp_path):
+    version, content = ListedObject("key", "a", "x", 1, 0), ObjectContent("x")
+    with closing(ImportJournal.open(tmp_path / "state")) as journal:
+        announced = [journal.announce("bucket", version, content, ["1"]) for _ in range(2)]
+    with closing(ImportJournal.open(tmp_path / "state")) as journal:
+        assert journal.records("bucket", "key") == announced
+        acknowledged = journal.update(announced[0], "2", content)
+        journal.forget(announced[1])
+        assert (journal.records("bucket", "key"), journal.facts("", "")) == ([acknowledged], {})
