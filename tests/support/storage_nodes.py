@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import itertools
 import logging
+import os
 import shutil
 import socket
 import tempfile
@@ -67,6 +68,8 @@ class _Service:
     task: object = None
 
 
+STORED_FORMAT = int(os.environ.get("OBJSTORE_TEST_FORMAT", "4"))
+"""The format of the tests that do not choose one."""
 PATIENT = {"lend_timeout": "10", "post_quorum_timeout": "10", "concurrency_timeout": "10", "conn_timeout": "10"}
 """The default timeouts of the proxy. Tests with unresponsive nodes use shorter ones."""
 
@@ -81,6 +84,7 @@ class StorageNodes:
         engine=PACKED,
         scheme=None,
         classes=None,
+        stored_format=STORED_FORMAT,
         **proxy_settings,
     ):
         """Stores the options. The defaults are those of `objstore up`, including strong consistency.
@@ -90,7 +94,9 @@ class StorageNodes:
         engine: The diskfile_module of the default policy. Tests that rely on Swift's layout select FILES.
         scheme: The ErasureScheme of the default policy, if it is erasure-coded.
         classes: The storage classes of the policies, by their names.
+        stored_format: With 5, buckets keep their versions as entries.
         """
+        self.stored_format = stored_format
         self.directory = directory
         self.row_timeout = row_timeout
         self.engine = engine
@@ -117,7 +123,9 @@ class StorageNodes:
             conf = conf.replace("name = gold\n", "name = gold\n" + _ERASURE_CODED.format(scheme))
         for name, classes in self.classes.items():
             conf = conf.replace(f"name = {name}\n", f"name = {name}\nstorage_classes = {classes}\n")
-        (self.directory / "swift.conf").write_text(f"{conf}[objstore]\nconsistency = {consistency}\n")
+        (self.directory / "swift.conf").write_text(
+            f"{conf}[objstore]\nconsistency = {consistency}\nstored_format = {self.stored_format}\n"
+        )
         self._stack.enter_context(patch.object(account_update, "WAIT_MAX_S", float(self.row_timeout)))
         for node in range(self.node_count):
             (self.device_root(node) / f"sd{node}").mkdir(parents=True)
