@@ -21,6 +21,7 @@
     python -m tests.sim --mix locks --faults 3         no locked version is lost, although clocks are ahead (locks.py)
     python -m tests.sim --mix events --seeds 1..40     every acknowledged change reaches its target (events.py)
     python -m tests.sim --engine memory --seeds 1..40  any mix, with the objects in the memory engine (stores.py)
+    python -m tests.sim --engine native --mix versions the packed engine, with the native format of versions
     python -m tests.sim --scheme 2+2 --mix reads       the objects are erasure-coded (fragments.py, campaign.py)
     python -m tests.sim --scheme 2+2 --mix lone-commit one of the directed scenarios of fragment_scenarios.py
 

@@ -226,6 +226,8 @@ class MemoryStore:
 
 Store = FileStore | MemoryStore
 STORES: dict[str, Store] = {"files": FileStore(), "packed": PackedStore(), "memory": MemoryStore()}
+STORES["native"] = STORES["packed"]
+"""With this name, buckets also keep their versions in the native format."""
 
 
 def _corrupted(data: bytes) -> bytes:

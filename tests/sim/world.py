@@ -83,7 +83,7 @@ class World:
         is_small: bool = False,
         stored_format: int = 4,
     ) -> None:
-        self.stored_format = stored_format
+        self.stored_format = 5 if engine == "native" else stored_format
         self._first = 0 if beside is None else 10
         self.store = STORES[engine]
         self.root = root = root if beside is None else root / "second"
