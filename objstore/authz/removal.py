@@ -185,7 +185,7 @@ def expected_refusal(write: Environ, rules: Sequence[RemovalRule] = RULES) -> Re
         return None
     infos: InfoService = write[INFO]
     names = path.account, path.container, path.obj
-    info = infos.container(write, *names[:2])
+    info = infos.container(write, *names[:2]).for_key(path.obj)
     if is_unavailable(info):
         return page(HTTPStatus.SERVICE_UNAVAILABLE)
     if not is_guarded(*names[:2], info) or (info.has_entries and info.keeps_versions and not names_entry(path.obj)):

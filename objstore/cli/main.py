@@ -81,6 +81,7 @@ _UNRECORDED = _OBJECT_COMMANDS | {"status", "ready", "iam", "import", "replicate
 _WITH_VARIABLES = frozenset({"up", "init"})
 """Commands that also take each option from the variable OBJSTORE_<OPTION>."""
 _SUBCOMMANDS = {
+    "bucket convert": "convert the versions of a bucket to the native format, or back, while clients use it",
     "bucket events": "show, set and remove the notification rules of a bucket",
     "bucket lifecycle": "show, set, remove and preview the lifecycle rules of a bucket",
     "bucket move": "move a bucket to another storage policy while clients use it",

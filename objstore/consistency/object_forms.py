@@ -29,6 +29,10 @@ def original_timestamp(stamp: Timestamp) -> Timestamp:
     return Timestamp(stamp.ticks, stamp.offset % _GENERATION)
 
 
+def in_generation(stamp: Timestamp, generation: int) -> Timestamp:
+    return Timestamp(stamp.ticks, generation * _GENERATION + stamp.offset % _GENERATION)
+
+
 def is_retired(form: ReplicaTimes) -> bool:
     """Returns whether a form is a tombstone which only records that the object has left this policy."""
     return not form.is_there and _generation(form.data) % 2 == 1
@@ -92,5 +96,4 @@ def _generation(stamp: Timestamp) -> int:
 
 def _in_generation(stamp: Timestamp, forms: Iterable[ReplicaTimes], later_by: int) -> Timestamp:
     latest = max((_generation(form.data) for form in forms if form.data.ticks == stamp.ticks), default=0)
-    generation = latest + latest % 2 + later_by
-    return Timestamp(stamp.ticks, generation * _GENERATION + stamp.offset % _GENERATION)
+    return in_generation(stamp, latest + latest % 2 + later_by)

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from objstore.core.bucket_move import BucketMove
-from objstore.core.entries import HAS_ENTRIES
+from objstore.core.entries import HAS_ENTRIES, key_of
+from objstore.core.format_conversion import CONVERSION, FormatConversion, running_conversion
 from objstore.core.http.headers import is_true
 from objstore.core.object_lock import BUCKET_LOCK, VERSIONS_LOCKED
 from objstore.core.snapshots import CATALOG, catalog_of
@@ -106,6 +107,23 @@ class ContainerInfo:
     def has_versions(self) -> bool:
         """Whether versioning is enabled or suspended, in either format."""
         return HAS_ENTRIES in self.sysmeta or bool(self.sysmeta.get("versions-container"))
+
+    @property
+    def conversion(self) -> FormatConversion | None:
+        """The record of an unfinished conversion between the formats. Until it ends, use for_key()."""
+        return running_conversion(self.sysmeta) if CONVERSION in self.sysmeta else None
+
+    def for_key(self, name: str) -> ContainerInfo:
+        """Returns the info with the format of a key, or of the entry with this name."""
+        if CONVERSION not in self.sysmeta or (running := self.conversion) is None:
+            return self
+        return self.in_format(is_native=running.is_native(key_of(name)))
+
+    def in_format(self, *, is_native: bool) -> ContainerInfo:
+        own, other = (HAS_ENTRIES, "versions-container") if is_native else ("versions-container", HAS_ENTRIES)
+        return replace(
+            self, sysmeta={own: "true"} | {name: value for name, value in self.sysmeta.items() if name != other}
+        )
 
     @property
     def has_object_lock(self) -> bool:

@@ -129,8 +129,8 @@ def null_version_deletion(environ: Environ) -> Environ:
 
 
 def info_of(environ: Environ, path: ClientPath) -> ContainerInfo:
-    """Returns the settings of a path's container. Raises StoreUnavailable."""
+    """Returns the settings of a path's container, with the format of its key. Raises StoreUnavailable."""
     info: ContainerInfo = environ[keys.INFO].container(environ, path.account, path.container)
     if info.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
         raise StoreUnavailable("The container's settings could not be read.")
-    return info
+    return info if path.obj is None else info.for_key(path.obj)

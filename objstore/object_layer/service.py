@@ -40,6 +40,8 @@ from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_layer import events, legacy, locks, optional_events, past, restore_plans
 from objstore.object_layer.conditions import conditional
+from objstore.object_layer.conversion import requests as conversion
+from objstore.object_layer.entries.listing import of_both_formats
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.formats import format_of, history_of
 from objstore.object_layer.order import Order
@@ -112,10 +114,21 @@ class ObjectService:
 
     def list_objects(self, request: ObjectRequest) -> SubResponse:
         """Executes the GET of a bucket."""
-        return responding(_listing_of(request, format_of(request.info).list_objects), self.store, request)
+        if READS_SNAPSHOT in request.environ or parameter(request.environ, AT) is not None:
+            return responding(partial(_of_history, _listing_of(request)), self.store, request)
+        is_mixed = request.info.conversion is not None
+        return responding(of_both_formats if is_mixed else format_of(request.info).list_objects, self.store, request)
 
     def list_versions(self, request: ObjectRequest) -> SubResponse:
-        return responding(_listing_of(request, format_of(request.info).list_versions), self.store, request)
+        return responding(partial(_of_history, _listing_of(request)), self.store, request)
+
+    def convert(self, request: ObjectRequest) -> SubResponse:
+        """Executes the POST that converts a part of a bucket to the other format of versions."""
+        return responding(conversion.convert, self.store, request)
+
+    def in_format(self, operation: ObjectCall, request: ObjectRequest) -> SubResponse:
+        """Executes an operation on an object of a bucket with versions. Raises OperationRefused."""
+        return conversion.of_key(self.store, request, partial(operation, self))
 
     # Multipart uploads. These operations raise OperationRefused, and are requested with OBJECT_CALL.
 
@@ -255,11 +268,15 @@ def responding(operation: Operation, store: ObjectStore, request: ObjectRequest)
         return request.respond(refused.response)
 
 
-def _listing_of(request: ObjectRequest, ordinary: Operation) -> Operation:
+def _of_history(listing: Operation, store: ObjectStore, request: ObjectRequest) -> SubResponse:
+    return conversion.of_history(store, request, partial(listing, store))
+
+
+def _listing_of(request: ObjectRequest) -> Operation:
     if READS_SNAPSHOT in request.environ:
         return list_snapshot
     if parameter(request.environ, AT) is None:
-        return ordinary
+        return lambda store, own: format_of(own.info).list_versions(store, own)
     return past.list_objects if parameter(request.environ, CHANGES) is None else restore_plans.list_changes
 
 

@@ -137,9 +137,12 @@ class ObjectStore:
         """Executes a client's own request, which the proxy authorizes."""
         return call(self.app, environ)
 
-    def head(self, environ: Environ, name: ClientPath, *, is_newest: bool = True) -> NameState:
+    def head(
+        self, environ: Environ, name: ClientPath, *, is_newest: bool = True, if_expired: bool = False
+    ) -> NameState:
         """Raises StoreUnavailable. Without `is_newest`, any replica may respond unless the policy is strong."""
         newest = {"x_newest": "true"} if is_newest else {}
+        newest |= {OPEN_EXPIRED: "true"} if if_expired else {}
         response = call(self.app, internal_environ(environ, "HEAD", path_of(name), "symlink=get", **newest))
         response.discard()
         return _state_of(response)

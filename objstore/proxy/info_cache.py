@@ -170,16 +170,17 @@ class InfoCache:
         return status, row
 
     def object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
-        if (info := self.container(environ, account, container)).has_entries and not names_entry(obj):
-            return self._current_entry(environ, (account, container, obj), info, self._services.clock.now())
-        found = self._fetch_object(environ, account, container, obj)
+        if (info := self.container(environ, account, container).for_key(obj)).has_entries and not names_entry(obj):
+            found = self._current_entry(environ, (account, container, obj), info, self._services.clock.now())
+        else:
+            found = self._fetch_object(environ, account, container, obj)
         if not is_true(found.headers.get(_IS_LINK_TO_VERSION)):
             return found
         hidden, _, version = unquote(found.headers.get(LINK_TARGET, ""), encoding="latin-1").partition("/")
         return self._fetch_object(environ, account, text_of(hidden), text_of(version))
 
     def stored_object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
-        if (info := self.container(environ, account, container)).has_entries and not names_entry(obj):
+        if (info := self.container(environ, account, container).for_key(obj)).has_entries and not names_entry(obj):
             if not names_policy(environ):
                 return self._current_entry(environ, (account, container, obj), info, None)
         return self._read_object(environ, (account, container, obj), partial(read_stored, environ=environ))

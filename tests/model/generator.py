@@ -37,8 +37,11 @@ def generate(
     only: If given, the seed draws from these FEATURES and LINKS, and has more of them the fewer they are.
     native: The sites, 0 and 1, whose buckets keep versions in the native format.
     """
-    program = _Generator(seed, has_calendar, only).program()
-    return program._replace(setup=program.setup | {"engine": "packed", "native": tuple(native)}) if native else program
+    generator = _Generator(seed, has_calendar, only)
+    setup, steps = program = generator.program()
+    if not native:
+        return program
+    return Program(setup | {"engine": "packed", "native": tuple(native)}, generator.with_conversions(steps))
 
 
 class _Generator:
@@ -346,6 +349,16 @@ class _Generator:
 
     def _fail_over(self) -> list[Step]:
         return [step("fail_over")]
+
+    def with_conversions(self, steps: list[Step]) -> list[Step]:
+        """Inserts conversions between the formats. They have their own random numbers, so other steps stay the same."""
+        chance, steps = random.Random(f"conversions {self._seed}"), list(steps)
+        for _ in range(chance.choice((0, 1, 2, 4))):
+            at = {"bucket": name} if (name := chance.choice(self._buckets)) != BUCKETS[0] else {}
+            at |= {"windows": chance.choice((1, 2))} if chance.random() < 0.4 else {}
+            at |= {"there": True} if self._link and chance.random() < 0.4 else {}
+            steps.insert(chance.randint(len(steps) // 3, len(steps)), step("convert", **at))
+        return steps
 
     def _change(self) -> list[Step]:
         names = [name for name in ("split", "move", "grow", "lose_drive", "kill", "skew") if name in self._on]

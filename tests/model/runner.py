@@ -42,6 +42,10 @@ class Mismatch(Exception):
         self.kind = kind
 
 
+_AFTER_CONVERSIONS = ("pass_days", "delete_bucket", "move")
+"""The steps that would wait for an unfinished conversion."""
+
+
 class Runner:
     """counts: The steps that have run and succeeded, by name, and the totals `refused` and `skipped`.
     log: A line for each step.
@@ -67,6 +71,7 @@ class Runner:
             for there in (False, True)[: 1 + bool(self.model.sites[1 - self.model.active] or self.model.is_paired)]:
                 self.run(step("audit", there=there))
             if not is_last:
+                self._finish_conversions()
                 self._delete_everything()
         if problems := self.driver.problems():
             raise Mismatch(problems[0].partition(":")[0], "\n".join(problems))
@@ -74,6 +79,8 @@ class Runner:
     def run(self, next_step: Step) -> None:
         name, at = next_step.name, self._place(next_step)
         arguments = {name: value for name, value in next_step.arguments.items() if name not in (*_PLACE, *HELD)}
+        if name in _AFTER_CONVERSIONS:
+            self._finish_conversions()
         if name in CHANGES:
             self.log.append(str(next_step))
             getattr(self.driver, name)(at.site, **arguments)
@@ -312,6 +319,37 @@ class Runner:
                 self.counts["moved"] += 1
 
         self.driver.move(at.site, start)
+
+    def _do_convert(self, at: Place, windows: int = 1000) -> None:
+        """Continues the bucket's conversion, or begins one to the other format."""
+        bucket = self.model.sites[at.site].get(at.bucket)
+        if bucket is None or not bucket.versioning or at.site not in self.model.native_sites:
+            return
+        is_to_native, done = bucket.conversion or (True, None)
+        is_to_native ^= done is None
+        self._outwait_clocks()
+        for _ in range(windows):
+            try:
+                report = self.client.convert(at, "native" if is_to_native else "swift")
+            except Failed as error:
+                if "being moved" in error.facts["text"]:
+                    return
+                raise Mismatch("convert", str(error.facts)) from None
+            bucket.conversion = is_to_native, report["converted_until"]
+            if not report["converting_to"]:
+                self.counts["converted"] += 1
+                break
+        else:
+            if bucket.conversion[1] is None:  # Only the last request is missing.
+                self.client.convert(at, "native" if is_to_native else "swift")
+        self.model.tick()
+        self._outwait_clocks()
+
+    def _finish_conversions(self) -> None:
+        for site, buckets in enumerate(self.model.sites):
+            for name, bucket in buckets.items():
+                if bucket.conversion and bucket.conversion[1] is not None:
+                    self._do_convert(Place(site, SWIFT, name, ""))
 
     def _do_audit(self, at: Place) -> None:
         """Reads everything that a site has."""

@@ -10,7 +10,7 @@ from tests.model.program import Program, Step
 _OPTIONAL = {
     "api", "there", "bucket", "size", "tag", "storage_class", "retain", "hold", "condition", "point", "seconds",
     "during", "bypass", "span", "head", "prefix", "delimiter", "after", "page", "style", "skip", "lock", "default",
-    "existing", "markers", "deletions", "adds",
+    "existing", "markers", "deletions", "adds", "windows",
 }  # fmt: skip
 _NEED_NODES = ("grow", "lose_drive", "kill")
 _REQUIRED = {("tag", "tag"), ("retain", "retain"), ("put_part", "size")}

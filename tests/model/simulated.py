@@ -19,6 +19,7 @@ from objstore.container.passes.copier import daemon as copier
 from objstore.container.passes.copier import flow
 from objstore.core.policy import ErasureScheme
 from objstore.http.client.dial import Route
+from objstore.object_layer.conversion import steps as conversion_steps
 from objstore.proxy.app import ProxyApp
 from tests.model import simulated_pair
 from tests.model.driver import DAY_S, Hold, Response
@@ -64,6 +65,7 @@ class SimulatedClusters:
         self._held: tuple[Process, list[int], Callable[[], None]] | None = None
         self._depth = 0
         simulated_world.PART_POWER = 2  # The daemons and the check work on each partition.
+        conversion_steps.WINDOW_VERSIONS = 1
         host.SECONDS_AT_MOST = 1000 * DAY_S
         SERVER_SETTINGS["container"]["report_interval"] = "30"
         copier.ReplicaPlaces.signature = lambda *_: None  # It is made of real modification times.

@@ -36,7 +36,7 @@ from objstore.core.reference_limits import (
     combined,
     permits,
 )
-from objstore.core.version_names import LINK_TARGET, VERSION_ID, with_id
+from objstore.core.version_names import LINK_TARGET, VERSION_ID, VERSION_LINK, with_id
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi import environ as keys
@@ -127,6 +127,8 @@ class Symlink:
             start_response(response.status_line, _link_headers(response))
             return response.body
         entry_id = response.headers.get(VERSION_ID.lower())
+        if entry_id is not None and VERSION_LINK in response.headers:  # The key is being converted.
+            entry_id = (link.version_id(path) if (link := SymlinkTarget.of(response.headers, path)) else "") or entry_id
         try:
             response, version_headers = self._follow(environ, path, response)
         except _Refused as refused:

@@ -26,7 +26,7 @@ from objstore.object_layer.listing_rows import pop_parameters, rewrite_listing, 
 from objstore.object_layer.request import ObjectRequest
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.subrequests import list_page
-from objstore.object_layer.versions.listing import VERSION_PARAMETERS
+from objstore.object_layer.versions.listing import VERSION_PARAMETERS, show_current
 from objstore.wire.request import ALLOW_RESERVED, MAY_END_EARLY
 
 _RESERVED = {environ_key(ALLOW_RESERVED): "true"}
@@ -42,6 +42,17 @@ def of_objects(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     mark = RESTORED_PARAMETER if request.is_s3 else VERSION_ID_KEY
     show = partial(_show_current, container)
     return call(partial(rewrite_listing, store.app, mark=mark.encode(), change=show), request.environ)
+
+
+def of_both_formats(store: ObjectStore, request: ObjectRequest) -> SubResponse:
+    """Lists the current objects of a bucket that is being converted, whose rows are links or entries."""
+    version, account, container, _ = request.path
+
+    def show(row: Row) -> None:
+        show_current(row, version, account or "", container or "", has_own_time=request.is_s3)
+        _show_current(None if request.is_s3 else f"/{version}/{account}/{container}/", row)
+
+    return call(partial(rewrite_listing, store.app, mark=b"name", change=show), request.environ)
 
 
 def _show_current(container: str | None, row: Row) -> None:

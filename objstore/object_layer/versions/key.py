@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from functools import partial
@@ -154,13 +154,8 @@ class KeyVersions:
     def listed(self, *, is_brief: bool = False) -> Iterator[VersionRow]:
         """Yields the versions, newest first. With `is_brief`, the caller usually needs only the first few."""
         hidden = self.path._replace(container=versions_container(self.path.container or ""))
-        for row in self.store.rows(
-            self.environ, hidden, f"\0{self.path.obj}\0", expected=_FIRST_ROWS if is_brief else 0
-        ):
-            if (found := parse_version_name(row["name"])) is not None:
-                at, null = Timestamp.parse(found[1]), split(row.get("hash", ""))[1].get(NULL_PARAMETER)
-                written = Timestamp.parse(null) if null and is_plain_time(null) else at
-                yield VersionRow(at, null is not None, is_deleted(row.get("content_type", "")), written)
+        prefix = f"\0{self.path.obj}\0"
+        return version_rows(self.store.rows(self.environ, hidden, prefix, expected=_FIRST_ROWS if is_brief else 0))
 
     def newest(self) -> VersionRow | None:
         return next(self.listed(is_brief=True), None)
@@ -324,6 +319,15 @@ class KeyVersions:
         if not (isinstance(result, Overtaken) or is_gone(result)):
             raise StoreUnavailable("The current version could not be unlinked.")
         return not isinstance(result, Overtaken)
+
+
+def version_rows(rows: Iterable[Row]) -> Iterator[VersionRow]:
+    """Parses rows of the hidden container."""
+    for row in rows:
+        if (found := parse_version_name(row["name"])) is not None:
+            at, null = Timestamp.parse(found[1]), split(row.get("hash", ""))[1].get(NULL_PARAMETER)
+            written = Timestamp.parse(null) if null and is_plain_time(null) else at
+            yield VersionRow(at, null is not None, is_deleted(row.get("content_type", "")), written)
 
 
 def written_time(headers: Mapping[str, str]) -> Timestamp:

@@ -136,7 +136,7 @@ class Collector:
             if denial(Request(environ), info.read_acl, info) is not None:
                 return None
             index = object_policy(environ, info)
-            if index is None or info.is_moving or info.has_entries:
+            if index is None or info.is_moving or info.for_key(path.obj).has_entries:
                 return None
             place = self._services.object_place(index, path.account, path.container, path.obj)
         except DomainError:

@@ -16,6 +16,7 @@ from objstore.consistency.quorum import quorum_size
 from objstore.consistency.write_quorum import is_done
 from objstore.core.bucket_move import only_announces
 from objstore.core.entries import entry_name, key_of
+from objstore.core.format_conversion import CONVERTS
 from objstore.core.http.headers import title
 from objstore.core.info import ContainerInfo
 from objstore.core.names import VERSIONS_PREFIX
@@ -398,7 +399,7 @@ class ObjectChanges:
         request, place, names = change.request, change.place, change.names
         if not is_guarded(names[0], names[1], change.container) or request.method == "POST":
             return None
-        if _creates_version(change):
+        if _creates_version(change) or CONVERTS in request.environ:
             return None
         reader = reader_of(self._services, place, change.is_replicated)
         now = partial(replica_time, self._services, place, change.is_replicated)

@@ -64,7 +64,7 @@ class ObjectReads:
         account, container, obj = path.account, path.container, path.obj
         assert account is not None and container is not None and obj is not None
         services, environ = self._services, request.environ
-        info = self._infos.container(environ, account, container)
+        info = self._infos.container(environ, account, container).for_key(obj)
         denied = denial(request, None if names_entry(obj) else info.read_acl, info)
         if denied is not None:
             return denied

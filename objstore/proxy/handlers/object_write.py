@@ -11,6 +11,7 @@ from objstore.authz.snapshot_checks import post_refusal
 from objstore.core.constraints import check_metadata, check_name
 from objstore.core.entries import key_of, names_entry, stored_name
 from objstore.core.errors import BadRequest, BodyTooLarge
+from objstore.core.format_conversion import CONVERTS
 from objstore.core.http.headers import is_true, title
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath, is_reserved, text_of
@@ -26,6 +27,7 @@ from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.conditional_write import WriteAttempt
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
+from objstore.proxy.handlers.converted_keys import conversion_refusal
 from objstore.proxy.handlers.expiry import delete_at
 from objstore.proxy.handlers.key_writes import KeyWrites
 from objstore.proxy.handlers.locked_writes import guard_post, is_post_guarded, put_refusal, stamp_attributes
@@ -103,7 +105,13 @@ class ObjectWrites:
             return refused
         cohorts.next_stage()
         change = self._change(request, path, *authorized, may_expire=True)
-        return self._keys.put(change, length) if _is_of_key(change, path) else self._put_object(change, length)
+        put = self._keys.put if _is_of_key(change, path) else self._put_object
+        return self._acknowledged(change, put(change, length))
+
+    def _acknowledged(self, change: ObjectChange, response: Response) -> Response:
+        """Returns the response to a write, unless a conversion of its key may have missed the write."""
+        is_done = is_success(response.status) or response.status == HTTPStatus.NOT_FOUND
+        return (conversion_refusal(self._infos, change) if is_done else None) or response
 
     def _put_object(self, change: ObjectChange, length: int | None) -> Response:
         puts = self._with_class if CLASS_KEY in change.request.environ else self._puts
@@ -127,7 +135,8 @@ class ObjectWrites:
             request.headers(), "object", self._services.cluster.limits, request.environ.get(META_VALUE_LENGTH)
         )
         change = self._change(request, path, *authorized, may_expire=True)
-        return self._keys.post(change) if _is_of_key(change, path) else self._post_object(change)
+        post = self._keys.post if _is_of_key(change, path) else self._post_object
+        return self._acknowledged(change, post(change))
 
     def _post_object(self, change: ObjectChange) -> Response:
         return self._last_check(change) or self._where_stored(change, self._post)
@@ -136,8 +145,11 @@ class ObjectWrites:
         """Keeps what the bucket's versioning and snapshots need. It reads the info again, which an upload outlasts."""
         environ = change.request.environ
         info = self._infos.container_leased(environ, *change.names[:2])
-        if (refused := versioning_refusal(environ, info)) is not None:
+        if (refused := versioning_refusal(environ, info) or conversion_refusal(self._infos, change)) is not None:
             return refused
+        if CONVERTS in environ:
+            return None
+        info = info.for_key(change.names[2])
         if not info.has_snapshots:
             is_unknown = not info.exists and is_unavailable(info) and self._infos.is_strong
             return failure(HTTPStatus.SERVICE_UNAVAILABLE) if is_unknown else None
@@ -251,9 +263,9 @@ class ObjectWrites:
         change = self._change(request, path, *authorized, may_expire=False)
         if (refused := self._last_check(change)) is not None:
             return refused
-        if change.container.has_entries and not names_policy(request.environ):
-            return self._keys.delete(change, names_entry=not _is_of_key(change, path))
-        return self._delete_object(change)
+        if change.container.has_entries and not (names_policy(request.environ) or CONVERTS in request.environ):
+            return self._acknowledged(change, self._keys.delete(change, names_entry=not _is_of_key(change, path)))
+        return self._acknowledged(change, self._delete_object(change))
 
     def _delete_object(self, change: ObjectChange) -> Response:
         return self._released(change, self._where_stored(change, self._delete))
@@ -288,6 +300,9 @@ class ObjectWrites:
             info = self._deletions.wait_for_info(request, account, container)
         else:
             info = self._infos.container(request.environ, account, container)
+        # The conversion names single entries, and the bucket then guards the locks of its null entries.
+        is_converted = CONVERTS in request.environ and info.has_versions
+        info = info.in_format(is_native=True) if is_converted else info.for_key(path.obj or "")
         denied = denial(request, None if names_entry(path.obj or "") else info.write_acl, info)
         denied = denied or mark_container(self._services, self._infos, request.environ, path, info)
         if denied is not None:

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from objstore.core.bucket_move import MoveInProgress, hidden_containers, move_towards
+from objstore.core.format_conversion import NEEDS_SWIFT_FORMAT
 from objstore.core.policy import Policy
 from objstore.core.sizes import describe_size
 from objstore.core.stubs import Stub
@@ -93,6 +94,10 @@ def plan_move(
     ]
     if not info.is_moving:  # A running move can be reversed whatever else has happened since it was accepted.
         refusals += _bucket_refusals(state, target, list(places.values()))
+        if info.conversion is not None:
+            refusals.append("the bucket's versions are being converted; complete that with `objstore bucket convert`")
+        elif info.has_entries and not infos.keeps_entries(target.index):
+            refusals.append(NEEDS_SWIFT_FORMAT)
         refusals += _quota_refusals(infos, environ, account, state, target)
         refusals += _server_refusals(survey)
     return MovePlan(space, refusals)

@@ -91,6 +91,7 @@ class Key:
 class Bucket:
     """versioning: ENABLED, SUSPENDED, or "" if it has never been set.
     default_retention: The mode and the days.
+    conversion: Whether its last conversion leads to the native format, and the last converted key unless it has ended.
     snapshots: For each name, the label of each key's version.
     """
 
@@ -99,6 +100,7 @@ class Bucket:
     has_lock: bool = False
     is_replicated: bool = False
     is_native: bool = False
+    conversion: tuple[bool, str | None] | None = None
     default_retention: tuple[str, int] | None = None
     quota_bytes: int | None = None
     quota_count: int | None = None
@@ -109,15 +111,34 @@ class Bucket:
     snapshots: dict[str, dict[str, str]] = field(default_factory=dict)
 
     def key(self, name: str) -> Key:
-        return self.keys.setdefault(name, Key())
+        return self.keys.setdefault(name, Key(is_native=self._is_native(name)))
 
     def set_format(self, *, is_native: bool) -> None:
-        """In the native format, the null version has the id null in the Swift API whenever it is current."""
+        """Gives each key its format, which is the site's unless the bucket has been converted."""
         self.is_native = is_native
-        for key in self.keys.values() if is_native else ():
-            key.is_native = True
-            for version in key.versions:
-                version.is_plain, version.may_be_plain = version.is_null and version is key.current, False
+        for name, key in self.keys.items():
+            was_native, key.is_native = key.is_native, self._is_native(name)
+            current = key.current
+            if key.is_native and current and current is not key.versions[-1]:
+                key.current = self.restored_copy(current, f"{current.label} at {key.restored.tick}", key.restored)
+                key.versions.append(key.current)
+            # In the native format, the null version has the id null in the Swift API whenever it is current.
+            for version in key.versions if key.is_native else ():
+                version.is_plain, version.may_be_plain, key.restored = (
+                    version.is_null and version is key.current,
+                    False,
+                    None,
+                )
+            if was_native and not key.is_native and current and {"hold", "retention"} & current.changed.keys():
+                current.is_plain = False
+            for version in key.versions if was_native != key.is_native else ():
+                version.shares_body = False
+
+    def _is_native(self, name: str) -> bool:
+        if self.conversion is None:
+            return self.is_native
+        is_to_native, done = self.conversion
+        return is_to_native == (done is None or name <= done)
 
     def all_versions(self) -> Iterator[tuple[str, Version]]:
         return ((name, each) for name, key in sorted(self.keys.items()) for each in key.versions)
@@ -135,7 +156,7 @@ class Bucket:
         key = self.key(name)
         self.unlink(key, api, version.written)
         if self.versioning != ENABLED and not (version.is_marker and api == SWIFT):
-            if self.is_native and api == SWIFT and key.null and not (key.null.is_plain or key.null.is_marker):
+            if key.is_native and api == SWIFT and key.null and not (key.null.is_plain or key.null.is_marker):
                 key.null.is_null = False  # It keeps the id under which the Swift API has listed it.
             if key.null:
                 key.remove(key.null, version.written, is_expiry=is_expiry)
@@ -157,7 +178,7 @@ class Bucket:
             key.versions.append(copy)
         elif current and current.is_plain and self.versioning == ENABLED:
             current.is_plain, current.archived = False, now
-            current.is_null = api != SWIFT or self.is_native or bool(self.snapshots) or self.is_replicated
+            current.is_null = api != SWIFT or key.is_native or bool(self.snapshots) or self.is_replicated
         if current:
             current.may_be_plain = False
         key.current = key.restored = None

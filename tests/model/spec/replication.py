@@ -93,7 +93,9 @@ def follow(active: dict[str, Bucket], standby: dict[str, Bucket]) -> None:
     for name, bucket in active.items():
         own = before[name] if name in before and before[name].created == bucket.created else Bucket()
         known = {each.label: each for _, each in own.all_versions()}
-        standby[name] = replace(deepcopy(bucket), snapshots=own.snapshots, uploads=own.uploads)
+        standby[name] = replace(
+            deepcopy(bucket), snapshots=own.snapshots, uploads=own.uploads, conversion=own.conversion
+        )
         for _, version in standby[name].all_versions():
             version.storage_class = known.get(version.label, version).storage_class
             version.restores = known[version.label].restores if version.label in known else None  # It is not sent.

@@ -467,7 +467,7 @@ class Store:
             raise Unspecified
         if bucket.versioning != ENABLED:
             raise Unspecified
-        if adds or bucket.is_native or self.is_replicated(at) or bucket.default_retention:
+        if adds or key.is_native or self.is_replicated(at) or bucket.default_retention:
             self._add_again(at, named)
         else:
             _require_room(bucket, at.key, named.size)

@@ -12,10 +12,12 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterable
 from functools import partial
 
+from objstore.authz.check import denial
 from objstore.authz.request_parser import keep_operation
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
 from objstore.config.settings import reads
+from objstore.core.format_conversion import CONVERT
 from objstore.core.info import ContainerInfo
 from objstore.core.limits import Limits
 from objstore.core.names import ClientPath, is_reserved
@@ -24,6 +26,8 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, InfoService, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.query import parameter
+from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import call
 from objstore.middleware.objects.versioning.containers import ContainerVersions, has_versioning_headers
@@ -62,6 +66,8 @@ class VersionedWrites:
         if path is None or path.container is None or is_reserved(path.container):
             return self._app(environ, start_response)
         requested: ObjectCall | None = environ.get(keys.OBJECT_CALL)
+        if method == "POST" and path.obj is None and environ.get("QUERY_STRING") and parameter(environ, CONVERT):
+            requested = requested or ObjectService.convert
         if requested is None and path.obj is None:
             if method in ("PUT", "DELETE"):
                 start_response = partial(self._noting_change, environ, path, start_response)
@@ -75,7 +81,11 @@ class VersionedWrites:
         if method in ("PUT", "DELETE"):
             note_versioning(environ, info)
         try:
-            response = operation(self._objects, ObjectRequest.of(environ, path, info))
+            request = ObjectRequest.of(environ, path, info)
+            if path.obj is not None and info.has_versions:
+                response = self._objects.in_format(operation, request)
+            else:
+                response = operation(self._objects, request)
         except OperationRefused as refused:
             return refused.response(environ, start_response)
         start_response(response.status_line, response.header_list)
@@ -108,7 +118,10 @@ class VersionedWrites:
             return self._containers.change(environ, start_response, path, info)
         if method != "DELETE":
             return self._containers.read(environ, start_response, path, info)
-        if info.has_entries:
+        if info.conversion is not None:
+            why = "The container's versions are being converted. Complete that with `objstore bucket convert`."
+            response = call(denial(Request(environ)) or page(HTTPStatus.CONFLICT, why), environ)
+        elif info.has_entries:
             response = call(partial(self._containers.delete_with_entries, info=info), environ)
         else:
             response = call(partial(self._containers.delete, path=path) if info.has_versions else self._app, environ)

@@ -1,0 +1,232 @@
+"""Advances the record of a conversion (core/format_conversion.py).
+
+Several proxies may do so at once. They agree on each record by creating one object for its serial number, and publish
+it in the bucket's metadata with the timestamp that it states, so a late one cannot replace a later one. The proxy
+refuses the writes of a step whose record is no longer the latest.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from http import HTTPStatus
+
+from objstore.core.entries import HAS_ENTRIES, HIDES_VERSIONS
+from objstore.core.format_conversion import (
+    CHOSEN_FORMAT,
+    CONVERSION,
+    CONVERTS,
+    HEARTBEAT,
+    ConversionPhase,
+    FormatConversion,
+    load_conversion,
+)
+from objstore.core.info import ContainerInfo
+from objstore.core.names import SYSTEM_ACCOUNT, ClientPath, quoted
+from objstore.core.object_lock import VERSIONS_LOCKED
+from objstore.core.snapshots import CATALOG
+from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import CHOSEN_ID, versions_container
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.free_space import USES_RESERVE_KEY
+from objstore.http.wsgi.response import plain
+from objstore.object_layer.contents import EmptyRecord
+from objstore.object_layer.conversion import to_native, to_swift
+from objstore.object_layer.conversion.forms import FormWriter, post_sysmeta
+from objstore.object_layer.conversion.windows import CONCURRENCY, ConversionDirection, KeyWindow
+from objstore.object_layer.errors import OperationRefused, StoreUnavailable
+from objstore.object_layer.request import info_of
+from objstore.object_layer.store import ObjectStore
+from objstore.object_layer.subrequests import internal_environ, path_of
+from objstore.runtime import green
+from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.wire import container_info
+from objstore.wire.request import POLICY_INDEX
+
+WINDOW_VERSIONS, WINDOW_BYTES, WINDOW_KEYS = 256, 128 << 20, 20_000
+"""A window ends with the key that reaches one of these. Its writes wait while it is copied."""
+DRAIN_S = 0.3
+HEARTBEAT_S = 2.0
+_RECORDS = ClientPath("v1", f"{SYSTEM_ACCOUNT}conversions", "records")
+_RECORD = "x-object-sysmeta-objstore-conversion"
+_RECORD_LIFE_S = 7 * 86400
+_OF_THE_CLIENT = (keys.S3_REQUEST, keys.READ_KEY, keys.WRITE_KEY, keys.QUOTAS, keys.SYNCED, CHOSEN_FORMAT, CHOSEN_ID)
+_HIDDEN_FLAG = "versions-container"
+
+
+class BucketConverter:
+    """Converts one bucket with the system's permissions."""
+
+    def __init__(self, store: ObjectStore, environ: Environ, bucket: ClientPath) -> None:
+        self._store = store
+        self._environ = {name: value for name, value in environ.items() if name not in _OF_THE_CLIENT}
+        self._bucket = bucket._replace(obj=None)
+        self._hidden = self._bucket._replace(container=versions_container(bucket.container or ""))
+
+    def info(self) -> ContainerInfo:
+        return info_of(self._environ, self._bucket)
+
+    def start(self, *, is_to_native: bool) -> None:
+        """Begins a conversion, unless the bucket has that format or is being converted to it."""
+        info = self.info()
+        if (running := info.conversion) is not None:
+            if running.is_to_native != is_to_native:
+                raise _conflict("The bucket is being converted to the other format. Complete that conversion first.")
+            return
+        if not info.has_versions or info.has_entries == is_to_native:
+            return
+        if info.is_moving:
+            raise _conflict("The bucket is being moved to another storage policy. Wait until the move has ended.")
+        if is_to_native and not self._environ[keys.INFO].keeps_entries(info.policy_index):
+            raise _conflict(
+                "The native format needs the packed engine, strong consistency, and stored_format = 5 in swift.conf."
+            )
+        last = (
+            load_conversion(info.sysmeta[CONVERSION]) if CONVERSION in info.sysmeta else FormatConversion(False, 0, 0)
+        )
+        # Concurrent requests choose the same record. A deletion has cleared the metadata before the latest PUT.
+        ticks = max(last.stamp_ticks, container_info.put_at(self._send("HEAD", self._bucket)).ticks) + 1
+        self._publish(FormatConversion(is_to_native, last.serial + 1, ticks))
+
+    def advance(self, *, has_time: bool = True) -> None:
+        """Converts one window, or ends the conversion. Without `has_time`, it only ends a window that is unfinished."""
+        if (record := self.info().conversion) is None:
+            return
+        with self._heartbeat():
+            if record.phase is not ConversionPhase.OPEN:
+                is_early = record.phase in (ConversionPhase.DRAIN, ConversionPhase.COPY)
+                self._end_window(self._next(record, phase=ConversionPhase.ABANDON if is_early else record.phase))
+            elif record.done is None:
+                self._finish(self._next(record))
+            elif has_time:
+                self._convert_window(record)
+
+    def _convert_window(self, record: FormatConversion) -> None:
+        if not record.is_to_native:
+            self._prepare_hidden()
+        record = self._next(record, phase=ConversionPhase.DRAIN, until=self._end_of_window(record))
+        green.sleep(DRAIN_S)
+        record = self._next(record, phase=ConversionPhase.COPY)
+        window, direction = self._window(record), _direction(record)
+        try:
+            found = list(direction.old_rows(window))
+            bounded_map(CONCURRENCY, lambda each: direction.copy(window.writer, *each), found)
+        except Exception:  # Whatever has failed, the window's keys must accept writes again.
+            with suppress(OperationRefused):
+                self._end_window(self._next(record, phase=ConversionPhase.ABANDON))
+            raise
+        count = record.version_count + sum(len(rows) for _, rows in found)
+        self._end_window(self._next(record, phase=ConversionPhase.SWAP, version_count=count))
+
+    def _end_window(self, record: FormatConversion) -> None:
+        window, direction = self._window(record, uses_reserve=True), _direction(record)
+        if record.phase is ConversionPhase.ABANDON:
+            direction.remove_new(window)
+            self._next(record, phase=ConversionPhase.OPEN)
+            return
+        if record.phase is ConversionPhase.SWAP:
+            bounded_map(CONCURRENCY, lambda each: direction.swap(window.writer, *each), [*direction.old_rows(window)])
+            record = self._next(record, phase=ConversionPhase.CLEAN)
+        direction.remove_old(self._window(record, uses_reserve=True))
+        self._next(record, phase=ConversionPhase.OPEN, done=record.until)
+
+    def _end_of_window(self, record: FormatConversion) -> str | None:
+        count = size_bytes = 0
+        rest = _direction(record).old_rows(self._window(record._replace(until=None)))
+        for key_count, (key, rows) in enumerate(rest, 1):
+            copied = [row for row in rows if row["name"] != key.obj or len(rows) > 1]
+            count, size_bytes = count + len(copied), size_bytes + sum(row["bytes"] for row in copied)
+            if count >= WINDOW_VERSIONS or size_bytes >= WINDOW_BYTES or key_count >= WINDOW_KEYS:
+                return key.obj
+        return None
+
+    def _finish(self, record: FormatConversion) -> None:
+        """Removes the old forms that unacknowledged writes have left, and gives the bucket the flag of its format."""
+        _direction(record).remove_old(self._window(record._replace(done="", until=None), uses_reserve=True))
+        if record.is_to_native:
+            self._send("DELETE", self._hidden)
+        flags = (
+            {HAS_ENTRIES: "true", _HIDDEN_FLAG: ""} if record.is_to_native else {HAS_ENTRIES: "", HIDES_VERSIONS: ""}
+        )
+        post_sysmeta(self._store, self._environ, self._bucket, flags)
+        self._next(record, phase=ConversionPhase.FINISHED)
+
+    def _prepare_hidden(self) -> None:
+        """Creates the hidden container with the settings that protect its versions, unless the bucket refers to it."""
+        info = self.info()
+        if not info.sysmeta.get(_HIDDEN_FLAG):
+            kept = {name: value for name, value in info.sysmeta.items() if name.startswith(CATALOG)}
+            self._send("PUT", self._hidden, {POLICY_INDEX: str(info.policy_index)})
+            if info.has_object_lock:
+                post_sysmeta(self._store, self._environ, self._hidden, {VERSIONS_LOCKED: "true"})
+            if kept:
+                post_sysmeta(self._store, self._environ, self._hidden, kept)
+            flag = {_HIDDEN_FLAG: quoted(self._hidden.container or "")}
+            post_sysmeta(self._store, self._environ, self._bucket, flag)
+
+    def _window(self, record: FormatConversion, *, uses_reserve: bool = False) -> KeyWindow:
+        environ = self._environ | {CONVERTS: record.serial} | ({USES_RESERVE_KEY: "yes"} if uses_reserve else {})
+        writer = FormWriter(self._store, environ, Timestamp(record.stamp_ticks))
+        return KeyWindow(writer, self._bucket, record.done or "", record.until)
+
+    # The record
+
+    def _next(self, record: FormatConversion, **changes: object) -> FormatConversion:
+        """Publishes the record that follows this one. Raises OperationRefused if another request has chosen that."""
+        store, environ = self._store, self._environ | {USES_RESERVE_KEY: "yes"}
+        ticks = max(record.stamp_ticks + 1, store.clock.now().ticks)
+        wanted = record._replace(serial=record.serial + 1, stamp_ticks=ticks, **changes)  # type: ignore[arg-type]
+        bucket = f"{self._bucket.account}/{self._bucket.container}"
+        name = _RECORDS._replace(obj=f"{bucket}/{record.stamp_ticks}-{record.serial}")
+        if not info_of(environ, _RECORDS).exists:
+            self._send("PUT", _RECORDS)
+        claim = f"{wanted.dump()} {os.urandom(8).hex()}"
+        headers = {_RECORD: claim, "if-none-match": "*", "x-delete-after": str(_RECORD_LIFE_S)}
+        store.write(environ, name, EmptyRecord({"content-type": "application/octet-stream", **headers}))
+        agreed = store.head(environ | {keys.RESOLVES_IN_DOUBT: True}, name).headers.get(_RECORD)
+        if agreed is None:
+            raise StoreUnavailable("The state of the conversion could not be stored.")
+        self._publish(load_conversion(agreed.partition(" ")[0]))
+        if agreed != claim:
+            raise StoreUnavailable("Another request is converting the bucket.")
+        return wanted
+
+    def _publish(self, record: FormatConversion) -> None:
+        stamp = Timestamp(record.stamp_ticks)
+        post_sysmeta(self._store, self._environ, self._bucket, {CONVERSION: record.dump()}, stamp)
+
+    @contextmanager
+    def _heartbeat(self) -> Iterator[None]:
+        """Shows the requests that wait for the window that they need not end it."""
+        ended = green.Future()
+
+        def beat() -> None:
+            while True:
+                with suppress(green.TimedOut):
+                    ended.wait(HEARTBEAT_S)
+                    return
+                with suppress(OperationRefused):
+                    post_sysmeta(self._store, self._environ, self._bucket, {HEARTBEAT: os.urandom(4).hex()})
+
+        green.spawn(beat)
+        try:
+            yield
+        finally:
+            ended.set()
+
+    def _send(self, method: str, container: ClientPath, headers: dict[str, str] | None = None) -> dict[str, str]:
+        response = self._store.forward(internal_environ(self._environ, method, path_of(container), **(headers or {})))
+        response.discard()
+        if not (response.is_success or (method == "DELETE" and response.status == HTTPStatus.NOT_FOUND)):
+            raise StoreUnavailable(f"A container of the conversion is unavailable (status {response.status}).")
+        return response.headers
+
+
+def _direction(record: FormatConversion) -> ConversionDirection:
+    return to_native if record.is_to_native else to_swift
+
+
+def _conflict(why: str) -> OperationRefused:
+    return OperationRefused(plain(HTTPStatus.CONFLICT, why))

@@ -1,0 +1,84 @@
+"""Converts keys from entries to Swift's format."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from objstore.core.entry_rows import ListedEntry, in_order
+from objstore.core.names import ClientPath
+from objstore.core.object_lock import LOCK
+from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import VERSION_LINK
+from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.listing_rows import Row
+from objstore.object_layer.contents import StoredVersion, VersionLink
+from objstore.object_layer.conversion.forms import FormWriter, NewForm, expiry_of
+from objstore.object_layer.conversion.windows import CONCURRENCY, KeyRows, KeyWindow, remove_entries, remove_linked
+from objstore.object_layer.entries.key import entry_path
+from objstore.object_layer.errors import StoreUnavailable
+from objstore.object_layer.order import Committing, Correcting, timestamp_for
+from objstore.object_layer.request import info_of, version_of
+from objstore.object_layer.subrequests import path_of
+from objstore.object_layer.versions.key import KeyVersions
+from objstore.runtime.concurrency.bounded_map import bounded_map
+
+remove_old, remove_new = remove_entries, remove_linked
+
+
+def old_rows(window: KeyWindow) -> Iterator[KeyRows]:
+    return window.entry_rows()
+
+
+def copy(writer: FormWriter, key: ClientPath, rows: list[Row]) -> None:
+    entries = list(in_order(rows))
+    ids = {each.position for each in entries if not each.is_null}
+    forms = [
+        NewForm(_name_of(key, each), version_of(key, at), at, is_marked_null=each.is_null)
+        for each in entries[_stays(writer, key, entries[0]) :]
+        if not (each.is_null and each.position in ids)
+        for at in [Timestamp.parse(each.position)]
+    ]
+    bounded_map(CONCURRENCY, writer.copy, forms)
+
+
+def swap(writer: FormWriter, key: ClientPath, rows: list[Row]) -> None:
+    name, latest = entry_path(key, None), next(in_order(rows))
+    if _stays(writer, key, latest) or VERSION_LINK in (own := writer.head(name)).headers:
+        return
+    at, found = Timestamp.parse(latest.position), writer.head(_name_of(key, latest))
+    if not latest.is_shown or writer.has_expired(found):
+        writer.remove(name, at)
+        return
+    version = KeyVersions(writer.store, writer.environ, key).stored(at)
+    if version is None:
+        raise StoreUnavailable(f"The current version of {key.obj!r} is missing. Run objstore check.")
+    order = Committing(at) if own.changed.ticks < at.ticks else Correcting(own.changed)
+    stamp = timestamp_for(order, writer.store.clock, is_deletion=False)
+    assert stamp is not None
+    writer.put(name, _Link(key, version, expiry_of(found).get("x-delete-at")), stamp)
+
+
+def _stays(writer: FormWriter, key: ClientPath, latest: ListedEntry) -> bool:
+    """Returns whether the latest entry is a plain object in Swift's format too. Only a version can have a lock."""
+    if not (latest.is_null and latest.is_shown):
+        return False
+    return not (info_of(writer.environ, key).has_object_lock and LOCK in writer.head(entry_path(key, None)).headers)
+
+
+def _name_of(key: ClientPath, entry: ListedEntry) -> ClientPath:
+    return entry_path(key, None if entry.is_null else Timestamp.parse(entry.position))
+
+
+@dataclass(frozen=True, slots=True)
+class _Link:
+    """The link of a key, written under the name of its null entry."""
+
+    key: ClientPath
+    version: StoredVersion
+    delete_at: str | None
+    is_repeatable = True
+
+    def request(self, environ: Environ, name: ClientPath) -> Environ:
+        put = VersionLink(self.version).request(environ, self.key) | {"PATH_INFO": path_of(name)}
+        return put if self.delete_at is None else put | {"HTTP_X_DELETE_AT": self.delete_at}
