@@ -15,7 +15,7 @@ from objstore.http.wsgi.subrequest import SubResponse
 from objstore.s3.call import VERSION_ID, S3Call, query_of_version
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.metadata import repeated_headers
-from objstore.wire.object_change import READ_AT
+from objstore.wire.object_change import READ_AT, READ_VERSION
 from objstore.wire.object_read import WRITTEN
 
 _TRIES = 10
@@ -56,8 +56,11 @@ def change_object(
     query = query_of_version(call.query.get("versionId"))
     for _ in range(_TRIES):
         sent, version = {**repeated_headers(headers), **changes(headers)}, headers.get(VERSION_ID, "")
-        if written := version if is_plain_time(version) else headers.get(WRITTEN):
+        # A version that has been stored again has a later timestamp than its id.
+        if written := max(version if is_plain_time(version) else "", headers.get(WRITTEN, "")):
             sent[READ_AT] = written.partition("_")[0]
+        if version:
+            sent[READ_VERSION] = version
         response = call.subrequest("POST", key=call.key, query=query, headers=sent, is_authorized=is_authorized)
         if response.status != HTTPStatus.CONFLICT:
             break

@@ -44,6 +44,8 @@ TYPE = "x-backend-content-type"
 REPLICATED_HEADERS = "x-backend-replication-headers"
 REPLACED_UPLOAD = "x-backend-objstore-replaced-upload"
 READ_AT = "x-object-transient-sysmeta-objstore-read-at"
+READ_VERSION = "x-backend-objstore-read-version"
+"""The version id that the same read has returned. The POST gets 409 if another version is current by now."""
 PART_POWER_MAX = 32
 
 

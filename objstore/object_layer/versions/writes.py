@@ -23,7 +23,7 @@ from objstore.core.bucket_replication.rules import REPLICATION
 from objstore.core.errors import BadRequest
 from objstore.core.lifecycle.rules import STORED as LIFECYCLE
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import NULL, VERSION_ID
+from objstore.core.version_names import NULL, VERSION_ID, is_plain_time
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
@@ -56,7 +56,7 @@ from objstore.object_layer.versions.commit import commit, new_id
 from objstore.object_layer.versions.key import KeyVersions, with_version
 from objstore.object_layer.versions.restore import add_again, authorized_source
 from objstore.wire.consistency.times import timestamp_in
-from objstore.wire.object_change import READ_AT
+from objstore.wire.object_change import READ_AT, READ_VERSION
 from objstore.wire.object_read import CHANGED, WRITTEN
 
 _NOT_REPLICABLE = "The bucket is replicated, so a restore must add a version. Enable versioning first."
@@ -161,7 +161,8 @@ def post(store: ObjectStore, request: ObjectRequest) -> SubResponse:
 
 def _post_linked(key: KeyVersions, request: ObjectRequest, at: Timestamp) -> SubResponse:
     """Sends an authorized POST to the version that was current. With 409, S3 reads the object and posts again."""
-    read_at = Request(request.environ).header(READ_AT)
+    header = Request(request.environ).header
+    read_at = header(READ_VERSION) if is_plain_time(header(READ_VERSION) or "") else header(READ_AT)
     if read_at in (None, at.normal):
         version = redirected(request.environ, version_of(key.path, at), is_authorized=True)
         response = key.store.forward({name: value for name, value in version.items() if name not in LINK_KEYS})

@@ -52,7 +52,7 @@ from objstore.proxy.services import Services
 from objstore.proxy.write.timestamps import timestamp_after
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.entries import CURRENT_ID, KEY_PROMISE
-from objstore.wire.object_change import if_delete_at
+from objstore.wire.object_change import READ_VERSION, if_delete_at
 from objstore.wire.object_read import CHANGED, ETAG_IS_AT, OPEN_EXPIRED, WRITTEN
 
 _ATTEMPTS = 10
@@ -87,6 +87,8 @@ class KeyWrites:
                 latest = self._latest(change)
                 if not latest.exists(self.services.clock.now()):
                     return failure(HTTPStatus.NOT_FOUND)
+                if change.request.header(READ_VERSION) not in (None, latest.id):
+                    return failure(HTTPStatus.CONFLICT)
                 response = self.post_object(self._of_entry(change, latest.position, dict(change.request.environ)))
                 if response.status != HTTPStatus.NOT_FOUND:
                     response.headers[_VERSION_ID] = latest.id
