@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from objstore.core.entries import null_name
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.core.row_etag import split
@@ -141,11 +142,11 @@ class PartCleanup:
 
     def _entry_names(self, environ: Environ, path: ClientPath, uploaded: UploadedObject) -> Iterator[str]:
         key = KeyEntries(self.store, environ, path)
-        yield from (path.obj or "", key.name_of(None).obj or "")  # The current entry may exist before its row does.
+        yield path.obj or ""  # The current entry may exist before its row does.
         for entry in key.entries():
             etag = split(entry.row["hash"])[1].get("s3_etag", "").strip('"')
-            if etag and not entry.is_null and (not uploaded.etag or etag == uploaded.etag):
-                yield entry.row["name"]
+            if etag and (not uploaded.etag or etag == uploaded.etag):
+                yield null_name(entry.key) if entry.is_null else entry.row["name"]
 
     # Removal
 

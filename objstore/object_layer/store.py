@@ -298,11 +298,12 @@ class ObjectStore:
         Clients see no change, but a conditional write that has read the object before has to read it again.
 
         renews_row: The listing row changes too. That takes a later tick, because a row does not keep a POST's offset.
-        more: Headers of the store that the POST sets.
+        more: Further headers that the POST sets.
         """
         post = internal_environ(environ, "POST", path_of(name))
         posted = (pair for pair in found.headers.items() if not pair[0].startswith(SYSMETA) or pair[0] == ENCRYPTION)
-        copy_metadata(post, {**dict(posted), **(more or {})})
+        copy_metadata(post, dict(posted))
+        post |= {environ_key(header): value for header, value in (more or {}).items()}
         post |= {keys.CONDITION: lambda: None, KEEPS_CONTENT: True}
         stamp = Timestamp(found.changed.ticks + 1) if renews_row else follow_up_timestamp(found.changed)
         result = self._send(post, Exactly(stamp))

@@ -10,6 +10,7 @@ from random import randrange
 from typing import NamedTuple
 
 from objstore.consistency.object_forms import in_generation
+from objstore.core.entries import HIDDEN
 from objstore.core.format_conversion import CONVERTED_OFFSET
 from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath
@@ -28,6 +29,7 @@ from objstore.object_layer.store import NameState, ObjectStore, WriteResult, Wri
 from objstore.object_layer.subrequests import internal_environ, path_of
 from objstore.object_layer.versions.key import written_time
 from objstore.object_layer.versions.restored_copy import RestoredCopy
+from objstore.wire.object_read import OPEN_EXPIRED
 
 _ROW_KEY = environ_key(OVERRIDE_ETAG)
 _CIPHERTEXT = "x-object-sysmeta-crypto-body-meta"
@@ -98,6 +100,11 @@ class FormWriter(NamedTuple):
 
     def put(self, name: ClientPath, content: WriteContent, stamp: Timestamp) -> None:
         self.check(name, self.store.write(self.environ, name, content, Exactly(stamp)))
+
+    def hide(self, name: ClientPath) -> None:
+        found = self.head(name)
+        more = {HIDDEN: "true", "content-type": found.headers.get("content-type", ""), OPEN_EXPIRED: "true"}
+        self.check(name, self.store.touch(self.environ, name, found, renews_row=True, more=more))
 
     def remove(self, name: ClientPath, after: Timestamp | None = None) -> None:
         """Leaves a tombstone that follows the name's last change and the time `after`."""

@@ -150,8 +150,11 @@ def _joined(store: ObjectStore, request: ObjectRequest, execute: Execute) -> Sub
             return response
         seen = {row["subdir"] for row in rows[-1:] if "subdir" in row} | {marker}
         for row in rows_of(response):
-            if running.is_done(row.get("name") or row["subdir"]) == is_done or (not is_done and "subdir" in row):
-                rows += [] if row.get("subdir") in seen else [row]
+            is_in_both = "subdir" in row and (running.done or "").startswith(row["subdir"])
+            if (is_in_both or running.is_done(row.get("name") or row["subdir"]) == is_done) and row.get(
+                "subdir"
+            ) not in seen:
+                rows.append(row)
         ends_early = NEXT_MARKER in response.headers
         if ends_early and running.is_done(unquote(response.headers[NEXT_MARKER])) == is_done:
             break

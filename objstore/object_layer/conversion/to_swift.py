@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import islice
 
 from objstore.core.entry_rows import ListedEntry, in_order
 from objstore.core.names import ClientPath
 from objstore.core.object_lock import LOCK
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import VERSION_LINK
+from objstore.core.version_names import NULL_WRITTEN, VERSION_LINK
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.listing_rows import Row
 from objstore.object_layer.contents import StoredVersion, VersionLink
@@ -43,11 +44,13 @@ def copy(writer: FormWriter, key: ClientPath, rows: list[Row]) -> None:
 
 
 def swap(writer: FormWriter, key: ClientPath, rows: list[Row]) -> None:
-    name, latest = entry_path(key, None), next(in_order(rows))
+    name, (latest, *older) = entry_path(key, None), islice(in_order(rows), 2)
     if _stays(writer, key, latest) or VERSION_LINK in (own := writer.head(name)).headers:
         return
     at, found = Timestamp.parse(latest.position), writer.head(_name_of(key, latest))
     if not latest.is_shown or writer.has_expired(found):
+        if latest.is_null and older and older[0].is_shown:
+            writer.hide(_name_of(key, older[0]))  # Readers would see it until the window is read in Swift's format.
         writer.remove(name, at)
         return
     version = KeyVersions(writer.store, writer.environ, key).stored(at)
@@ -60,10 +63,17 @@ def swap(writer: FormWriter, key: ClientPath, rows: list[Row]) -> None:
 
 
 def _stays(writer: FormWriter, key: ClientPath, latest: ListedEntry) -> bool:
-    """Returns whether the latest entry is a plain object in Swift's format too. Only a version can have a lock."""
+    """Returns whether the latest entry is a plain object in Swift's format too.
+
+    There, only a version can have a lock, or an original time that differs from its timestamp.
+    """
     if not (latest.is_null and latest.is_shown):
         return False
-    return not (info_of(writer.environ, key).has_object_lock and LOCK in writer.head(entry_path(key, None)).headers)
+    is_unchanged = latest.row["last_modified"] == Timestamp.parse(latest.position).isoformat
+    if is_unchanged and not info_of(writer.environ, key).has_object_lock:
+        return True
+    headers = writer.head(entry_path(key, None)).headers
+    return LOCK not in headers and NULL_WRITTEN not in headers
 
 
 def _name_of(key: ClientPath, entry: ListedEntry) -> ClientPath:

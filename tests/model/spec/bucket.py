@@ -129,8 +129,8 @@ class Bucket:
                     False,
                     None,
                 )
-            if was_native and not key.is_native and current and {"hold", "retention"} & current.changed.keys():
-                current.is_plain = False
+            if was_native and not key.is_native and current and current.is_null:
+                current.is_plain, current.may_be_plain = False, True  # It depends on how the version was stored.
             for version in key.versions if was_native != key.is_native else ():
                 version.shares_body = False
 

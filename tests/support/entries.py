@@ -1,0 +1,77 @@
+"""A bucket with versions, and everything that its clients can observe."""
+
+import json
+from unittest.mock import patch
+
+from objstore.proxy.info_cache import InfoCache
+from tests.support.object_lock import versioning
+
+
+class VersionedBucket:
+    def __init__(self, s3, name=None):
+        self.s3, self.name = s3, name or s3.bucket()
+
+    def __call__(self, method, key=None, query="", headers=(), body=b""):
+        return self.s3.request(method, f"/{self.name}/{key}" if key else f"/{self.name}", query, headers, body)
+
+    def swift(self, method, key=None, query="", headers=(), body=b""):
+        path = f"/v1/AUTH_a/{self.name}" + (f"/{key}" if key else "")
+        return self.s3.swift.request(method, path, headers, body, query)
+
+    def set_versioning(self, status="Enabled", *, is_native=True):
+        with patch.object(InfoCache, "keeps_entries", lambda *_: is_native):
+            assert self("PUT", None, "versioning", body=versioning(status)).status == 200
+        return self
+
+    def put(self, key, body, headers=()):
+        reply = self("PUT", key, "", headers, body)
+        assert reply.status == 200, reply.body
+        return reply.headers.get("x-amz-version-id")
+
+    def delete(self, key, version=None):
+        reply = self("DELETE", key, f"versionId={version}" if version else "")
+        assert reply.status == 204, reply.body
+        return reply.headers.get("x-amz-version-id")
+
+    def read(self, key, version=None):
+        reply = self("GET", key, f"versionId={version}" if version else "")
+        return reply.body if reply.status == 200 else reply.status
+
+    def versions(self, query=""):
+        """Returns (key, id, is_latest, ETag, time) of each entry. A delete marker has no ETag."""
+        reply = self("GET", None, f"versions&{query}")
+        assert reply.status == 200, reply.body
+        fields = "Key", "VersionId", "IsLatest", "ETag", "LastModified"
+        return [
+            tuple(each.findtext(f"{{*}}{name}") for name in fields)
+            for each in reply.xml
+            if each.tag.endswith(("Version", "DeleteMarker"))
+        ]
+
+    def objects(self):
+        reply = self("GET")
+        return list(zip(*(reply.texts(f"Contents/{name}") for name in ("Key", "ETag", "Size")), strict=True))
+
+    def observed(self):
+        """Returns the listings, and the response to every GET."""
+        versions, shown = self.versions(), {}
+        for key, version in {*((each[0], None) for each in versions), *(each[:2] for each in versions)}:
+            query = f"versionId={version}" if version else ""
+            reply = self("GET", key, query)
+            kept = ("x-amz-meta-", "x-amz-object-lock", "x-amz-server", "x-amz-version", "x-amz-tag", "x-amz-delete")
+            headers = {k: v for k, v in reply.headers.items() if k.startswith((*kept, "etag", "last-modified"))}
+            shown[key, version] = reply.status, headers, reply.body if reply.status == 200 else b""
+        return versions, self.objects(), shown
+
+    def convert_window(self, wanted):
+        return self.swift("POST", query=f"convert-versions={wanted}")
+
+    def convert(self, wanted):
+        """Returns the final state."""
+        while True:
+            answer = self.convert_window(wanted)
+            if b"Another request" in answer.body:  # A request that was killed has chosen the next step.
+                continue
+            assert answer.status == 200, answer.body
+            if not (report := json.loads(answer.body))["converting_to"]:
+                return report
