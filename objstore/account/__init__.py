@@ -1,1 +1,1 @@
-"""Layer 6: the account server and the account daemons."""
+"""The account server and the account daemons."""

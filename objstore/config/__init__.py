@@ -1,1 +1,1 @@
-"""Layer 1: typed settings, parsed once from PasteDeploy ini files, with all problems collected in one report."""
+"""Typed settings, parsed once from PasteDeploy ini files, with all problems collected in one report."""

@@ -1,1 +1,1 @@
-"""Layer 6: the container server and the container daemons."""
+"""The container server and the container daemons."""

@@ -1,1 +1,1 @@
-"""Layer 0: pure values and rules. This package uses only the standard library, and no clock or I/O."""
+"""Pure values and rules. This package uses only the standard library, and no clock or I/O."""

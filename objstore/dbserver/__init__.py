@@ -1,1 +1,1 @@
-"""Layer 4: the code that the account server and the container server share."""
+"""The code that the account server and the container server share."""

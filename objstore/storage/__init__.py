@@ -1,4 +1,4 @@
-"""Layer 2: the storage of objects on a node.
+"""The storage of objects on a node.
 
 engine.py defines the contract, and engines.py returns the engine of each policy. inspection.py serves the tools that
 have a drive but no engine. files/ implements the contract with one file for each write, and memory/ implements it in
