@@ -71,6 +71,57 @@ UploadPart, replacement                    33            35         35         4
 UploadPartCopy                             16            20         20         23             29          29
 AbortMultipartUpload                       19            21         21         18             20          20
 """
+NATIVE_LIMITS = """
+                                     3x plain  3x versioned  3x locked  2+2 plain  2+2 versioned  2+2 locked
+PutObject                                   6             6          6         11             11          11
+PutObject, overwrite                        6             6          6         11             11          11
+PutObject, 256 KiB                          6             6          6         11             11          11
+PutObject, 5 MiB                            9             9          9         15             15          15
+PutObject, If-None-Match                   13            13         13         19             19          19
+PutObject, If-Match                        15            15         15         24             24          24
+CopyObject                                 10            10         10         17             17          17
+GetObject                                   2             2          2          3              3           3
+GetObject, 5 MiB                            2             2          2          3              3           3
+GetObject, range                            2             2          2          3              3           3
+GetObject, missing key                      4             4          4          3              3           3
+HeadObject                                  2             2          2          3              3           3
+GetObjectAttributes                         2             2          2          3              3           3
+PutObjectTagging                            8            10         17         11             14          24
+GetObjectTagging                            2             2          2          3              3           3
+DeleteObjectTagging                         8            10         17         11             14          24
+GetObjectAcl                                2             2          2          3              3           3
+PutObjectRetention                          -             -         17          -              -          24
+GetObjectRetention                          -             -          2          -              -           3
+PutObjectLegalHold                          -             -         17          -              -          24
+GetObjectLegalHold                          -             -          2          -              -           3
+ListObjects                                 2             2          2          2              2           2
+ListObjectsV2                               2             2          2          2              2           2
+ListObjectVersions                          2             2          2          2              2           2
+HeadBucket                                  2             2          2          2              2           2
+GetObject, version                          -             2          2          -              3           3
+DeleteObject, old version                   -             6         13          -              8          18
+DeleteObject, current version               -             6         13          -              8          18
+DeleteObject                                6             6          6          7             11          11
+DeleteObjects, 2 keys                      12            12         12         14             22          22
+CreateMultipartUpload, first               20            20         20         25             25          25
+CreateMultipartUpload                       6             6          6         11             11          11
+UploadPart                                 12            12         12         17             17          17
+UploadPart, 5 MiB                          15            15         15         21             21          21
+ListParts                                   8             8          8          8              8           8
+ListMultipartUploads                        5             5          5          5              5           5
+CompleteMultipartUpload, 3 parts           40            40         40         58             58          58
+GetObject, 3 parts                          8             8          8         12             12          12
+GetObject, range of a part                  4             4          4          6              6           6
+HeadObject, 3 parts                         2             2          2          3              3           3
+DeleteObject for good, 3 parts             19            21         28         22             25          35
+PutObject over a multipart object          19             6          6         26             11          11
+PutObject, bucket with uploads              6             6          6         11             11          11
+DeleteObject, bucket with uploads           6             6          6          7             11          11
+ListObjectsV2, bucket with uploads          2             2          2          2              2           2
+UploadPart, replacement                    33            35         35         49             51          51
+UploadPartCopy                             16            16         16         23             23          23
+AbortMultipartUpload                       19            21         21         18             20          20
+"""
 SCHEMES = {"3x": None, "2+2": ErasureScheme(2, 2)}
 COLUMNS = [(scheme, kind) for scheme in SCHEMES for kind in ("plain", "versioned", "locked")]
 SMALL, MIDDLE, LARGE = b"x" * 4096, b"x" * (256 << 10), b"x" * (5 << 20)
@@ -199,15 +250,22 @@ def use_uploads(bucket):
     assert measure("AbortMultipartUpload", bucket.upload("aborted").abort).status == 204
 
 
+@pytest.fixture(scope="module", params=[4, 5], ids=["swift", "native"])
+def stored_format(request):
+    return request.param
+
+
 @pytest.fixture(scope="module")
-def messages(tmp_path_factory):
+def messages(tmp_path_factory, stored_format):
     """The messages of each operation, by column."""
     found = {}
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(info_cache, "LEASE_S", _NEVER_S)
         for name, scheme in SCHEMES.items():
             with (
-                StorageNodes(tmp_path_factory.mktemp("nodes"), scheme=scheme, **_WITHOUT_TIMEOUTS) as nodes,
+                StorageNodes(
+                    tmp_path_factory.mktemp("nodes"), scheme=scheme, stored_format=stored_format, **_WITHOUT_TIMEOUTS
+                ) as nodes,
                 recorded_messages(nodes) as recorder,
             ):
                 s3 = S3Site(nodes.proxy(), min_segment_size="1")
@@ -236,16 +294,16 @@ def table_of(messages):
     )
 
 
-def limits_of(column):
-    """Returns one column of LIMITS, by operation."""
-    rows = [line.rsplit(maxsplit=len(COLUMNS)) for line in LIMITS.splitlines()[2:]]
+def limits_of(table, column):
+    """Returns one column of a table, by operation."""
+    rows = [line.rsplit(maxsplit=len(COLUMNS)) for line in table.splitlines()[2:]]
     cells = {operation: counts[COLUMNS.index(column)] for operation, *counts in rows}
     return {operation: int(cell) for operation, cell in cells.items() if cell != "-"}
 
 
 @pytest.mark.parametrize("column", COLUMNS, ids=" ".join)
-def test_no_operation_needs_more_messages_than_the_table_allows(messages, column):
-    limits, received = limits_of(column), messages[column]
+def test_no_operation_needs_more_messages_than_the_table_allows(messages, stored_format, column):
+    limits, received = limits_of(NATIVE_LIMITS if stored_format == 5 else LIMITS, column), messages[column]
     assert {operation for operation in received if received[operation]} == limits.keys()
     excesses = [
         "\n    ".join([f"{operation}: {len(received[operation])} messages instead of {limit}", *received[operation]])

@@ -1,0 +1,138 @@
+"""The rules of the native format that the reference model does not cover."""
+
+import json
+import random
+from urllib.parse import urlencode
+
+import pytest
+
+from objstore.core.entries import BODY_OF, SHARERS
+from objstore.core.http.headers import environ_key
+from objstore.core.policy import ErasureScheme
+from tests.support import both_apis
+from tests.support.entries import VersionedBucket
+from tests.support.s3_site import S3Site
+from tests.support.storage_nodes import StorageNodes
+
+LARGE = b"x" * 70_000
+
+
+@pytest.fixture
+def bucket(s3):
+    return VersionedBucket(s3).set_versioning()
+
+
+def test_neither_versioning_nor_the_first_overwrite_copies_an_object(nodes, s3):
+    bucket = VersionedBucket(s3)
+    bucket.put("k", LARGE)
+    del nodes.seen[:]
+    bucket.set_versioning()
+    bucket.put("k", b"new")
+    assert not nodes.asked("object", "GET")
+    assert (bucket.read("k", "null"), bucket.read("k")) == (LARGE, b"new")
+
+
+@pytest.mark.parametrize("scheme", [None, ErasureScheme(2, 2)], ids=["3x", "2+2"])
+def test_drives_that_have_each_missed_a_change_agree_on_the_current_version(tmp_path, scheme):
+    with StorageNodes(tmp_path, nodes=3 + bool(scheme), scheme=scheme, stored_format=5) as nodes:
+        bucket = VersionedBucket(S3Site(nodes.proxy())).set_versioning()
+        ids = [bucket.put("k", str(number).encode()) for number in range(4)]
+        for node, version in enumerate(reversed(ids[1:])):
+            nodes.stop(node, ["object"])
+            bucket.delete("k", version)
+            nodes.start(node)
+            assert bucket.read("k") == str(2 - node).encode()
+        nodes.stop(0, ["object"])
+        assert bucket.read("k") == b"0"
+        assert bucket("PUT", "k", headers={"if-none-match": "*"}).status == 412
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_pages_of_versions_add_up_wherever_the_null_entry_is(s3, seed):
+    chance, bucket = random.Random(seed), VersionedBucket(s3)
+    for status in ("Enabled", "Suspended", "Enabled"):
+        bucket.set_versioning(status)
+        for key in chance.choices(["a", "a/b", "a0", "b"], k=5):
+            bucket.put(key, b"x") if chance.random() < 0.7 else bucket.delete(key)
+    whole = bucket.versions()
+    assert sorted(each[0] for each in whole if each[2] == "true") == sorted({each[0] for each in whole})
+
+    def swift_pages(limit, reverse):
+        rows, query = [], {"versions": "", "format": "json", "limit": limit, "reverse": reverse}
+        while page := json.loads(bucket.swift("GET", query=urlencode(query)).body):
+            rows += [(row["name"], row["version_id"], row["is_latest"]) for row in page]
+            query |= {"marker": rows[-1][0], "version_marker": rows[-1][1]}
+        return rows
+
+    forward = swift_pages(100, False)
+    assert [(name, str(is_latest).lower()) for name, _, is_latest in forward] == [(each[0], each[2]) for each in whole]
+    for limit in (1, 2):
+        assert swift_pages(limit, False) == forward == swift_pages(limit, True)[::-1]
+        listed, markers = [], ""
+        while len(listed) < len(whole):
+            listed += bucket.versions(f"max-keys={limit}{markers}")
+            reply = bucket("GET", None, f"versions&max-keys={limit}{markers}")
+            following = {"key-marker": "NextKeyMarker", "version-id-marker": "NextVersionIdMarker"}
+            markers = "&" + urlencode({name: "".join(reply.texts(tag)) for name, tag in following.items()})
+        assert listed == whole
+
+
+def test_the_acls_of_a_container_do_not_open_its_versions(nodes):
+    site = both_apis.Site(nodes.proxy())
+    name = site.bucket()
+    grants = {"x-container-read": "main:friend", "x-container-write": "main:friend"}
+    assert site.swift("owner", "PUT", f"/{name}/k", b"before").status == 201
+    assert site.swift("owner", "POST", f"/{name}", **{"x-versions-enabled": "true"}, **grants).status == 204
+    assert site.s3("friend", "GET", f"/{name}/k?versionId=null").status == 200
+    version = site.swift("friend", "PUT", f"/{name}/k", b"after").headers["x-object-version-id"]
+    assert site.swift("friend", "GET", f"/{name}/k").body == b"after"
+    for method in ("GET", "DELETE"):
+        assert site.swift("friend", method, f"/{name}/k", query=f"version-id={version}").status == 403
+        assert site.s3("friend", method, f"/{name}/k?versionId=null").status == 403
+    assert site.s3("owner", "GET", f"/{name}/k?versionId=null").body == b"before"
+
+
+def test_a_client_cannot_name_an_entry(bucket):
+    bucket.put("k", b"x")
+    assert [bucket("GET", name).status // 100 for name in ("k\0", "k\0null")] == [4, 4]
+
+
+def test_a_hidden_version_returns_when_s3_removes_the_entry_above_it(bucket):
+    old, new = bucket.put("k", b"old"), bucket.put("k", b"new")
+    assert bucket.swift("DELETE", "k", f"version-id={new}").status == 204
+    assert (bucket.read("k"), bucket.objects(), bucket.read("k", old)) == (404, [], b"old")
+    bucket.delete("k", bucket.delete("k"))
+    assert (bucket.read("k"), len(bucket.objects())) == (b"old", 1)
+
+
+def restore(bucket, version):
+    answer = bucket.swift("PUT", "k", f"version-id={version}&restore")
+    return answer.headers["x-object-version-id"] if answer.status == 201 else answer.status
+
+
+def test_restored_versions_keep_their_body_when_its_holder_is_removed(bucket):
+    holder = bucket.put("k", LARGE)
+    first = restore(bucket, holder)
+    second = restore(bucket, first)
+    bucket.delete("k", holder)
+    assert [bucket.read("k", each) for each in (first, second, holder)] == [LARGE, LARGE, 404]
+
+
+@pytest.mark.parametrize("header", [SHARERS, BODY_OF], ids=["before the holder is marked", "before the entry"])
+def test_a_restore_that_meets_the_removal_of_its_source_leaves_no_version_without_a_body(nodes, header):
+    pending = []
+
+    def inside(app):
+        def filtered(environ, start_response):
+            if environ_key(header) in environ and pending:
+                bucket.delete("k", pending.pop())
+            return app(environ, start_response)
+
+        return filtered
+
+    bucket = VersionedBucket(S3Site(nodes.proxy(), inside=inside)).set_versioning()
+    holder, _ = bucket.put("k", LARGE), bucket.put("k", b"newer")
+    pending.append(holder)
+    restore(bucket, holder)
+    assert not pending
+    assert {bucket.read("k", each[1]) for each in bucket.versions()} - {LARGE} == {b"newer"}
