@@ -30,6 +30,7 @@ class LifecycleBucket:
     partition: Its partition in the container ring.
     has_versions: Whether versioning is enabled or suspended.
     is_versioning_enabled: Whether an expired object is kept as a version.
+    has_entries: Whether the versions have the native format.
     """
 
     account: str
@@ -39,6 +40,7 @@ class LifecycleBucket:
     has_versions: bool
     is_versioning_enabled: bool
     trash: Trash | None = None
+    has_entries: bool = False
 
     @property
     def path(self) -> str:
@@ -72,8 +74,8 @@ class BucketReader:
         if info.has_legacy_versions:
             raise RulesNotApplied("the container has X-Versions-Location or X-History-Location; remove that header")
         self._confirm(quoted(f"/{partition}/{account}/{name}"), partition, stored)
-        has_versions, is_enabled = info.has_versions, info.sysmeta.get("versions-enabled")
-        return LifecycleBucket(account, name, partition, rules, has_versions, is_true(is_enabled), trash)
+        has_versions, is_enabled = info.has_versions, is_true(info.sysmeta.get("versions-enabled"))
+        return LifecycleBucket(account, name, partition, rules, has_versions, is_enabled, trash, info.has_entries)
 
     def _confirm(self, path: str, partition: int, stored: tuple[LifecycleRules, Trash | None]) -> None:
         """Raises RulesNotApplied unless a majority of the primaries has these rules.

@@ -20,6 +20,7 @@ from typing import NamedTuple
 from objstore.config.settings import reads
 from objstore.config.site import SiteFile
 from objstore.container.passes.lifecycle.bucket import BucketReader, LifecycleBucket, RulesNotApplied
+from objstore.container.passes.lifecycle.candidate import CHANGED_SINCE, PROTECTED, UNREPLICATED
 from objstore.container.passes.lifecycle.clock import CorrectedClock
 from objstore.container.passes.lifecycle.discovery import (
     RULES_HEADER,
@@ -29,7 +30,7 @@ from objstore.container.passes.lifecycle.discovery import (
     LifecycleJob,
     UnreadableContainerJob,
 )
-from objstore.container.passes.lifecycle.removal import CHANGED_SINCE, PROTECTED, UNREPLICATED, LifecycleRemover
+from objstore.container.passes.lifecycle.removal import LifecycleRemover
 from objstore.container.passes.lifecycle.scan import BucketScan
 from objstore.container.passes.lifecycle.settings import ContainerLifecycleSettings
 from objstore.container.passes.lifecycle.snapshots import SnapshotUpkeep

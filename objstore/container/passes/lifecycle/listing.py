@@ -1,21 +1,24 @@
 """Reads a bucket's listings, key by key, in the form that the planner takes (core/lifecycle/plan.py).
 
-The client's pipeline must be the bare proxy, so that the rows are as they are stored. A bucket with versions has two
-listings, which are merged here: the entries under the keys themselves, and the versions in the hidden container. The
-two are read at different moments and either may be stale. removal.py therefore verifies everything that it relies on.
+The client's pipeline must be the bare proxy, so that the rows are as they are stored. A bucket with entries has one
+listing. One with versions in Swift's format has two, which are merged here: the objects and links under the keys
+themselves, and the versions in the hidden container. The two are read at different moments, and any listing may be
+stale. removal.py therefore verifies everything that it relies on.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime, timedelta
-from itertools import groupby
-from operator import itemgetter
+from itertools import chain, groupby
+from operator import attrgetter, itemgetter
 from urllib.parse import unquote, urlencode
 
 from objstore.container.passes.lifecycle.bucket import LifecycleBucket
+from objstore.core.entry_bounds import after_entries
+from objstore.core.entry_rows import ListedEntry, in_order
 from objstore.core.lifecycle.plan import ListedCurrent, ListedVersion
-from objstore.core.listing import WRITE_TIMES
+from objstore.core.listing import OF_VERSIONS, WRITE_TIMES
 from objstore.core.names import RESERVED, VERSIONS_PREFIX, quoted
 from objstore.core.policy import STANDARD_CLASS
 from objstore.core.row_etag import placed_class
@@ -37,7 +40,32 @@ _QUOTED_VERSIONS = quoted(VERSIONS_PREFIX)
 
 def listed_keys(client: InternalClient, bucket: LifecycleBucket, prefix: str) -> Iterator[ListedKey]:
     """Yields the keys with a prefix, in order. Raises ListingFailed."""
-    rows = stored_rows(client, bucket.path, prefix, has_write_times=True)
+    return (_keys_with_entries if bucket.has_entries else _keys_with_links)(client, bucket, prefix)
+
+
+def entries_of_key(client: InternalClient, bucket: LifecycleBucket, key: str) -> Iterator[ListedVersion]:
+    """Yields the entries of one key from the latest, as the newest listing has them. Raises ListingFailed."""
+    query = {OF_VERSIONS: "true", "end_marker": after_entries(key)}
+    return map(_version, in_order(stored_rows(client, bucket.path, key, is_newest=True, more=query)))
+
+
+def _keys_with_entries(client: InternalClient, bucket: LifecycleBucket, prefix: str) -> Iterator[ListedKey]:
+    rows = stored_rows(client, bucket.path, prefix, more={OF_VERSIONS: "true"})
+    for key, entries in groupby(in_order(rows), attrgetter("key")):
+        latest = next(entries)
+        version = _version(latest)
+        current = ListedCurrent(version.written, version.size_bytes, version.id, version.storage_class)
+        yield key, current if latest.is_shown else None, chain([version], map(_version, entries))  # noqa: B031
+
+
+def _version(entry: ListedEntry) -> ListedVersion:
+    row, written = entry.row, int(entry.position.replace(".", ""))
+    changed = _ticks(row["last_modified"])
+    return ListedVersion(entry.id, written, changed, row["bytes"], entry.is_marker, _storage_class(row))
+
+
+def _keys_with_links(client: InternalClient, bucket: LifecycleBucket, prefix: str) -> Iterator[ListedKey]:
+    rows = stored_rows(client, bucket.path, prefix, more={WRITE_TIMES: "true"})
     entries = ((row["name"], _current(row, bucket)) for row in rows)
     entry = next(entries, None)
     versions = listed_versions(client, bucket, prefix) if bucket.has_versions else ()
@@ -119,12 +147,12 @@ def _ticks(last_modified: str) -> int:
 
 
 def stored_rows(
-    client: InternalClient, path: str, prefix: str, *, is_newest: bool = False, has_write_times: bool = False
+    client: InternalClient, path: str, prefix: str, *, is_newest: bool = False, more: Mapping[str, str] | None = None
 ) -> Iterator[Row]:
     """Yields the rows of a container, however many there are. A missing container has none. Raises ListingFailed."""
-    marker, times = "", {WRITE_TIMES: "true"} if has_write_times else {}
+    marker, more = "", more or {}
     while True:
-        query = urlencode({"format": "json", "prefix": prefix, "marker": marker, **times}, errors="surrogateescape")
+        query = urlencode({"format": "json", "prefix": prefix, "marker": marker, **more}, errors="surrogateescape")
         response = client.request("GET", path, query=query, headers={"x-newest": "true"} if is_newest else None)
         if response.status == HTTPStatus.NOT_FOUND:
             response.discard()

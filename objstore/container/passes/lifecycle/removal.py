@@ -11,44 +11,49 @@ The condition reads from quorums, and requires that
 
 The tombstone of a current object is backdated. An upload has the timestamp of its start, so one that is still in
 progress then supersedes the tombstone, instead of being superseded by it. While versioning is enabled, the tombstone
-follows the delete marker instead, and the object service orders the upload after both.
+follows the delete marker instead, and the object service orders the upload after both. Among entries,
+expiry only adds a delete marker, and the proxy orders the upload after that.
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
-from itertools import islice
 
 from objstore.authz.operation import S3Request
 from objstore.authz.removal import REMOVAL_HEADER
 from objstore.authz.request_parser import VERSION_PARAMETER
 from objstore.config.site import SiteFile
 from objstore.container.passes.lifecycle.bucket import BucketReader, LifecycleBucket, RulesNotApplied
-from objstore.container.passes.lifecycle.listing import linked_version, listed_versions
+from objstore.container.passes.lifecycle.candidate import (
+    CHANGED_SINCE,
+    OTHER_TAGS,
+    PROTECTED,
+    UNREPLICATED,
+    CandidateKept,
+    Headers,
+    StoredBucket,
+    StoredCandidate,
+)
+from objstore.container.passes.lifecycle.entries import EntryCandidate
+from objstore.container.passes.lifecycle.links import LinkedCandidate
 from objstore.core.bucket_replication.rules import BucketChange, ChangeKind, ReplicationRules
 from objstore.core.bucket_replication.status import FAILED, PENDING
 from objstore.core.encryption import uses_kms
-from objstore.core.lifecycle.plan import DueRemoval, LifecycleAction, ListedCurrent, ListedVersion
+from objstore.core.lifecycle.plan import DueRemoval, LifecycleAction
 from objstore.core.lifecycle.rules import LifecycleRule
-from objstore.core.names import RESERVED
 from objstore.core.object_tags import stored_tags
 from objstore.core.replicas import FROM_PAIR, REPLICA
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import (
     BACKDATE_MAX_S,
     EXPIRED_PARAMETER,
-    LINK_TARGET,
     NULL,
-    version_name,
-    versions_container,
 )
 from objstore.daemon.pass_ import FAILURES
-from objstore.http.status import HTTPStatus, is_success
+from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import InfoService
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
 from objstore.http.wsgi.response import Response
 from objstore.object_layer.errors import StoreUnavailable
@@ -60,20 +65,8 @@ from objstore.runtime.clock import Clock
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED, WRITTEN
 
-CHANGED_SINCE, OTHER_TAGS, PROTECTED, UNREPLICATED = "changed", "other_tags", "protected", "unreplicated"
-"""The counters of the candidates that were kept."""
 _ENCRYPTED = "x-object-sysmeta-crypto-body-meta"
 _log = logging.getLogger("objstore.container-lifecycle")
-
-Headers = Mapping[str, str]
-
-
-class CandidateKept(Exception):
-    """The candidate must not be removed. `counter` names the reason."""
-
-    def __init__(self, counter: str = CHANGED_SINCE) -> None:
-        super().__init__(counter)
-        self.counter = counter
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,15 +118,19 @@ class LifecycleRemover:
 
     def _remove(self, verification: CandidateCheck) -> str:
         bucket, due = verification.bucket, verification.due
-        # Verify before the DELETE too, because the object service stores a delete marker before the condition runs.
-        rule = verification.rule()
         version_id = due.version.id if due.version is not None else ""
         # Replication recognizes these removals by a mark in their tombstones.
         is_marked = verification.replication() is not None
+        # With Swift's format, the object service stores a delete marker before the condition runs. With entries, the
+        # condition is enough, but a read is cheaper than a refused write where many candidates are kept.
+        if not bucket.has_entries or due.needs_tags or is_marked:
+            verification.rule()
         order = (
             Expiring(Timestamp(due.version.changed + 1), 0.0, self.clock, True) if is_marked and due.version else None
         )
-        if due.action is LifecycleAction.EXPIRE:
+        if due.action is LifecycleAction.EXPIRE and bucket.has_entries:
+            order, version_id = None, ""
+        elif due.action is LifecycleAction.EXPIRE:
             if bucket.has_versions:
                 verification.check_bucket()
                 self._check_keys(verification)
@@ -148,7 +145,7 @@ class LifecycleRemover:
         response = self.client.request("DELETE", f"{bucket.path}/{due.key}", query=query, facts=facts)
         response.discard()
         if response.is_success:
-            return _removed(bucket, due.key, version_id, rule, due.action)
+            return _removed(bucket, due.key, version_id, verification.deciding_rule, due.action)
         if REMOVAL_HEADER in response.headers:
             return PROTECTED
         if response.status in (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED):
@@ -172,6 +169,7 @@ class CandidateCheck:
     """The condition of one removal or transition.
 
     entry, stored: The headers under the key itself and those of the candidate, as they were last read.
+    deciding_rule: The last result of rule().
     """
 
     def __init__(self, remover: LifecycleRemover, bucket: LifecycleBucket, due: DueRemoval) -> None:
@@ -181,6 +179,9 @@ class CandidateCheck:
         self.stored: Headers = {}
         self._remover = remover
         self.environ = remover.client.services()
+        self.objects = StoredBucket(bucket, self.environ, remover.listings)
+        self.candidate: StoredCandidate = (EntryCandidate if bucket.has_entries else LinkedCandidate)(self.objects, due)
+        self.deciding_rule = due.rules[0]
 
     def refusal(self) -> Response | None:
         """Returns a response that refuses the DELETE, or None. This is the callback for environ.CONDITION."""
@@ -202,27 +203,16 @@ class CandidateCheck:
     def rule(self) -> LifecycleRule:
         """Returns the rule that removes the candidate. Raises CandidateKept, RulesNotApplied or ListingFailed."""
         due = self.due
-        self.entry = stored = self.read(self.bucket.name, due.key)
-        current = self._current()
-        if due.version is not None:
-            stored = self._read_version(due.version)
-            if timestamp_in(stored, CHANGED).ticks != due.version.changed:
-                raise CandidateKept
-        if due.successor is None and current != (
-            due.current and ListedCurrent(due.current.changed, 0, due.current.version_id)
-        ):
-            raise CandidateKept
-        self.stored = stored
-        rule = due.deciding_rule(dict(stored_tags(stored.get)))
+        self.entry, self.stored = self.candidate.read()
+        rule = due.deciding_rule(dict(stored_tags(self.stored.get)))
         if rule is None:
             raise CandidateKept(OTHER_TAGS)
-        self._check_replicated(stored)
+        self._check_replicated(self.stored)
         if due.action is LifecycleAction.REMOVE_VERSION:
-            self._check_noncurrent(current, rule)
+            self.candidate.check_noncurrent(self.entry, rule)
         elif due.action is LifecycleAction.REMOVE_MARKER:
-            listed = listed_versions(self._remover.listings, self.bucket, due.key + RESERVED, is_newest=True)
-            if [version for _, version in islice(listed, 2)] != [due.version]:
-                raise CandidateKept
+            self.candidate.check_lone()
+        self.deciding_rule = rule
         return rule
 
     def replication(self) -> ReplicationRules | None:
@@ -248,44 +238,6 @@ class CandidateCheck:
         )
         if status in (PENDING, FAILED):
             raise CandidateKept(UNREPLICATED)
-
-    def _current(self) -> ListedCurrent | None:
-        """Returns the entry under the key as a listing would show it, without its size."""
-        if not self.entry:
-            return None
-        version_id = linked_version(self.entry.get(LINK_TARGET, ""), self.bucket, self.due.key)
-        written, changed = (timestamp_in(self.entry, name).ticks for name in (WRITTEN, CHANGED))
-        # The container servers of Swift and of earlier releases list the time of the last POST.
-        is_listed = self.due.current is not None and self.due.current.changed == changed
-        return ListedCurrent(changed if is_listed else written, 0, version_id)
-
-    def _check_noncurrent(self, current: ListedCurrent | None, rule: LifecycleRule) -> None:
-        due = self.due
-        assert due.version is not None
-        linked = current.version_id if current is not None else None
-        if current is not None and linked is None and due.version.written >= timestamp_in(self.entry, WRITTEN).ticks:
-            raise CandidateKept  # This may be the copy of an unversioned object that a client is replacing.
-        kept = due.newer[: rule.kept_versions or 0]
-        if any(version.id == linked for version in (due.version, *kept)):
-            raise CandidateKept
-        for version in {*kept, *([due.successor] if due.successor is not None else [])}:
-            self._read_version(version)
-
-    def _read_version(self, version: ListedVersion) -> Headers:
-        """Returns the headers of a version. Raises CandidateKept if it is gone."""
-        name = version_name(self.due.key, Timestamp(version.written))
-        headers = self.read(versions_container(self.bucket.name), name)
-        if not headers:
-            raise CandidateKept
-        return headers
-
-    def read(self, container: str, name: str) -> Headers:
-        """Returns the headers that a majority of an object's replicas has, or {} if the object does not exist."""
-        infos: InfoService = self.environ[keys.INFO]
-        found = infos.stored_object(self.environ, self.bucket.account, container, name)
-        if not is_success(found.status) and found.status != HTTPStatus.NOT_FOUND:
-            raise RulesNotApplied(f"too few object servers responded (status {found.status})")
-        return found.headers if is_success(found.status) else {}
 
 
 def _removed(bucket: LifecycleBucket, key: str, item_id: str, rule: LifecycleRule, action: LifecycleAction) -> str:

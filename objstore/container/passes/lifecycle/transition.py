@@ -1,6 +1,6 @@
 """Executes a transition that a scan has planned, with proxy/mover/transition.py for each stored object.
 
-The parts of an upload come first, then the version, and then the link to it. A listing therefore shows the new class
+The parts of an upload come first, then the version, and then any link to it. A listing therefore shows the new class
 only when all bytes have it, and the next scan repeats a transition that was interrupted.
 """
 
@@ -10,8 +10,9 @@ import logging
 from contextlib import suppress
 
 from objstore.container.passes.lifecycle.bucket import LifecycleBucket
+from objstore.container.passes.lifecycle.candidate import CHANGED_SINCE, CandidateKept
 from objstore.container.passes.lifecycle.listing import listed_parts
-from objstore.container.passes.lifecycle.removal import CHANGED_SINCE, CandidateCheck, CandidateKept, LifecycleRemover
+from objstore.container.passes.lifecycle.removal import CandidateCheck, LifecycleRemover
 from objstore.core.errors import DomainError
 from objstore.core.lifecycle.plan import DueRemoval
 from objstore.core.lifecycle.transitions import next_class
@@ -20,7 +21,7 @@ from objstore.core.row_etag import placed_class
 from objstore.core.stubs import STORED_CLASS
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import UPLOAD_ID, hidden_container, is_id
-from objstore.core.version_names import LINK_TARGET, version_name, versions_container
+from objstore.core.version_names import LINK_TARGET
 from objstore.daemon.pass_ import FAILURES
 from objstore.http.wsgi.environ import INFO
 from objstore.http.wsgi.internal_client import ListingFailed
@@ -74,14 +75,12 @@ def _transition(remover: LifecycleRemover, check: CandidateCheck) -> str:
             ]
         if BODY_OF in check.stored and is_current:
             # A restored version shares an older one's body, which moves along unless another rule has moved it.
-            holder = versions_container(bucket.name), version_name(due.key, Timestamp.parse(check.stored[BODY_OF]))
-            if check.read(*holder).get(STORED_CLASS, STANDARD_CLASS) == present:
+            holder = check.candidate.location(check.stored[BODY_OF])
+            if check.objects.read(*holder).get(STORED_CLASS, STANDARD_CLASS) == present:
                 steps.append((*holder, None))
-        container, name = bucket.name, due.key
-        if due.version is not None:
-            container, name = versions_container(bucket.name), version_name(due.key, Timestamp(due.version.written))
+        container, name = (bucket.name, due.key) if due.version is None else check.candidate.location(due.version.id)
         steps.append((container, name, timestamp_in(check.stored, WRITTEN)))
-    if is_current and due.current and due.current.storage_class != wanted:
+    if is_current and due.current and due.current.storage_class != wanted and not bucket.has_entries:
         steps.append((bucket.name, due.key, timestamp_in(check.entry, WRITTEN)))
     if not steps:
         return STAYED

@@ -1,0 +1,69 @@
+"""The candidates of a bucket that keeps its versions as entries (core/entries.py)."""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import NamedTuple
+
+from objstore.container.passes.lifecycle.candidate import CandidateKept, Headers, StoredBucket
+from objstore.container.passes.lifecycle.listing import entries_of_key
+from objstore.core.entries import entry_name, null_name, null_position
+from objstore.core.lifecycle.plan import DueRemoval, LifecycleAction, ListedVersion
+from objstore.core.lifecycle.rules import LifecycleRule
+from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import NULL, VERSION_ID
+from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.object_read import CHANGED, WRITTEN
+
+_SHOWN_ID = VERSION_ID.lower()
+
+
+class EntryCandidate(NamedTuple):
+    """A StoredCandidate that is an entry. It is noncurrent for as long as its successor exists."""
+
+    stored: StoredBucket
+    due: DueRemoval
+
+    def read(self) -> tuple[Headers, Headers]:
+        due, version = self.due, self.due.version
+        assert version is not None
+        current: Headers = {}
+        if due.successor is None and due.action is not LifecycleAction.REMOVE_MARKER:
+            current = self._current()
+            if current.get(_SHOWN_ID) != (due.current and due.current.version_id):
+                raise CandidateKept
+        headers = current or self._read_entry(version)
+        if timestamp_in(headers, CHANGED).ticks != version.changed:
+            raise CandidateKept
+        return current, headers
+
+    def check_noncurrent(self, entry: Headers, rule: LifecycleRule) -> None:
+        due = self.due
+        assert due.successor is not None
+        kept = due.newer[: rule.kept_versions or 0]
+        for version in {*kept, due.successor}:
+            self._read_entry(version)
+        if kept and self._current().get(_SHOWN_ID) in [version.id for version in kept]:
+            raise CandidateKept
+
+    def check_lone(self) -> None:
+        if list(islice(entries_of_key(self.stored.listings, self.stored.bucket, self.due.key), 2)) != [
+            self.due.version
+        ]:
+            raise CandidateKept
+
+    def location(self, version_id: str) -> tuple[str, str]:
+        key = self.due.key
+        return self.stored.bucket.name, key if version_id == NULL else entry_name(key, Timestamp.parse(version_id))
+
+    def _current(self) -> Headers:
+        return self.stored.read(self.stored.bucket.name, self.due.key)
+
+    def _read_entry(self, version: ListedVersion) -> Headers:
+        """Returns the headers of an entry. Raises CandidateKept if it is gone, or is another null entry by now."""
+        container, name = self.location(version.id)
+        is_null = version.id == NULL
+        headers = self.stored.read(container, null_name(name) if is_null else name)
+        if not headers or (is_null and null_position(timestamp_in(headers, WRITTEN)).ticks != version.written):
+            raise CandidateKept
+        return headers
