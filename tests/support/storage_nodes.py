@@ -85,6 +85,7 @@ class StorageNodes:
         scheme=None,
         classes=None,
         stored_format=STORED_FORMAT,
+        silver_engine=FILES,
         **proxy_settings,
     ):
         """Stores the options. The defaults are those of `objstore up`, including strong consistency.
@@ -95,11 +96,13 @@ class StorageNodes:
         scheme: The ErasureScheme of the default policy, if it is erasure-coded.
         classes: The storage classes of the policies, by their names.
         stored_format: With 5, buckets keep their versions as entries.
+        silver_engine: The diskfile_module of the second policy.
         """
         self.stored_format = stored_format
         self.directory = directory
         self.row_timeout = row_timeout
         self.engine = engine
+        self.silver_engine = silver_engine
         self.scheme = scheme
         self.classes = classes or {}
         self.node_count = nodes
@@ -119,6 +122,8 @@ class StorageNodes:
         consistency = self.proxy_settings["consistency"]
         engine = f"diskfile_module = {self.engine}\n" if self.engine else ""
         conf = SWIFT_CONF.replace("name = gold\n", f"name = gold\n{engine}")
+        if self.silver_engine:
+            conf = conf.replace("name = silver\n", f"name = silver\ndiskfile_module = {self.silver_engine}\n")
         if scheme := self.scheme:
             conf = conf.replace("name = gold\n", "name = gold\n" + _ERASURE_CODED.format(scheme))
         for name, classes in self.classes.items():
