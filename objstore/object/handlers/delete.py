@@ -7,7 +7,7 @@ doc/formats/servers.md. Source: tests/vectors/wire.
 from __future__ import annotations
 
 from objstore.core.errors import Conflict, KeyPromised
-from objstore.core.http.headers import LATER
+from objstore.core.http.headers import LATER, is_true
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus
@@ -32,7 +32,7 @@ from objstore.wire.container_update import ContainerUpdate
 from objstore.wire.entries import KEY_PROMISE, KEYED
 from objstore.wire.object_change import TYPE, if_delete_at, is_replicated, replacement_headers
 from objstore.wire.object_lock import UNCHECKED, is_unchecked
-from objstore.wire.object_read import CHANGED
+from objstore.wire.object_read import CHANGED, OPEN_EXPIRED
 
 
 class DeleteHandler:
@@ -68,9 +68,8 @@ class DeleteHandler:
         if not isinstance(stored, Absent) and is_unchecked(request.header, stored.headers):
             return plain(HTTPStatus.FORBIDDEN, UNCHECKED)
         more = self._write(request, path, address, stored, timestamp)
-        is_gone = isinstance(stored, Absent) or (
-            if_delete_at_s is None and stored.is_expired(self._context.clock.now())
-        )
+        sees_expired = if_delete_at_s is not None or is_true(request.header(OPEN_EXPIRED))
+        is_gone = isinstance(stored, Absent) or (not sees_expired and stored.is_expired(self._context.clock.now()))
         own = sync_headers | self._context.primaries(address)
         if not isinstance(stored, Absent):
             own |= replacement_headers(stored.headers)
