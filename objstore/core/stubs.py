@@ -91,7 +91,7 @@ class BodyContainer(NamedTuple):
         return cls(int(index), storage_class, account, container)
 
     def stub_of(self, body_name: str, size: int, etag: str) -> tuple[Names, Stub]:
-        """Returns the names and the value of the only stub that can refer to a body."""
+        """Returns the names and the value of the only stub that can refer to a body. See also `least_owner_id`."""
         obj, _, body_id = body_name[1:].rpartition(RESERVED)
         return (self.account, self.container, obj), Stub(self.policy_index, self.storage_class, body_id, size, etag)
 

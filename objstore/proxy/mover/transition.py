@@ -7,9 +7,12 @@ concurrent attempts store the same body and the same stub. See doc/decisions/006
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from contextlib import suppress
+from itertools import chain
 
 from objstore.consistency.object_forms import copy_timestamp, is_retired, original_timestamp
+from objstore.core.entries import entry_id
 from objstore.core.errors import DomainError
 from objstore.core.row_etag import PLACED, STORAGE_CLASS, placed_class, with_parameters
 from objstore.core.stubs import STORED_CLASS, STUB, Names, Stub, without_stub
@@ -19,6 +22,7 @@ from objstore.http.wsgi.environ import CONDITION, Environ
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import IteratorInput
 from objstore.proxy.handlers.object_change import ObjectChange
+from objstore.proxy.mover.body_owners import possible_owners
 from objstore.proxy.mover.conversion import ObjectConverter
 from objstore.proxy.mover.stored_name import ConversionFailed, StoredName, pieces_of, stored_headers
 from objstore.proxy.moves.forms import PolicyForm, SpanningReader, current_form
@@ -67,9 +71,17 @@ class Transitions:
     ) -> bool:
         """Deletes a body if its stub does not exist and cannot appear any more. Returns whether it did.
 
+        owner: The names of the stub, or of its key if the body is named after that.
         stamp: The timestamp of the stub, if it is known.
         is_old: The body is older than reclaim_age, so that its stub cannot be waiting on a replica that is down.
         """
+        owners: Iterable[Names] = [owner]
+        if (least := stub.least_owner_id) is not None and entry_id(owner[2]) is None:
+            owners = chain(possible_owners(self._infos, environ, owner, least), owners)
+        is_unused = all(self._is_unused(environ, each, stub, stamp, is_old) for each in owners)
+        return is_unused and self._bodies.release(environ, owner, stub)
+
+    def _is_unused(self, environ: Environ, owner: Names, stub: Stub, stamp: Timestamp | None, is_old: bool) -> bool:
         home = self._infos.container(environ, *owner[:2])
         if home.exists and _has_stub(self._form(environ, owner, home.policy_index), stub):
             return False
@@ -86,13 +98,11 @@ class Transitions:
                 if is_old:
                     self.transition(environ, owner, stamp, stub.storage_class, stub.policy_index)
                 return False
-            is_unused = times.data > stamp
-        elif times.is_known or not is_old:
-            is_unused = is_old or (stamp is not None and times.data > stamp)
-        else:
-            row = self._stored(environ, owner).listed_row() if home.status != HTTPStatus.NOT_FOUND else None
-            is_unused = row is None or bool(row.deleted)  # Otherwise the stub may be on drives that are missing.
-        return is_unused and self._bodies.release(environ, owner, stub)
+            return times.data > stamp
+        if times.is_known or not is_old:
+            return is_old or (stamp is not None and times.data > stamp)
+        row = self._stored(environ, owner).listed_row() if home.status != HTTPStatus.NOT_FOUND else None
+        return row is None or bool(row.deleted)  # Otherwise the stub may be on drives that are missing.
 
     def _attempt(
         self, environ: Environ, names: Names, form: PolicyForm, wanted: Stub, attempted: dict[Stub, Timestamp]

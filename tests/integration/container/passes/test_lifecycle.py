@@ -35,9 +35,10 @@ long = pytest.mark.long
 STATES = [None, pytest.param("Enabled", marks=long), pytest.param("Suspended", marks=long)]
 
 
-@pytest.fixture(scope="module", params=["strong", pytest.param("available", marks=long)])
+@pytest.fixture(scope="module", params=["strong", "entries", pytest.param("available", marks=long)])
 def nodes(request, tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("lifecycle"), consistency=request.param) as running:
+    options = {"stored_format": 5} if request.param == "entries" else {"consistency": request.param}
+    with StorageNodes(tmp_path_factory.mktemp("lifecycle"), **options) as running:
         yield running
 
 
@@ -45,6 +46,10 @@ def nodes(request, tmp_path_factory):
 def world(nodes):
     yield LifecycleWorld(nodes)
     nodes.refuses = lambda kind, node, environ: False
+
+
+def has_entries(world):
+    return world.nodes.stored_format >= 5 and world.nodes.proxy_settings["consistency"] == "strong"
 
 
 def object_requests(world):
@@ -185,9 +190,9 @@ def test_a_retagged_current_version_expires(world):
 def test_a_version_that_the_swift_api_restored_is_not_noncurrent(world):
     bucket = world.bucket(rule(noncurrent(1)), versioning="Enabled")
     first, _ = world.put(bucket, "k", b"first"), world.put(bucket, "k")
-    assert world.s3.swift.put(f"{ACCOUNT}/{bucket}/k", query=f"version-id={first}").status == 201
+    restored = world.s3.swift.put(f"{ACCOUNT}/{bucket}/k", query=f"version-id={first}").headers["x-object-version-id"]
     world.run(bucket, days=2)
-    assert (world.versions(bucket), world.s3("GET", bucket, "k").body) == ([first], b"first")
+    assert (world.versions(bucket), world.s3("GET", bucket, "k").body) == ([restored], b"first")
 
 
 @long
@@ -227,8 +232,10 @@ def test_an_encrypted_object_becomes_a_version_only_with_the_keys(nodes, world):
     bucket, client = world.bucket(rule(expire(1))), FilteredClient(nodes.proxy(), inside=encrypting)
     assert client.put(f"{ACCOUNT}/{bucket}/k", body=b"secret").status == 201
     world.set_versioning(bucket, "Enabled")
-    assert world.run(bucket, days=2)[FAILURES] == 1 and world.keys(bucket) == ["k"]
-    assert LifecycleWorld(nodes, inside=encrypting).run(bucket, days=2)["expired"] == 1
+    if not has_entries(world):  # A null entry is not copied, so its expiry needs no keys.
+        assert world.run(bucket, days=2)[FAILURES] == 1 and world.keys(bucket) == ["k"]
+        world = LifecycleWorld(nodes, inside=encrypting)
+    assert world.run(bucket, days=2)["expired"] == 1
     assert client.get(f"{ACCOUNT}/{bucket}/k", query=f"version-id={world.versions(bucket)[1]}").body == b"secret"
 
 
@@ -448,7 +455,7 @@ def test_a_daemon_that_is_killed_before_any_of_its_writes_loses_nothing_and_fini
         for _ in range(2):
             world.run(bucket, days=20)
         assert world.versions(bucket) == []
-    assert survived == {None: 1, "Enabled": 3, "Suspended": 2}[versioning]
+    assert survived == (1 if has_entries(world) else {None: 1, "Enabled": 3, "Suspended": 2}[versioning])
 
 
 @long
