@@ -14,6 +14,7 @@ from objstore.consistency.object_forms import (
     ConversionStep,
     conversion_step,
     copy_timestamp,
+    follow_up_above_copies,
     is_same_body,
     original_timestamp,
     retiring_timestamp,
@@ -137,11 +138,14 @@ class _NameConversion:
         if step is ConversionStep.COPY_TOMBSTONE:
             self._send("DELETE", target, copy_timestamp(source.times.data, (source.times, target.times)), {})
         elif step is ConversionStep.COPY_METADATA:
-            self._send("POST", target, source.times.touched, _posted_headers(source.headers, target.headers))
+            stamp = source.times.touched
+            if stamp <= target.times.touched:  # A follow-up to the PUT lies below the generation of the copy.
+                stamp = follow_up_above_copies(stamp, (target.times,))
+            self._send("POST", target, stamp, _posted_headers(source.headers, target.headers))
         elif step is ConversionStep.COPY_BODY:
-            stamp = target.times.data if self._has_listed_copy(source, target) else self._copy(source, target)
-            if stamp is not None:
-                self._verify(source, target, stamp)
+            copied = target.times.data if self._has_listed_copy(source, target) else self._copy(source, target)
+            if copied is not None:
+                self._verify(source, target, copied)
         elif (name := _different_header(source, target)) is not None:
             self._problem = f"the copy differs from the original in the header {name}"
             self._verified, self._distrusted = None, target.times.data
