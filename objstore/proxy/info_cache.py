@@ -191,6 +191,11 @@ class InfoCache:
             latest = KeyReader(self._services, environ, names, policies).stored()
         except EntriesUnavailable:
             return ObjectInfo(HTTPStatus.SERVICE_UNAVAILABLE)
+        if self.has_moved_on(environ, *names[:2], info):  # A later entry may have left the policy.
+            later = self.container(environ, *names[:2])
+            if not later.exists:
+                return ObjectInfo(HTTPStatus.SERVICE_UNAVAILABLE)
+            return self._current_entry(environ, names, later, now)
         headers = latest.found.headers
         if latest.exists(now):
             return ObjectInfo(HTTPStatus.OK, {**without_stub(headers), VERSION_ID.lower(): latest.id})

@@ -118,6 +118,9 @@ class ObjectReads:
                     is_shown = name != key or reader.stored().position.is_version
         except EntriesUnavailable:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        if path.obj == key and self._infos.has_moved_on(environ, path.account, path.container, info):
+            close_body(found)  # A later entry may have left the policy.
+            return self.read(request, path, lost_stub)
         if found.is_found and not is_shown:
             close_body(found)
             found = ObjectReadResult(HTTPStatus.NOT_FOUND, {CHANGED: found.headers[CHANGED]})
