@@ -23,7 +23,7 @@ HAS_ENTRIES = "objstore-entries"
 """The system metadata of a bucket that keeps its versions as entries."""
 HIDDEN = "x-object-transient-sysmeta-s3-hidden"
 """Marks a version that is not current even while it is the latest entry, because it has expired or the Swift API has
-deleted the key. Requests that name its id still find it."""
+deleted the key. Requests that name its id still find it. The value is the expiry time, or else "true"."""
 HIDDEN_PARAMETER = ";swift_versions_hidden=1"
 """The same mark, at the end of the content type in the version's row."""
 SHOWN_HIDDEN = "x-backend-objstore-hidden"

@@ -99,7 +99,10 @@ class KeyWrites:
         terms: EntryTerms = change.request.environ.get(ENTRY_TERMS, _NO_TERMS)
         try:
             if (expiry_s := if_delete_at(change.request.header)) is not None:
-                return self._expire(change, expiry_s)
+                if change.own_timestamp is not None:
+                    return self._expire(change, expiry_s)
+                if not names_entry and self._latest(change).found.headers.get("x-delete-at") != str(expiry_s):
+                    return failure(HTTPStatus.PRECONDITION_FAILED)
             if not terms.leaves_key_absent:
                 return self._remove_for_successor(change) if names_entry else self._add_marker(change, terms)
             return self._remove_without_successor(change) if names_entry else self._unlink(change)
@@ -189,6 +192,8 @@ class KeyWrites:
             if not latest.exists(None):
                 is_conditional = change.request.header("if-match") is not None
                 return failure(HTTPStatus.PRECONDITION_FAILED if is_conditional else HTTPStatus.NOT_FOUND)
+            if change.own_timestamp is not None and latest.position.ticks >= change.stamp.ticks:
+                return failure(HTTPStatus.CONFLICT)
             if not latest.position.is_version:
                 return self._remove_without_successor(change)
             status = self._hiding(change, latest.position, latest.found, keeps_conditions=True).status
@@ -197,11 +202,16 @@ class KeyWrites:
         raise EntriesUnavailable
 
     def _expire(self, change: ObjectChange, expiry_s: int) -> Response:
-        """Executes the expirer's DELETE. Only the current object expires, and only the null entry is then removed."""
+        """Executes the expirer's DELETE. Only the current object expires, and only the null entry is then removed.
+
+        Any other entry loses its expiry time. The response is then 409, as for an object that has been overwritten.
+        """
         for _ in range(_ATTEMPTS):
             found, latest = self._stored(change), self._latest(change)
             if not found.is_found:
-                return failure(HTTPStatus.NOT_FOUND)
+                # The expirer repeats its own DELETE to send the row again.
+                is_repeated = timestamp_in(found.headers, CHANGED) == change.stamp
+                return self._remove(change) if is_repeated else failure(HTTPStatus.NOT_FOUND)
             if found.headers.get("x-delete-at") != str(expiry_s):
                 return failure(HTTPStatus.PRECONDITION_FAILED)
             text = entry_id(change.names[2])
@@ -211,8 +221,9 @@ class KeyWrites:
                 response = self._remove_without_successor(change)
                 if REMOVAL_HEADER not in response.headers:
                     return response
-            if self._hide(change, position, found, is_hidden=is_current):
-                return Response(HTTPStatus.NO_CONTENT)
+            is_shown = is_current and not found.headers.get(HIDDEN)
+            if self._hide(change, position, found, str(expiry_s) if is_shown else found.headers.get(HIDDEN, "")):
+                return Response(HTTPStatus.NO_CONTENT) if is_shown else failure(HTTPStatus.CONFLICT)
         raise EntriesUnavailable
 
     # Hiding entries
@@ -223,13 +234,13 @@ class KeyWrites:
             found = previous.found
             if not found.is_found or bool(found.headers.get(HIDDEN)) == is_hidden or previous.is_marker:
                 return
-            if self._hide(change, previous.position, found, is_hidden=is_hidden):
+            if self._hide(change, previous.position, found, "true" if is_hidden else ""):
                 return
         raise EntriesUnavailable
 
-    def _hide(self, change: ObjectChange, position: Position, found: ObjectReadResult, *, is_hidden: bool) -> bool:
-        """Ends the expiry of an entry, and hides or shows it. Returns False if it has changed since it was `found`."""
-        status = self._hiding(change, position, found, is_hidden=is_hidden).status
+    def _hide(self, change: ObjectChange, position: Position, found: ObjectReadResult, hidden: str) -> bool:
+        """Ends the expiry of an entry, and sets its header HIDDEN. Returns False if it has changed since `found`."""
+        status = self._hiding(change, position, found, hidden).status
         if not is_success(status) and status not in (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT):
             raise EntriesUnavailable
         return is_success(status)
@@ -239,12 +250,12 @@ class KeyWrites:
         change: ObjectChange,
         position: Position,
         found: ObjectReadResult,
+        hidden: str = "true",
         *,
-        is_hidden: bool = True,
         keeps_conditions: bool = False,
     ) -> Response:
         """Repeats the stored metadata in a conditional POST. The content type is repeated too, to renew the row."""
-        if is_hidden and HIDES_VERSIONS not in change.container.sysmeta:
+        if hidden and HIDES_VERSIONS not in change.container.sysmeta:
             if refused := set_flag(self.services, self.infos, change.request.environ, change.names[:2], HIDES_VERSIONS):
                 return refused
         changed = timestamp_in(found.headers, CHANGED)
@@ -254,7 +265,7 @@ class KeyWrites:
             METADATA_CHANGED: changed.normal,
             **posted,
             OPEN_EXPIRED: "true",
-            HIDDEN: "true" if is_hidden else "",
+            HIDDEN: hidden,
         }
         post |= {environ_key(name): value for name, value in posted.items()}
         stamp = Timestamp(changed.ticks + 1)
@@ -264,7 +275,10 @@ class KeyWrites:
     # Reading
 
     def _latest(self, change: ObjectChange) -> LatestRead:
-        return key_reader(self.services, change).stored()
+        latest = key_reader(self.services, change).stored()
+        if self.changes.has_missed_move(change):  # A later entry may have left the policy.
+            raise EntriesUnavailable
+        return latest
 
     def _stored(self, change: ObjectChange) -> ObjectReadResult:
         reader = key_reader(self.services, change)
