@@ -2,8 +2,8 @@
 
 The command adds an entry to the expirers' queue (wire/expiry_queue.py) for each object in the listing. The entry
 deletes the object as of its timestamp, so an object that was written later is kept. Only the object itself is deleted.
-For a large object that is the manifest, and in a container with versions in Swift's format it is the link to the
-current one. In a bucket with entries (core/entries.py), all versions and delete markers of a key are deleted.
+For a large object that is the manifest. In a versioned container, the key is left without a current object, and every
+version that has an id is kept.
 
 See doc/formats/objects.md.
 """
@@ -22,8 +22,6 @@ from objstore.cli.tool import timestamp_argument, tool_main, tool_parser
 from objstore.cluster.local.identity import identity_of
 from objstore.config.cluster import Cluster, load_cluster
 from objstore.config.inifile import IniFile
-from objstore.core.entries import key_of
-from objstore.core.entry_bounds import after_entries
 from objstore.core.timestamp import Timestamp
 from objstore.http.client.peer_identity import calling_as
 from objstore.http.status import HTTPStatus
@@ -33,7 +31,6 @@ from objstore.peers.queue_rows import QueueRows, direct_client
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
-from objstore.wire import container_info
 from objstore.wire.container_update import ContainerUpdate
 from objstore.wire.expiry_queue import ExpiryQueue
 
@@ -44,7 +41,6 @@ example:
   objstore-container-deleter AUTH_photos logs --marker 2024/07   resume after this name
 
 Objects written after TIMESTAMP are kept. The container is also kept; delete it when it is empty.
-In a bucket with versions in the native format, all earlier versions of the objects are deleted too.
 Exit codes: 0 all objects were queued; 1 some were not (the output shows how to resume); 78 swift.conf or a ring cannot
 be used.
 """
@@ -86,10 +82,9 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     client = InternalClient(app, "objstore container-deleter")
     queue = _Queue(arguments, cluster, rows)
     path = f"/v1/{arguments.account}/{arguments.container}"
-    has_entries = _has_entries(client, path)
-    pages = _pages(client, path, arguments, is_of_versions=has_entries)
+    _require_container(client, path)
     try:
-        for names in _with_whole_keys(pages) if has_entries else pages:
+        for names in _pages(client, path, arguments):
             if not queue.add(names):
                 return _print_result(
                     queue, arguments, terminal, "a majority of the queue's servers did not accept the entries"
@@ -100,7 +95,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 class _Queue:
-    """The writer of queue entries. `count` is the number of queued objects, and `last` is the key of the last one."""
+    """The writer of queue entries. `count` is the number of queued objects, and `last` is the name of the last one."""
 
     def __init__(self, arguments: argparse.Namespace, cluster: Cluster, rows: QueueRows) -> None:
         self._names = (arguments.account, arguments.container)
@@ -126,46 +121,28 @@ class _Queue:
             if not self._rows.add_many(rows):
                 return False
         self.count += len(names)
-        self.last = key_of(names[-1])
+        self.last = names[-1]
         return True
 
 
-def _has_entries(client: InternalClient, path: str) -> bool:
-    """Raises CommandError unless the container exists."""
+def _require_container(client: InternalClient, path: str) -> None:
     response = client.request("HEAD", path)
     response.discard()
     if response.status == HTTPStatus.NOT_FOUND:
         raise CommandError(f"{printable(path)}: no such container", code=FAILED)
     if not response.is_success:
         raise CommandError(f"{printable(path)}: the cluster returned status {response.status}", code=FAILED)
-    return container_info.decode(response.status, response.headers).has_entries
 
 
-def _pages(
-    client: InternalClient, path: str, arguments: argparse.Namespace, *, is_of_versions: bool
-) -> Iterator[list[str]]:
-    marker, page_count = after_entries(arguments.marker) if is_of_versions else arguments.marker, PAGES_AT_MOST
+def _pages(client: InternalClient, path: str, arguments: argparse.Namespace) -> Iterator[list[str]]:
+    marker, page_count = arguments.marker, PAGES_AT_MOST
     while page_count == PAGES_AT_MOST:
         page_count = 0
-        for page in client.pages(
-            path, arguments.end_marker, marker=marker, prefix=arguments.prefix, is_of_versions=is_of_versions
-        ):
+        for page in client.pages(path, arguments.end_marker, marker=marker, prefix=arguments.prefix):
             page_count += 1
             names = [str(row["name"]) for row in page.rows]
             marker = names[-1]
             yield names
-
-
-def _with_whole_keys(pages: Iterator[list[str]]) -> Iterator[list[str]]:
-    """Moves the last key of each page to the next one, because the marker with which the command resumes is a key."""
-    held: list[str] = []
-    for page in pages:
-        names, last = held + page, key_of(page[-1])
-        held = [name for name in names if key_of(name) == last]
-        if complete := names[: -len(held)]:
-            yield complete
-    if held:
-        yield held
 
 
 def _print_result(queue: _Queue, arguments: argparse.Namespace, terminal: Terminal, problem: str = "") -> int:

@@ -1,14 +1,12 @@
 """Listings, counts and shards of a bucket with entries, through a proxy. The rows are sent directly to the servers."""
 
-import io
 import json
 from contextlib import closing
 from urllib.parse import urlencode
 
 import pytest
 
-from objstore.cli.tools import container_deleter
-from objstore.core.entries import HAS_ENTRIES, key_of
+from objstore.core.entries import key_of
 from objstore.core.listing import Selection
 from objstore.peers.direct_client import DirectClient
 from objstore.runtime import green
@@ -99,15 +97,6 @@ def test_clients_see_the_current_rows_and_daemons_all_of_them(bucket):
     partition, members = bucket.world.peers.place(ROOT)
     with closing(DirectClient(conn_timeout_s=9, node_timeout_s=9, monotonic=green.monotonic)) as client:
         assert list(client.page(members[0], partition, "AUTH_a", "c", "").names) == sorted(r.name for r in HISTORIES)
-
-
-@pytest.mark.long
-def test_the_container_deleter_queues_all_entries_of_the_keys_after_its_marker(bucket, nodes):
-    assert bucket.proxy.post(PATH, {f"x-container-sysmeta-{HAS_ENTRIES}": "1"}).status == 204
-    bucket.store(HISTORIES)
-    words = ["AUTH_a", "c", "--marker", "f", "--end-marker", "z", "--json", "--swift-dir", str(nodes.directory)]
-    assert container_deleter.main(words, stdout=(stdout := io.StringIO()), stderr=io.StringIO(), environ={}) == 0
-    assert json.loads(stdout.getvalue()) == {"queued": 4, "last": "m", "is_complete": True}
 
 
 @pytest.mark.parametrize("is_sharded", [False, pytest.param(True, marks=pytest.mark.long)])

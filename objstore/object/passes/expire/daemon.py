@@ -10,6 +10,10 @@ proxy (object/passes/expire/batch.py).
 
 The parts of a multipart object stay while a proxy is sending them (object/passes/expire/part_holds.py).
 
+In a bucket with entries, a queue entry names a version or the null entry, and only the proxy can tell whether that is
+current (proxy/handlers/key_writes.py). An unconditional one means the key's current object, and destroys no version
+that has an id.
+
 The next pass repeats any interrupted work, and recognizes an already deleted object by its tombstone. See
 doc/formats/objects.md. Source: tests/vectors/wire/expirer.jsonl.
 """
@@ -20,25 +24,29 @@ import logging
 from collections import Counter
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
-from objstore.authz.removal import REMOVAL_HEADER, is_guarded
+from objstore.authz.removal import REMOVAL_HEADER, is_guarded, is_unavailable
 from objstore.config.errors import ConfigError, ConfigProblem
 from objstore.config.settings import reads
+from objstore.core.entries import names_entry, null_name
 from objstore.core.events.rules import NOTIFICATIONS
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.node_share import TAKEOVER_S, NodeShares, belongs_to_process
 from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import ENTRY_TERMS, EntryTerms
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
 from objstore.object.passes.expire.batch import BatchExpirer
 from objstore.object.passes.expire.events import ExpiryEvents
 from objstore.object.passes.expire.part_holds import HeldUploads
 from objstore.object.passes.expire.plan import (
     ExpiryResult,
+    has_hidden,
     is_expirer_tombstone,
     result_of_delete,
+    result_of_entry_head,
     result_of_head,
     unsharded_policy,
 )
@@ -88,6 +96,19 @@ class ExpireJob(PassJob):
     slice: int
 
 
+class _Home(NamedTuple):
+    """What the expirer knows of the container of some tasks.
+
+    batch_policy: Its policy, or None if its objects must go through the proxy.
+    read_s: A time at which this was true.
+    """
+
+    batch_policy: int | None
+    has_entries: bool
+    is_unknown: bool
+    read_s: float
+
+
 class ObjectExpirer:
     """The Pass of the object expirer.
 
@@ -128,7 +149,7 @@ class ObjectExpirer:
         self._pace = Pacer(settings.tasks_per_second)
         self._together = together
         self._containers: list[str] | None = None
-        self._policies: dict[tuple[str, str], int | None] = {}
+        self._homes: dict[tuple[str, str], _Home] = {}
         self._sharded: set[tuple[str, str]] = set()
         self._listing = green.Semaphore(1)
         self._held = HeldUploads(
@@ -137,7 +158,7 @@ class ObjectExpirer:
 
     def jobs(self, scope: PassScope) -> Iterator[ExpireJob]:
         self._containers = None
-        self._policies, self._sharded = {}, set()
+        self._homes, self._sharded = {}, set()
         self._held.forget_listing()
         if self._settings.dequeue_from_legacy:
             for number in range(SLICES):
@@ -274,64 +295,68 @@ class ObjectExpirer:
         """Runs the tasks as a batch without the proxy, and returns the results of those for which that was possible."""
         if self._together is None or len(tasks) < 2:
             return {}
-        policies = {names: self._policy_of(names) for names in {(task.account, task.container) for task in tasks}}
-        located = {task: policy for task in tasks if (policy := policies[task.account, task.container]) is not None}
+        located = {task: policy for task in tasks if (policy := self._home_of(task).batch_policy) is not None}
         self._pause(len(located))
         return self._together.expire(located, self._now_s(), self._sharded)
 
-    def _policy_of(self, names: tuple[str, str]) -> int | None:
-        """Returns the container's policy, or None if it is unknown or the container may be guarded or sharded by Swift.
+    def _home_of(self, task: ExpiryTask) -> _Home:
+        """Returns what the container has been like at some time since the task became due. It is cached for the pass.
+
+        An earlier answer would not do, because the object may have become a noncurrent entry in between. If an object
+        is not found in the cached policy, it and its entry remain for the next pass.
+        """
+        names = task.account, task.container
+        if names not in self._homes or self._homes[names].read_s < task.at.seconds:
+            self._homes[names] = self._read_home(names)
+        return self._homes[names]
+
+    def _read_home(self, names: tuple[str, str]) -> _Home:
+        """Reads a container. Its objects are batched unless it may be guarded or sharded by Swift, or is special.
 
         The objects of a guarded container must go through the proxy, which runs the removal check (authz/removal.py),
-        and so must those of a bucket with snapshots.
+        and so must those of a bucket with snapshots or entries.
         Those of a container with notification rules are deleted singly too, because each may have an event, and so are
         those of a container that is being moved, because either policy can have them.
-
-        The result is cached for the pass. If an object is not found in that policy, it and its entry remain for the
-        next pass.
         """
-        if names not in self._policies:
-            response = self._client.request("HEAD", f"/v1/{names[0]}/{names[1]}")
-            response.discard()
-            info = decode(response.status, response.headers)
-            policy = unsharded_policy(response.status, response.headers)
-            if info.exists and info.shard_generation:
-                policy = info.policy_index
-                self._sharded.add(names)
-            is_special = (
-                is_guarded(*names, info) or NOTIFICATIONS in info.sysmeta or info.is_moving or info.has_snapshots
-            )
-            is_batched = policy is not None and not is_special
-            self._policies[names] = policy if is_batched else None
-        return self._policies[names]
+        now_s, response = self._now_s(), self._client.request("HEAD", f"/v1/{names[0]}/{names[1]}")
+        response.discard()
+        info = decode(response.status, response.headers)
+        policy = unsharded_policy(response.status, response.headers)
+        if info.exists and info.shard_generation:
+            policy = info.policy_index
+            self._sharded.add(names)
+        is_special = is_guarded(*names, info) or NOTIFICATIONS in info.sysmeta or info.is_moving
+        is_batched = not (is_special or info.has_snapshots or info.has_entries)
+        return _Home(policy if is_batched else None, info.has_entries, is_unavailable(info), now_s)
 
     # Single objects
 
     def _expire(self, task: ExpiryTask) -> ExpiryResult:
         """Deletes the object through the proxy."""
         self._pause()
-        result = self._check_object(task)
-        return self._delete(task) if result is ExpiryResult.DELETE else result
-
-    def _check_object(self, task: ExpiryTask) -> ExpiryResult:
-        headers = {"X-Newest": "true", OPEN_EXPIRED: "true"}
-        response = self._client.request("HEAD", task.path, headers=headers)
+        home = self._home_of(task)
+        if home.is_unknown:
+            return ExpiryResult.FAILED
+        stored = null_name(task.path) if home.has_entries and not names_entry(task.obj) else task.path
+        path = task.path if task.is_unconditional else stored
+        response = self._client.request("HEAD", path, headers={"X-Newest": "true", OPEN_EXPIRED: "true"})
         response.discard()
-        result = result_of_head(task, response.status, response.headers, self._age_s(task), self._settings.reclaim_age)
-        if (
-            result is ExpiryResult.DONE
-            and response.status == HTTPStatus.NOT_FOUND
-            and is_expirer_tombstone(task, response.headers)
-        ):
+        status, headers = response.status, response.headers
+        if status == HTTPStatus.NOT_FOUND and is_expirer_tombstone(task, headers):
             # The earlier deletion may have been interrupted before the container update. The same DELETE sends it
             # again. The event may be missing too.
-            is_done = self._delete(task, publishes=False) is not ExpiryResult.FAILED and self._publish(task)
+            is_done = self._delete(task, stored, publishes=False) is not ExpiryResult.FAILED and self._publish(task)
             return ExpiryResult.DONE if is_done else ExpiryResult.FAILED
-        return result
+        if has_hidden(task, headers):
+            return ExpiryResult.DONE if self._publish(task) else ExpiryResult.FAILED
+        interpret = result_of_entry_head if home.has_entries else result_of_head
+        result = interpret(task, status, headers, self._age_s(task), self._settings.reclaim_age)
+        return self._delete(task, path) if result is ExpiryResult.DELETE else result
 
-    def _delete(self, task: ExpiryTask, *, publishes: bool = True) -> ExpiryResult:
+    def _delete(self, task: ExpiryTask, path: str, *, publishes: bool = True) -> ExpiryResult:
         headers = expiration(task.at, is_unconditional=task.is_unconditional)
-        response = self._client.request("DELETE", task.path, headers=headers)
+        terms = {ENTRY_TERMS: EntryTerms(leaves_key_absent=True)}
+        response = self._client.request("DELETE", path, headers=headers, facts=terms)
         response.discard()
         if REMOVAL_HEADER in response.headers:
             return ExpiryResult.PROTECTED

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 
+from objstore.core.entries import key_of
 from objstore.core.events import rules
 from objstore.core.events.record import ObjectEvent, event_time
 from objstore.core.events.watchers import marks_in
@@ -37,15 +38,15 @@ class ExpiryEvents:
             return info.status in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
         # An unconditional task is a deletion that a client has deferred, such as that of a large object's segments.
         name = rules.DELETE if task.is_unconditional else rules.EXPIRED
-        now = self._clock.now()
+        key, now = key_of(task.obj), self._clock.now()
         marks = marks_in(info.sysmeta, now.seconds)
         if not marks and rules.NOTIFICATIONS not in info.sysmeta:
             return True
         queues: EventService = environ[EVENTS]
-        event = ObjectEvent(name, task.account, task.container, task.obj, "", task.at.internal, event_time(now))
+        event = ObjectEvent(name, task.account, task.container, key, "", task.at.internal, event_time(now))
         event = event._replace(request=environ[keys.TRANSACTION_ID])
         try:
-            for rule in rules.matching_rules(info.sysmeta, name, task.obj):
+            for rule in rules.matching_rules(info.sysmeta, name, key):
                 entry = queues.new_entry(environ, rule.target, event._replace(rule=rule.id))
                 if entry is not None:
                     queues.check_space(environ, rule.target)

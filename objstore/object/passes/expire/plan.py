@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from enum import Enum
 
+from objstore.core.entries import SHOWN_HIDDEN
 from objstore.http.status import HTTPStatus, is_success
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.container_info import known_policy, may_be_sharded
@@ -47,6 +48,22 @@ def result_of_head(
     return ExpiryResult.FAILED
 
 
+def result_of_entry_head(
+    task: ExpiryTask, status: int, headers: Mapping[str, str], age_s: float, reclaim_age_s: float
+) -> ExpiryResult:
+    """Works like result_of_head() in a bucket with entries."""
+    if task.is_unconditional and status == HTTPStatus.NOT_FOUND and CHANGED in headers:
+        return ExpiryResult.DONE  # The task must not hide a version that becomes current again later.
+    if not task.is_unconditional and is_success(status) and headers.get("x-delete-at") == _expiry_of(task):
+        return ExpiryResult.DELETE  # An id can be ahead of the clock, and so of its version's expiry time.
+    return result_of_head(task, status, headers, age_s, reclaim_age_s)
+
+
+def has_hidden(task: ExpiryTask, headers: Mapping[str, str]) -> bool:
+    """Returns whether an expirer has already hidden a version for this task. Its event may still be missing."""
+    return not task.is_unconditional and headers.get(SHOWN_HIDDEN) == _expiry_of(task)
+
+
 def is_expirer_tombstone(task: ExpiryTask, headers: Mapping[str, str]) -> bool:
     """Returns whether a tombstone is the one that an expirer writes for this task.
 
@@ -67,6 +84,10 @@ def result_of_delete(status: int, age_s: float, reclaim_age_s: float) -> ExpiryR
 def unsharded_policy(status: int, headers: Mapping[str, str]) -> int | None:
     """Returns a container's policy from its HEAD response, or None if it is unknown or the container may be sharded."""
     return known_policy(headers) if is_success(status) and not may_be_sharded(headers) else None
+
+
+def _expiry_of(task: ExpiryTask) -> str:
+    return str(int(task.at.seconds))
 
 
 def _missing(age_s: float, reclaim_age_s: float) -> ExpiryResult:
