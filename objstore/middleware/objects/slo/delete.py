@@ -23,6 +23,7 @@ from objstore.authz.check import denial, side_effect_denial
 from objstore.authz.removal import expected_refusal
 from objstore.authz.request_parser import VERSION_PARAMETER, requested_version
 from objstore.core.errors import BadRequest
+from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath, quoted, wsgi_of
 from objstore.core.reference_limits import DELETES, Scope, combined, permits
 from objstore.core.timestamp import Timestamp
@@ -40,9 +41,14 @@ from objstore.middleware.bulk.report import TEXT, BulkReport, report_type
 from objstore.middleware.objects.slo.headers import is_manifest
 from objstore.middleware.objects.slo.manifest import BrokenManifest, SloManifest
 from objstore.middleware.objects.slo.settings import DEPTH_MAX, STORED_BYTES_MAX, SloSettings
-from objstore.middleware.objects.versioning.remaining import name_of_version, other_versions, remains_as_version
+from objstore.middleware.objects.versioning.remaining import (
+    name_of_version,
+    other_versions,
+    remains_as_version,
+    stored_deletion,
+)
 from objstore.object_layer.errors import StoreUnavailable
-from objstore.object_layer.request import at_version, is_enabled, null_version_deletion
+from objstore.object_layer.request import is_enabled, null_version_deletion
 from objstore.object_layer.subrequests import internal_environ, read_current
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
@@ -165,22 +171,20 @@ class SloDelete:
         response = read(own_name, "" if version_id == NULL else version)
         # A client that may read an object may read its current version.
         current = None if version_id not in ("", NULL) else _current_version(response)
-        if current is not None:
+        infos: InfoService = environ[keys.INFO]
+        info = infos.container(environ, path.account or "", path.container or "")
+        if current is not None and not info.has_entries:
             response.discard()
             response = read_current(self._app, environ, _path(path, name_of_version(path, current)))
         manifest = _load(response, own_name)
-        infos: InfoService = environ[keys.INFO]
-        info = infos.container(environ, path.account or "", path.container or "")
+        deletion = _manifest_deletion(environ, path, info, version_id)
         # Without its segments the object is destroyed, even if the deletion of its manifest is refused afterwards.
-        denied = side_effect_denial(Request(_manifest_deletion(environ, path, version_id)), info.write_acl)
+        denied = side_effect_denial(Request(deletion), info.write_acl)
         if denied is not None:
             raise ManifestUnreadable(own_name, denied.status, status_line(denied.status))
         if remains_as_version(info, version_id, is_link=current is not None):
             return manifest, []
-        stored = (
-            _manifest_deletion(environ, path, version_id) if current is None else at_version(environ, path, current)
-        )
-        _check_removal(stored, own_name)
+        _check_removal(deletion if current is None else stored_deletion(environ, path, info, current), own_name)
 
         def read_nested(name: str) -> SubResponse:
             _check_removal(child_environ(environ, "DELETE", _path(path, name), source="SLO"), name)
@@ -233,11 +237,11 @@ class SloDelete:
             report.errors.append((quoted(name), response.status_line))
 
 
-def _manifest_deletion(environ: Environ, path: ClientPath, version_id: str) -> Environ:
+def _manifest_deletion(environ: Environ, path: ClientPath, info: ContainerInfo, version_id: str) -> Environ:
     """Returns the DELETE request for the manifest, at the name under which it is stored."""
     with suppress(BadRequest):  # The object layer refuses a malformed id.
         if version_id and (at := parse_id(version_id)) is not None:
-            return at_version(environ, path, at)
+            return stored_deletion(environ, path, info, at)
     return environ
 
 
@@ -249,7 +253,7 @@ def _check_removal(deletion: Environ, name: str) -> None:
 
 
 def _current_version(response: SubResponse) -> Timestamp | None:
-    """Returns the version to which the object in a symlink=get response links, or None."""
+    """Returns the id of the current version, given a symlink=get response, or None if it has no id."""
     return parse_id(response.headers.get("x-object-version-id", NULL)) if response.status == HTTPStatus.OK else None
 
 

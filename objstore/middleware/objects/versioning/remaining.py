@@ -1,19 +1,25 @@
 """The versions of an object that remain after a DELETE, for callers that also delete what the object references.
 
-All three versioning modes are handled. Names are text in the form /container/object, and may be reserved names.
+All modes and formats are handled. Names are text in the form /container/object, and may be reserved names.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
+from objstore.core.entries import entry_name, null_name
+from objstore.core.entry_bounds import after_entries
+from objstore.core.entry_rows import in_order
 from objstore.core.info import ContainerInfo
+from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import ClientPath
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL, legacy_prefix, parse_id, version_name, versions_container
-from objstore.http.wsgi.environ import Environ, WSGIApp
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import INFO, Environ, InfoService, WSGIApp
+from objstore.object_layer.entries.key import entry_path
 from objstore.object_layer.legacy import HISTORY, container_named, location_of
-from objstore.object_layer.request import is_enabled
+from objstore.object_layer.request import at_version, is_enabled, redirected_to
 from objstore.object_layer.subrequests import list_rows
 
 
@@ -21,13 +27,23 @@ def name_of_version(path: ClientPath, at: Timestamp) -> str:
     return f"/{versions_container(path.container or '')}/{version_name(path.obj or '', at)}"
 
 
+def stored_deletion(environ: Environ, path: ClientPath, info: ContainerInfo, at: Timestamp) -> Environ:
+    """Returns the DELETE request for a version that exists, at the name under which it is stored."""
+    if not info.has_entries:
+        return at_version(environ, path, at)
+    infos: InfoService = environ[INFO]
+    found = infos.stored_object(environ, path.account or "", path.container or "", entry_name(path.obj or "", at))
+    # The Swift API knows a noncurrent null entry by its position.
+    return redirected_to(environ, entry_path(path, None if found.status == HTTPStatus.NOT_FOUND else at))
+
+
 def remains_as_version(info: ContainerInfo, asked: str, *, is_link: bool) -> bool:
     """Returns whether the object that a DELETE removes remains as a version.
 
     asked: The version-id of the DELETE, or ''.
-    is_link: Whether the object is a link to a version.
+    is_link: Whether the object is a link to a version, or an entry with an id.
     """
-    if info.sysmeta.get("versions-container"):
+    if info.has_versions:
         return asked in ("", NULL) and (is_link or (is_enabled(info) and not asked))
     found = location_of(info)
     return found is not None and found[1] == HISTORY
@@ -38,7 +54,10 @@ def other_versions(app: WSGIApp, environ: Environ, path: ClientPath, info: Conta
 
     asked: The version-id of the DELETE, or ''.
     """
-    if info.sysmeta.get("versions-container"):
+    if info.has_entries:
+        yield from _other_entries(app, environ, path, parse_id(asked or NULL))
+        return
+    if info.has_versions:
         at = parse_id(asked) if asked else None
         gone = None if at is None else name_of_version(path, at)
         if at is not None:
@@ -54,3 +73,16 @@ def other_versions(app: WSGIApp, environ: Environ, path: ClientPath, info: Conta
         name = f"/{container}/{row['name']}"
         if name != gone:
             yield name
+
+
+def _other_entries(app: WSGIApp, environ: Environ, path: ClientPath, gone: Timestamp | None) -> Iterator[str]:
+    """gone: The id of the deleted entry, or None for the null entry."""
+    key = path.obj or ""
+    query = {OF_VERSIONS: "true", "end_marker": after_entries(key)}
+    is_found = False
+    for entry in in_order(list_rows(app, environ, path, path.container or "", key, more=query)):
+        # If an id is also the position of the null entry, it means the version, which comes first.
+        if not is_found and (entry.is_null if gone is None else entry.position == gone.normal):
+            is_found = True
+        elif not entry.is_marker:
+            yield f"/{path.container}/{null_name(key) if entry.is_null else entry.row['name']}"

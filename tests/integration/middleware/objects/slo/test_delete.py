@@ -7,8 +7,15 @@ import pytest
 
 from objstore.proxy.filter_services.deferred_deletions import DeferredDeletions
 from tests.support.object_filters import FilteredClient, fails
+from tests.support.storage_nodes import StorageNodes
 
 KINDS = ["enabled", "versions", "history"]
+
+
+@pytest.fixture(scope="module", params=[4, pytest.param(5, marks=pytest.mark.long)])
+def nodes(request, tmp_path_factory):
+    with StorageNodes(tmp_path_factory.mktemp("nodes"), stored_format=request.param) as running:
+        yield running
 
 
 @pytest.fixture
