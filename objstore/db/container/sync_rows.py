@@ -15,6 +15,8 @@ import sqlite3
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from objstore.core.entry_bounds import after_entries
+from objstore.core.timestamp import ZERO, Timestamp, decode
 from objstore.db import metadata as meta
 from objstore.db.container.broker import ContainerStat, read_info
 from objstore.db.container.moved import read_spans_policies
@@ -81,6 +83,15 @@ def rows_after(connection: sqlite3.Connection, after: int, through: int | None, 
         (after, _LAST if through is None else through, read_spans_policies(connection), limit),
     )
     return [SyncRow(row, name, created_at, bool(deleted), bool(size)) for row, name, created_at, deleted, size in found]
+
+
+def removal_before(connection: sqlite3.Connection, key: str, row_id: int) -> Timestamp:
+    """Returns the latest timestamp among the deleted rows of a key's entries that precede a row, or ZERO."""
+    (found,) = connection.execute(
+        "SELECT max(created_at) FROM object WHERE deleted = 1 AND name >= ? AND name < ? AND +ROWID < ?",
+        (key, after_entries(key), row_id),
+    ).fetchone()
+    return ZERO if found is None else decode(found)[0]
 
 
 def raise_points(connection: sqlite3.Connection, state: ContainerSyncState, tried: int, done: int) -> bool:

@@ -27,13 +27,14 @@ from objstore.container.passes.sync.target import SyncTarget
 from objstore.core.errors import BadRequest, DeviceUnavailable, DomainError, NotFound
 from objstore.core.hashing import HashSecrets
 from objstore.core.sync_realms import Realms
+from objstore.core.timestamp import Timestamp
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.db.connection import IDLE_CONNECTIONS_PER_PASS
 from objstore.db.container.broker import KIND, ContainerBroker
 from objstore.db.container.shards import is_root
 from objstore.db.container.sync_links import linked
-from objstore.db.container.sync_rows import ContainerSyncState, sync_state
+from objstore.db.container.sync_rows import ContainerSyncState, removal_before, sync_state
 from objstore.db.database import Database, Databases
 from objstore.db.location import Location
 from objstore.http.client.external import ServiceClient
@@ -159,12 +160,16 @@ class ContainerSyncDaemon:
         if self._suppressed_until.get(target.root, began) > began:
             return {"suppressed": 1}
         limits_s = {1: self.settings.container_time / 2, 2: self.settings.container_time}
+
+        def last_removal(key: str, row_id: int) -> Timestamp:
+            return broker.database.read(lambda connection: removal_before(connection, key, row_id))
+
         sync_run = ContainerSyncRun(
             broker,
             state,
             share,
             self.memory.of(state.info.id, state.since),
-            RowSync(self.client, self.peer, target, state.info).bring,
+            RowSync(self.client, self.peer, target, state.info, last_removal).bring,
             self.settings.sync_row_concurrency,
             lambda step: self.clock.monotonic() - began < limits_s[step],
         )

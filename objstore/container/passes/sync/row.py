@@ -6,6 +6,9 @@ the remote cluster also needs their segments and targets. A link that object ver
 that it points to, and an S3 multipart object is sent with its content, because another cluster would not look in the
 hidden containers that hold their data.
 
+In a bucket with entries (core/entries.py), a row only names a key, whose current object or absence is sent. Its
+timestamp is that of the latest entry, or that of the removal that has made this entry the latest.
+
 A local 404 is trusted only if its timestamp shows that the object was deleted or has expired since. A deletion has its
 own row, and an expiry needs none. After any other 404 the row is retried. See doc/formats/servers.md and
 doc/formats/objects.md.
@@ -14,26 +17,32 @@ doc/formats/objects.md.
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping, Set
+from collections.abc import Callable, Mapping, Set
 from urllib.parse import unquote
 
+from objstore.authz.removal import is_unavailable
 from objstore.container.passes.sync.peer import KNOWN, RemoteCluster, RowSyncResult, RowSyncStatus
 from objstore.container.passes.sync.target import SyncTarget
 from objstore.core.encryption import needs_customer_key
+from objstore.core.entries import LATEST_MARKER, entry_id, key_of, names_entry, null_name, null_position
 from objstore.core.errors import DomainError, InvalidTimestamp
 from objstore.core.http.headers import RESPONSE_HEADERS
+from objstore.core.info import ObjectInfo
 from objstore.core.names import RESERVED
 from objstore.core.reference_limits import DYNAMIC_READS, EVERYTHING, LIMITED_WRITER, READS
-from objstore.core.timestamp import Timestamp, decode
+from objstore.core.timestamp import ZERO, Timestamp, decode
 from objstore.core.uploads import UPLOAD_ID, is_id
+from objstore.core.version_names import NULL
 from objstore.db.container.broker import ContainerStat
 from objstore.db.container.shards import root_of
 from objstore.db.container.sync_rows import SyncRow
 from objstore.http.client.api import PeerError
-from objstore.http.status import HTTPStatus
+from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi.environ import INFO, InfoService
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.wire.object_read import CHANGED
+from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.object_read import CHANGED, WRITTEN
 
 _log = logging.getLogger("objstore.container-sync")
 _AS_STORED = "multipart-manifest=get&format=raw&symlink=get"
@@ -42,18 +51,31 @@ _FLAG = "x-static-large-object"
 _LINK = "x-symlink-target"
 _STILL_ENCRYPTED = ("x-object-sysmeta-crypto-", "x-object-transient-sysmeta-crypto-")
 _ENCRYPTED = "the object is encrypted: internal_client_conf_path must name a pipeline with keymaster and encryption"
+_OLDER = "only an older copy is available locally"
 _NOT_SENT = RESPONSE_HEADERS | {_FLAG}
 _NOT_SENT_PREFIXES = ("x-backend-", "x-object-sysmeta-", "x-object-transient-sysmeta-", "x-container-", "x-account-")
 
 
 class RowSync:
-    """Syncs the rows of one container. `client` is the pipeline that reads local objects."""
+    """Syncs the rows of one container.
 
-    def __init__(self, client: InternalClient, peer: RemoteCluster, target: SyncTarget, info: ContainerStat) -> None:
+    client: The pipeline that reads local objects.
+    removal_before: Works like the function of this name in db/container/sync_rows.py, on the container's database.
+    """
+
+    def __init__(
+        self,
+        client: InternalClient,
+        peer: RemoteCluster,
+        target: SyncTarget,
+        info: ContainerStat,
+        removal_before: Callable[[str, int], Timestamp] = lambda key, row_id: ZERO,
+    ) -> None:
+        self._removal_before = removal_before
         self._client = client
         self._peer = peer
         self._target = target
-        self._account = root_of(info).partition("/")[0]
+        self._account, _, self._container = root_of(info).partition("/")
         self._root = f"/v1/{root_of(info)}/"
 
     def bring(self, row: SyncRow) -> RowSyncResult:
@@ -63,27 +85,77 @@ class RowSync:
         except InvalidTimestamp as error:
             return RowSyncResult(RowSyncStatus.FAILED, f"the row cannot be read: {error}")
         at = _without_offset(max(times))
+        environ = self._client.services()
+        infos: InfoService = environ[INFO]
+        info = infos.container(environ, self._account, self._container)
+        if is_unavailable(info):
+            return RowSyncResult(RowSyncStatus.FAILED, f"the local container cannot be read (status {info.status})")
+        if info.has_entries or names_entry(row.name):
+            return self._bring_key(
+                row, at, infos.stored_object(environ, self._account, self._container, key_of(row.name))
+            )
         if row.is_deleted:
             return self._peer.delete(self._target, row.name, at)
-        remote = self._peer.newest(self._target, row.name, at)
+        return self._bring_object(row.name, at, at)
+
+    def _bring_key(self, row: SyncRow, at: Timestamp, current: ObjectInfo) -> RowSyncResult:
+        """Syncs the key of an entry's row, which was changed or removed `at` that time."""
+        key, exists = key_of(row.name), is_success(current.status)
+        if not exists and current.status != HTTPStatus.NOT_FOUND:
+            return RowSyncResult(RowSyncStatus.FAILED, f"the local HEAD returned {current.status}")
+        changed = _newest(current.headers) or ZERO
+        if not row.is_deleted:
+            if changed < at:
+                return self._behind_row(row, at)
+            # A slow upload, or a POST that hides a version, can have an earlier timestamp than a removal before it.
+            if changed == at:
+                at = Timestamp(self._removal_before(key, row.row_id).ticks + 1)
+        elif self._was_noncurrent(row, current.headers):
+            return KNOWN
+        at = max(at, changed)
+        return self._bring_object(key, changed, at) if exists else self._peer.delete(self._target, key, at)
+
+    def _behind_row(self, row: SyncRow, at: Timestamp) -> RowSyncResult:
+        """Returns the result for a live row that has changed later than the latest entry of its key."""
+        name = row.name if names_entry(row.name) else null_name(row.name)
+        environ = self._client.services()
+        found = environ[INFO].stored_object(environ, self._account, self._container, name)
+        if (_newest(found.headers) or ZERO) >= at:
+            return KNOWN  # A noncurrent entry has got new metadata, or the entry has been removed since.
+        return RowSyncResult(RowSyncStatus.FAILED, _OLDER)
+
+    def _was_noncurrent(self, row: SyncRow, current: Mapping[str, str]) -> bool:
+        """Returns whether a removed entry is known to precede the latest one. The null entry has lost its position."""
+        if (version_id := entry_id(row.name)) is None:
+            return False
+        if WRITTEN in current:
+            return Timestamp.parse(version_id) < null_position(timestamp_in(current, WRITTEN))
+        absent = self._client.request("HEAD", self._root + key_of(row.name), query=_AS_STORED)
+        absent.discard()
+        marker = absent.headers.get(LATEST_MARKER, NULL)
+        return marker != NULL and version_id < marker
+
+    def _bring_object(self, name: str, changed: Timestamp, at: Timestamp) -> RowSyncResult:
+        """Sends an object that is at least as new as `changed`, with at least the timestamp `at`."""
+        remote = self._peer.newest(self._target, name, at)
         if isinstance(remote, RowSyncResult):
             return remote
         if remote >= at:
             return KNOWN
         try:
-            return self._send(row, at)
+            return self._send(name, changed, at)
         except (DomainError, PeerError) as error:
             return RowSyncResult(RowSyncStatus.FAILED, f"the local object cannot be read: {error}")
 
-    def _send(self, row: SyncRow, at: Timestamp) -> RowSyncResult:
-        path = self._root + row.name
+    def _send(self, name: str, at: Timestamp, least: Timestamp) -> RowSyncResult:
+        path = self._root + name
         source = self._open(path)
         try:
             newest = _newest(source.headers)
             if source.status == HTTPStatus.NOT_FOUND and newest is not None and newest >= at:
                 return KNOWN  # The object was deleted or has expired since.
             if source.is_success and (newest is None or newest < at):
-                return RowSyncResult(RowSyncStatus.FAILED, "only an older copy is available locally")
+                return RowSyncResult(RowSyncStatus.FAILED, _OLDER)
             version = _version_name(source.headers)
             if source.is_success and version is not None:
                 source.close()
@@ -91,14 +163,13 @@ class RowSync:
                 path = f"/v1/{self._account}/{version}"
                 source = self._open(path)
             if needs_customer_key(source.headers):
-                _log.warning(
-                    "object=%r: not synced, because only its client has its key (SSE-C)", self._root + row.name
-                )
+                _log.warning("object=%r: not synced, because only its client has its key (SSE-C)", self._root + name)
                 return KNOWN
             if not source.is_success or newest is None:
                 return RowSyncResult(RowSyncStatus.FAILED, f"the local GET returned {source.status}")
-            if any(name.startswith(_STILL_ENCRYPTED) for name in source.headers):
+            if any(header.startswith(_STILL_ENCRYPTED) for header in source.headers):
                 return RowSyncResult(RowSyncStatus.FAILED, _ENCRYPTED)
+            stamp = max(newest, least)
             is_manifest = source.headers.get(_FLAG, "").lower() == "true"
             if is_manifest and is_id(source.headers.get(UPLOAD_ID, "")):
                 source.close()
@@ -107,12 +178,12 @@ class RowSync:
                     return RowSyncResult(
                         RowSyncStatus.FAILED, f"the GET of the object's parts returned {source.status}"
                     )
-                return self._put(row.name, newest, source, {"etag"})
+                return self._put(name, stamp, source, {"etag"})
             if is_manifest:
                 # The local ETag is that of the manifest's text, but the remote cluster would expect that of the
                 # segments.
-                return self._put(row.name, newest, source, {"etag"}, _PUT_MANIFEST)
-            return self._put(row.name, newest, source)
+                return self._put(name, stamp, source, {"etag"}, _PUT_MANIFEST)
+            return self._put(name, stamp, source)
         finally:
             source.close()
 
