@@ -84,8 +84,10 @@ def _usage(call: AdminCall, bucket: str) -> BucketTotals:
 
 
 def _version_count(call: AdminCall, bucket: str, object_count: int) -> int:
-    """Counts versions and delete markers. In a large bucket, the result can lack the objects from before versioning."""
+    """Counts versions and delete markers. A large bucket in Swift's format can have uncounted null versions."""
     infos: InfoService = call.environ[INFO]
+    if infos.container(call.environ, call.caller.account, bucket).has_entries:
+        return infos.container(call.environ, call.caller.account, bucket, fresh=True).entry_count
     hidden = infos.container(call.environ, call.caller.account, versions_container(bucket), fresh=True)
     if not hidden.exists and hidden.status not in _GONE:
         raise S3Error("ServiceUnavailable")
