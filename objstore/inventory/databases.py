@@ -141,7 +141,7 @@ def _container(database: Database) -> DatabaseDescription:
         state.generation,
         state.is_retired or state.sharding == SHARDED,
         [(each.name, each.lower, each.upper, each.state) for each in ranges],
-        info.object_count,
+        info.count_to_report if shards.is_root(info) else info.object_count,
         info.bytes_used,
     )
 

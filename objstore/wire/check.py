@@ -79,6 +79,7 @@ class DatabaseDescription(NamedTuple):
     metadata: [value, timestamp] by lower-case name.
     is_retired: Its rows have moved to shards, and are not listed.
     ranges: The name, lower bound, upper bound and state of each shard.
+    object_count: For a root, the count that its account gets.
     """
 
     path: str

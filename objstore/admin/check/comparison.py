@@ -21,6 +21,10 @@ SELECT source, '' FROM refs WHERE CASE kind
     WHEN {ReferenceKind.PINS:d} THEN NOT EXISTS (SELECT 1 FROM objects WHERE hash = target OR alias = target)
     ELSE refs.size IS NOT NULL AND refs.size > (SELECT total(part_bytes) FROM objects WHERE alias = target)
 END"""
+_USE_CURRENT_ENTRIES = f"UPDATE objects SET use = {SpaceUse.CURRENT:d} WHERE hash IN (SELECT current FROM latest)"
+_REFER_TO_CURRENT_ENTRIES = f"""
+UPDATE refs SET target = (SELECT current FROM latest WHERE key = target)
+WHERE kind = {ReferenceKind.NEEDS:d} AND target IN (SELECT key FROM latest)"""
 _INHERITED_USES = """
 INSERT INTO inherited SELECT target, min(use) FROM refs JOIN objects ON hash = source GROUP BY target"""
 _INHERIT = """
@@ -32,6 +36,8 @@ def compare(context: CheckContext) -> Iterator[StepProgress]:
     """Runs the comparisons. Each may be repeated after an interruption."""
     spool = context.spool
     spool.run("CREATE INDEX IF NOT EXISTS objects_by_alias ON objects (alias) WHERE alias IS NOT NULL")
+    spool.run(_USE_CURRENT_ENTRIES)
+    spool.run(_REFER_TO_CURRENT_ENTRIES)
     _compare_accounts(context)
     for done, query in enumerate((_ROWS_WITHOUT_OBJECTS, _OBJECTS_WITHOUT_ROWS, _BROKEN_REFERENCES), 1):
         for digest, path in spool.rows(query):

@@ -47,7 +47,7 @@ class CheckContext:
         return ExpiryQueue(self.drives.cluster.secrets, *self.state.expiry_queue)
 
     def digest(self, path: str) -> bytes:
-        return self.drives.cluster.secrets.digest(path)
+        return self.drives.cluster.secrets.digest(*path.split("/", 2))
 
     def is_sampled(self, hash_hex: str) -> bool:
         """Returns whether the bytes of an object are read. Each check draws another sample."""

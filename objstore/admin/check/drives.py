@@ -88,7 +88,7 @@ class ClusterDrives:
 
     def hash_of(self, path: str) -> str:
         """Returns the hash of account[/container[/object]]."""
-        return self.cluster.secrets.hash_path(path)
+        return self.cluster.secrets.hash_path(*path.split("/", 2))
 
     def count_silent(self, drives: Iterable[RingDrive]) -> int:
         return sum(drive.label in self.silent for drive in drives) if self.silent else 0

@@ -14,6 +14,7 @@ from objstore.admin.check.drives import CONTAINER_RING
 from objstore.admin.check.listings import ListingState, ReplicaRows, newest_row
 from objstore.admin.check.references import BucketContext, ObjectMeaning, meaning_of
 from objstore.admin.check.subjects import subject_of
+from objstore.core.entries import whole_key
 from objstore.wire.check import ListedRow
 
 FACTS_AT_ONCE = 250
@@ -100,6 +101,21 @@ def history_of(context: CheckContext, account: str, bucket: str, key: str) -> It
     for container, prefix in versions.version_listings(account, bucket, key, current.container.sysmeta):
         names = context.listings.names_with_prefix(container, prefix)
         yield from facts_about(context, (f"{container}/{name}" for name in names))
+
+
+def current_of(context: CheckContext, named: ObjectFacts) -> ObjectFacts | None:
+    """Returns the object that a reference to a path leads to, given the facts about that path. None means no object."""
+    if not versions.means_current_entry(named.path, named.bucket.sysmeta):
+        return named if named.is_live else None
+    container = named.container.path
+    names = sorted(set(context.listings.names_with_prefix(container, whole_key(named.name))))
+    newest = (each for each in facts_about(context, (f"{container}/{name}" for name in names)) if each.is_live)
+    live = [named] * named.is_live + list(islice(newest, 1))
+    ranked = [(entry, each) for each in live if (entry := each.meaning and each.meaning.entry)]
+    if len(ranked) < len(live):
+        return next(each for each in live if not (each.meaning and each.meaning.entry))  # Its metadata is damaged.
+    latest = max(ranked, key=lambda pair: pair[0].rank, default=None)
+    return latest[1] if latest is not None and latest[0].is_shown else None
 
 
 def _read_listings(context: CheckContext, named: Sequence[ObjectFacts]) -> None:

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 from objstore.admin.check.drives import ClusterDrives, RingDrive, database_ring
 from objstore.core.bucket_move import MOVE_HEADER, parse_move
+from objstore.core.entry_bounds import routing_name
 from objstore.wire.check import CheckOperation, DatabaseDescription, ListedRow
 from objstore.wire.shard_range import IN_USE
 
@@ -32,6 +33,7 @@ class ShardBounds(NamedTuple):
     upper: str
 
     def covers(self, name: str) -> bool:
+        name = routing_name(self.path, name)
         return self.lower < name and (not self.upper or name <= self.upper)
 
 
@@ -162,7 +164,8 @@ class ListingReader:
     def names_with_prefix(self, container: str, prefix: str) -> Iterator[str]:
         """Yields the names with a prefix that a container or its shards list. Some may be deleted or repeated."""
         root, end = self.states([container])[container], prefix + _LAST_CHARACTER
-        shards = [each.path for each in root.shards if each.lower < end and (not each.upper or prefix <= each.upper)]
+        first = routing_name(container, prefix)
+        shards = [each.path for each in root.shards if each.lower < end and (not each.upper or first <= each.upper)]
         for state in (root, *self.states(shards).values()):
             yield from self.live_names(state, prefix, end)
 

@@ -10,7 +10,7 @@ from urllib.parse import unquote
 from objstore.admin.check.context import CheckContext
 from objstore.admin.check.copies import ObjectCopies
 from objstore.admin.check.deletions import is_queued
-from objstore.admin.check.facts import ObjectFacts, facts_about, history_of, read_facts
+from objstore.admin.check.facts import ObjectFacts, current_of, facts_about, history_of, read_facts
 from objstore.admin.check.findings import CheckFinding, FindingKind
 from objstore.admin.check.redundancy import copy_findings
 from objstore.admin.check.references import ObjectReference, ReferenceKind, upload_alias
@@ -127,9 +127,9 @@ def _outdated_replicas(context: CheckContext, facts: ObjectFacts, state: ObjectC
 def _read_targets(context: CheckContext, sources: Sequence[ObjectFacts]) -> Targets:
     paths = {each.target for facts in sources for each in _needed(facts)}
     return {
-        each.path: (each.meaning.size, each.meaning.etag) if each.meaning else (None, "")
+        each.path: (found.meaning.size, found.meaning.etag) if found.meaning else (None, "")
         for each in facts_about(context, sorted(paths))
-        if each.is_live
+        if (found := current_of(context, each)) is not None
     }
 
 

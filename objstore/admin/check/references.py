@@ -16,6 +16,7 @@ from typing import NamedTuple
 from objstore.admin.check import versions
 from objstore.admin.check.space import SpaceUse
 from objstore.core import uploads
+from objstore.core.entries import HIDDEN
 from objstore.core.lifecycle.trash import stored_trash
 from objstore.core.names import RESERVED, SYSTEM_ACCOUNT
 from objstore.core.snapshots import CATALOG_NAME, SNAPSHOTS_PREFIX, KeyPins, catalog_of
@@ -29,7 +30,7 @@ _ENCRYPTED, _CONTENT_TYPE, _DELETE_AT = BODY_META.lower(), "content-type", "x-de
 _SYMLINK, _DYNAMIC_MANIFEST = "x-object-sysmeta-symlink-target", "x-object-manifest"
 _INDIRECT = frozenset({MANIFEST_FLAG, _ENCRYPTED, _SYMLINK, _DYNAMIC_MANIFEST, *versions.HEADERS})
 """With one of these headers, clients may see another size and ETag than the stored ones."""
-HEADERS = sorted({*_INDIRECT, _CONTENT_TYPE, _DELETE_AT, STUB, SLO_SIZE, uploads.UPLOAD_ID, uploads.KEY})
+HEADERS = sorted({*_INDIRECT, _CONTENT_TYPE, _DELETE_AT, HIDDEN, STUB, SLO_SIZE, uploads.UPLOAD_ID, uploads.KEY})
 """The headers that this module reads."""
 
 
@@ -55,6 +56,7 @@ class ObjectMeaning(NamedTuple):
     size, etag: What a reference may expect, or None and "" if that is not known without a key or another object.
     part_bytes: Its share of a multipart object.
     is_opaque: It has references that cannot be read.
+    entry: Its rank if it is an entry. Its use is then that of a noncurrent one.
     """
 
     use: SpaceUse
@@ -64,6 +66,7 @@ class ObjectMeaning(NamedTuple):
     part_bytes: int = 0
     references: tuple[ObjectReference, ...] = ()
     is_opaque: bool = False
+    entry: versions.EntryRank | None = None
 
 
 class BucketContext(NamedTuple):
@@ -85,6 +88,8 @@ def meaning_of(
         stub = Stub.of(headers)
         size, etag = (found.size, found.etag) if stub is None else (stub.size, stub.etag)
         use, alias, part_bytes = _role(path, headers, timestamp, size, bucket)
+        if (entry := versions.entry_rank(path, headers, timestamp, bucket.sysmeta)) is not None:
+            use = _noncurrent_use(entry.position, bucket.sysmeta)
         segments = _segments(found, manifest)
         references = (*_references(path, headers, stub, segments, bucket), *(segments or ()))
     except (ValueError, TypeError, KeyError, AttributeError):
@@ -94,8 +99,8 @@ def meaning_of(
         references = tuple(ObjectReference(ReferenceKind.KEEPS, each.target) for each in references)
     is_opaque = segments is None and not uploads.is_id(headers.get(uploads.UPLOAD_ID, ""))
     if _INDIRECT.isdisjoint(headers):
-        return ObjectMeaning(use, alias, size, etag.strip('"'), part_bytes, references, is_opaque)
-    return ObjectMeaning(use, alias, None, "", part_bytes, references, is_opaque)
+        return ObjectMeaning(use, alias, size, etag.strip('"'), part_bytes, references, is_opaque, entry)
+    return ObjectMeaning(use, alias, None, "", part_bytes, references, is_opaque, entry)
 
 
 def has_objects(container_path: str) -> bool:
@@ -124,7 +129,11 @@ def _role(
     alias = versions.alias_of(path, headers, timestamp) if _has_snapshots(bucket.sysmeta) else None
     if (version := versions.version_at(container, name)) is None:
         return SpaceUse.CURRENT, alias, 0
-    return SpaceUse.TRASH if _is_in_trash(version.version_id, bucket.sysmeta) else SpaceUse.OLD_VERSIONS, alias, 0
+    return _noncurrent_use(version.version_id, bucket.sysmeta), alias, 0
+
+
+def _noncurrent_use(version_id: str, sysmeta: Mapping[str, str]) -> SpaceUse:
+    return SpaceUse.TRASH if _is_in_trash(version_id, sysmeta) else SpaceUse.OLD_VERSIONS
 
 
 def _has_snapshots(sysmeta: Mapping[str, str]) -> bool:

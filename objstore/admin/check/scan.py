@@ -36,6 +36,10 @@ _RECENT_ROWS_SUSPECTED = 50
 """The rows of a page that differ between replicas, and are verified although they were written during the check."""
 _FIRST_HASH, _HASH_SPACE = "0" * 32, 1 << 32
 _NO_ROWS = "0" * 32
+_NOTE_ENTRY = """
+INSERT INTO latest VALUES (?, ?, ?)
+ON CONFLICT (key) DO UPDATE SET rank = excluded.rank, current = excluded.current WHERE excluded.rank >= rank"""
+"""Keeps the latest entry of each key. `current` is its hash, or empty if it is a delete marker or hidden."""
 
 
 def contact_drives(context: CheckContext) -> Iterator[StepProgress]:
@@ -136,10 +140,9 @@ def _note_rows(context: CheckContext, listing: ListingState, replicas: ReplicaRo
         note_queue_entries(context, (row.name for row, _ in merged if not row.is_deleted))
         return
     live = [(f"{root}/{row.name}", row) for row, _ in merged if not row.is_deleted]
-    digest = context.drives.cluster.secrets.digest
     spool.run_many(
         "INSERT INTO rows VALUES (?, ?, ?, ?)",
-        ((digest(path), row.policy_index, row.timestamp, path) for path, row in live),
+        ((context.digest(path), row.policy_index, row.timestamp, path) for path, row in live),
     )
     context.state.count("rows", len(live))
     started = Timestamp.from_seconds(context.state.started_s).internal
@@ -235,6 +238,8 @@ def _object_row(
     ]
     if meaning.is_opaque:
         context.state.count("opaque")
+    if (entry := meaning.entry) is not None:
+        context.spool.run(_NOTE_ENTRY, context.digest(entry.key), entry.rank, digest if entry.is_shown else b"")
     policies = context.scanned("/".join(path.split("/", 2)[:2])).policies
     if copies.policy.index not in policies:
         context.spool.suspect(SuspectKind.OBJECT, copies.hash_hex, path)

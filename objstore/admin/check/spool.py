@@ -23,6 +23,7 @@ CREATE TABLE IF NOT EXISTS objects (
     hash BLOB, policy INTEGER, timestamp TEXT, path TEXT, bucket TEXT, use INTEGER, used_bytes INTEGER,
     alias BLOB, size INTEGER, etag TEXT, part_bytes INTEGER, PRIMARY KEY (hash, policy)) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS refs (source BLOB, kind INTEGER, target BLOB, size INTEGER, etag TEXT);
+CREATE TABLE IF NOT EXISTS latest (key BLOB PRIMARY KEY, rank INTEGER, current BLOB) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS queued (hash BLOB PRIMARY KEY) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS suspects (
     kind INTEGER, key TEXT, path TEXT, reads INTEGER DEFAULT 0, round INTEGER DEFAULT 0, seen TEXT DEFAULT '[]',

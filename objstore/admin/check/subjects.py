@@ -25,7 +25,7 @@ def subject_of(path: str) -> CheckSubject:
     """Translates account[/container[/object]]. The name of a part does not have its key."""
     account, container, name = (*path.split("/", 2), "", "")[:3]
     if RESERVED not in container:
-        return CheckSubject(account, container, name)
+        return CheckSubject(account, *(versions.version_at(container, name) or (container, name)))
     if (owner := owner_of_body(path)) is not None:
         found = subject_of(owner)
         body = f"body in class {BodyContainer.parse(container).storage_class}"
@@ -47,7 +47,8 @@ def subject_of(path: str) -> CheckSubject:
 
 def owner_of_body(path: str) -> str | None:
     """Returns the only stub that can refer to a body of a storage class, or the container of the stubs for a container
-    of bodies. Returns None for any other path."""
+    of bodies. Returns None for any other path. The stub of a body that is named after a key is any of its entries.
+    """
     account, container, name = (*path.split("/", 2), "", "")[:3]
     if account != BODIES_ACCOUNT:
         return None

@@ -26,6 +26,7 @@ from objstore.admin.check.subjects import CheckSubject, owner_of_body, subject_o
 from objstore.core import uploads
 from objstore.core.names import RESERVED
 from objstore.core.sizes import describe_size
+from objstore.core.stubs import FROM_ID
 
 _UNUSED = f"(hash = ? OR alias = ?) AND use = {SpaceUse.UNEXPLAINED:d}"
 
@@ -82,7 +83,8 @@ def _possible_owners(context: CheckContext, found: Sequence[ObjectFacts]) -> Ite
     An upload's record comes first, because a completion stores the object before it removes the record.
     """
     if (stub := owner_of_body(found[0].path)) is not None:
-        return facts_about(context, [stub])
+        is_of_key = FROM_ID in found[0].path.rpartition(RESERVED)[2]
+        return history_of(context, *subject_of(stub)[:3]) if is_of_key else facts_about(context, [stub])
     account, bucket, key, *_ = _subject(found)
     if not key:
         return None

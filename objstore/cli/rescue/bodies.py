@@ -125,14 +125,16 @@ class ObjectBodies:
         return _Part(segment, range(size)[int(first) : int(last) + 1])
 
     def _by_prefix(self, manifest: FoundObject, depth: int) -> Iterator[_Part]:
-        for path in self._catalog.paths(f"/{_account(manifest)}/{_unquoted(manifest.headers[MANIFEST])}"):
-            segment = self.followed(self._required(path, "a segment"))
+        for path in self._catalog.keys(f"/{_account(manifest)}/{_unquoted(manifest.headers[MANIFEST])}"):
+            if (found := self._catalog.current(path)) is None:
+                continue
+            segment = self.followed(found)
             # A manifest among the segments, such as this one, contributes its own body.
             segment = replace(segment, headers={**segment.headers, MANIFEST: ""})
             yield _Part(segment, range(self.size(segment, depth + 1)))
 
     def _required(self, path: str, what: str) -> FoundObject:
-        found = self._catalog.get(path)
+        found = self._catalog.current(path)
         if found is None:
             raise NotRescued(f"{what} is deleted, or on none of the given drives")
         return found

@@ -8,11 +8,15 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from itertools import groupby
 from pathlib import Path
 
-from objstore.core.timestamp import Timestamp
+from objstore.core.entries import HIDDEN, entry_id, is_shown, key_of, listed_type, null_position, whole_key
+from objstore.core.names import RESERVED
+from objstore.core.timestamp import ZERO, Timestamp
+from objstore.core.version_names import inverted_id
 from objstore.storage import inspection
 from objstore.storage.metadata_merge import merged
 from objstore.storage.replicas import DamagedObject
@@ -98,6 +102,38 @@ class RescueCatalog:
         for (path,) in self._db.execute(query, (_key(prefix), _key(prefix) + b"\xff")):
             yield path.decode("utf-8", "surrogatepass")
 
+    def keys(self, prefix: str = "") -> Iterator[str]:
+        """Works like paths(), but yields the path of a key once instead of its entries (core/entries.py)."""
+        return (path for path, _ in groupby(self.paths(prefix), _key_path))
+
+    def current(self, path: str) -> FoundObject | None:
+        """Works like get(), but a key with entries has its latest one, unless that is hidden or a delete marker."""
+        newest = next(self.paths(whole_key(path)), None) if _may_have_entries(path) else None
+        if newest is not None and Timestamp.parse(inverted_id(newest.rpartition(RESERVED)[2])) < self._null_position(
+            path
+        ):
+            newest = None
+        found = self.get(newest or path)
+        is_absent = found is None or not is_shown(listed_type(found.headers.get("content-type", ""), found.headers))
+        return None if is_absent and _may_have_entries(path) else found
+
+    def has_objects(self, prefix: str) -> bool:
+        """Returns whether any key with a prefix may have a current object."""
+        try:
+            return any(self.current(path) is not None for path in self.keys(prefix))
+        except NotRescued:
+            return True
+
+    def entry_version(self, path: str) -> tuple[str, str] | None:
+        """Returns the key and the id of an entry, or None for a plain object. The null entry's id is its position."""
+        name = path.split("/", 3)[-1]
+        if (version_id := entry_id(name)) is not None:
+            return key_of(name), version_id
+        is_entry = next(self.paths(whole_key(path)), None) is not None
+        with suppress(NotRescued):
+            is_entry = is_entry or bool((found := self.get(path)) and found.headers.get(HIDDEN))
+        return (name, self._null_position(path).normal) if is_entry else None
+
     def get(self, path: str) -> FoundObject | None:
         """Returns an object, or None if it is deleted or on none of the drives. Raises NotRescued."""
         row = self._db.execute("SELECT hash FROM object WHERE path = ?", (_key(path),)).fetchone()
@@ -134,6 +170,14 @@ class RescueCatalog:
     def is_marked(self, kind: str, key: str) -> bool:
         return bool(self._db.execute("SELECT 1 FROM mark WHERE kind = ? AND key = ?", (kind, _key(key))).fetchone())
 
+    def _null_position(self, path: str) -> Timestamp:
+        """Returns the position of a key's null entry, or ZERO. It is known even if the metadata is damaged."""
+        row = self._db.execute("SELECT hash FROM object WHERE path = ?", (_key(path),)).fetchone()
+        newest = None if row is None else _newest(self._places(row[0]))
+        if newest is None:
+            return ZERO
+        return Timestamp(null_position((newest[0].data or newest[0].fragments[0]).timestamp).ticks)
+
     def _places(self, hash_hex: str) -> list[WritePlace]:
         query = "SELECT policy, name, file, offset, size FROM write WHERE hash = ? ORDER BY policy, rowid DESC"
         return [
@@ -154,6 +198,15 @@ def _newest(places: Sequence[WritePlace]) -> tuple[LiveSet, list[WritePlace]] | 
         return next((state for state in states if state[0].fragments), None)
     _, live, group = max(decided, key=lambda each: each[0])
     return (live, group) if live.data else None
+
+
+def _key_path(path: str) -> str:
+    name = path.split("/", 3)[-1]
+    return path.removesuffix(name) + key_of(name)
+
+
+def _may_have_entries(path: str) -> bool:
+    return RESERVED not in path
 
 
 def _opened(places: Iterable[WritePlace]) -> Iterator[tuple[WritePlace, SalvagedWrite]]:

@@ -8,7 +8,7 @@ import os
 import sqlite3
 import time
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path
@@ -122,19 +122,25 @@ class _Rescue:
 
     def copy_all(self, buckets: Sequence[str], *, has_versions: bool) -> None:
         """Copies the current objects first, which marks the versions that are current."""
-        for of_versions in (False, True) if has_versions else (False,):
-            for path in self._catalog.paths():
-                account, container, key = [*path.removeprefix("/").split("/", 2), "", ""][:3]
-                bucket = container.removeprefix(VERSIONS_PREFIX) if of_versions else container
-                is_hidden = account.startswith(SYSTEM_ACCOUNT) or bucket.startswith(RESERVED)
-                if is_hidden or (of_versions and bucket == container) or (buckets and bucket not in buckets):
-                    continue
+        for path, account, bucket, key in self._selected(self._catalog.keys(), buckets):
+            if not key.startswith(RESERVED):
+                self._copy(path, [account, bucket, *key.split("/")], {"object": path[1:]})
+        for path, account, bucket, name in self._selected(self._catalog.paths() if has_versions else (), buckets):
+            if self._catalog.is_marked(_CURRENT, path):
+                continue
+            if version := parse_version_name(name) if name.startswith(RESERVED) else self._catalog.entry_version(path):
+                parts = [_VERSIONS, account, bucket, *version[0].split("/"), version[1]]
+                self._copy(path, parts, {"object": f"{account}/{bucket}/{version[0]}", "version": version[1]})
+
+    def _selected(self, paths: Iterable[str], buckets: Sequence[str]) -> Iterator[tuple[str, str, str, str]]:
+        """Yields the path, the account, the bucket and the stored name of each object or version in these buckets."""
+        for path in paths:
+            account, container, name = [*path.removeprefix("/").split("/", 2), "", ""][:3]
+            bucket = container.removeprefix(VERSIONS_PREFIX)
+            is_hidden = account.startswith(SYSTEM_ACCOUNT) or bucket.startswith(RESERVED)
+            if not is_hidden and (not buckets or bucket in buckets):
                 self._seen |= {bucket} & set(buckets)
-                if not of_versions:
-                    self._copy(path, [account, bucket, *key.split("/")], {"object": path[1:]})
-                elif (version := parse_version_name(key)) and not self._catalog.is_marked(_CURRENT, path):
-                    parts = [_VERSIONS, account, bucket, *version[0].split("/"), version[1]]
-                    self._copy(path, parts, {"object": f"{account}/{bucket}/{version[0]}", "version": version[1]})
+                yield path, account, bucket, name
 
     def summarize(self, root: Path, buckets: Sequence[str]) -> int:
         counts, say = self._counts, self._terminal.say
@@ -154,15 +160,16 @@ class _Rescue:
 
     def _copy(self, path: str, parts: Sequence[str], subject: dict[str, str]) -> None:
         try:
-            found = self._catalog.get(path)
-            if found is None or _is_gone(found):
+            is_version = "version" in subject
+            found = self._catalog.get(path) if is_version else self._catalog.current(path)
+            if found is None or _is_marker(found) or (not is_version and _has_expired(found)):
                 return
             found = self._bodies.followed(found)
             self._catalog.mark(_CURRENT, found.path)
             size = self._bodies.size(found)
             if not size and not parts[-1] and self._folder.make_directory(parts[:-1]):
                 return
-            is_folder_too = next(self._catalog.paths(f"{path}/"), None) is not None
+            is_folder_too = not is_version and self._catalog.has_objects(f"{path}/")
             fill = partial(self._bodies.copy, found, range(size))
             file = self._folder.put(
                 parts, size, found.timestamp.ticks * _NS_PER_TICK, fill, is_folder_too=is_folder_too
@@ -193,8 +200,10 @@ class _Rescue:
             self._terminal.report_problem(f"{kind}: {problem}")
 
 
-def _is_gone(found: FoundObject) -> bool:
-    """Returns whether an object is a delete marker or has expired."""
+def _is_marker(found: FoundObject) -> bool:
+    return is_deleted(found.headers.get("content-type", ""))
+
+
+def _has_expired(found: FoundObject) -> bool:
     delete_at = found.headers.get("x-delete-at", "")
-    has_expired = delete_at.isascii() and delete_at.isdecimal() and int(delete_at) <= _now_s()
-    return has_expired or is_deleted(found.headers.get("content-type", ""))
+    return delete_at.isascii() and delete_at.isdecimal() and int(delete_at) <= _now_s()

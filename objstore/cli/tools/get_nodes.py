@@ -16,11 +16,12 @@ from itertools import islice
 from pathlib import Path
 
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
-from objstore.cli.tool import tool_main, tool_parser
+from objstore.cli.tool import timestamp_argument, tool_main, tool_parser
 from objstore.cli.tools.replica_heads import head_replicas, result_lines
 from objstore.cluster.trust.live_traffic import LiveTraffic
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
+from objstore.core.entries import entry_id, entry_name, key_of
 from objstore.core.hashing import partition_of, suffix_of
 from objstore.core.names import quoted
 from objstore.ring.formats.ring_file import RingFileError, load
@@ -94,6 +95,12 @@ def _parser() -> argparse.ArgumentParser:
         metavar="DIR",
         help=f"with -P: directory with the rings and swift.conf (default: {DEFAULT_SWIFT_DIR})",
     )
+    parser.add_argument(
+        "--version-id",
+        type=timestamp_argument,
+        metavar="ID",
+        help="look up this version of the object, in a bucket with the native format of versions",
+    )
     parser.add_argument("--head", action="store_true", help="send a HEAD request to each server and print its response")
     parser.add_argument("--json", action="store_true", help="print JSON")
     return parser
@@ -102,6 +109,10 @@ def _parser() -> argparse.ArgumentParser:
 def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     path, words = _ring_file(arguments)
     names = _names(words, arguments.partition is not None)
+    if arguments.version_id is not None:
+        if len(names) != 3:
+            raise CommandError("--version-id needs the name of an object", code=USAGE)
+        names = *names[:2], entry_name(names[2], arguments.version_id)
     try:
         ring = load(path)
     except RingFileError as error:
@@ -135,6 +146,9 @@ def _heads(placed: PartitionLocation, swift_dir: Path, *, as_text: bool) -> str:
 def head_command(ring_file: Path, swift_dir: Path, names: Sequence[str]) -> str:
     """Returns the shell command that queries the replicas of a name with the cluster key."""
     directory = [] if swift_dir == ring_file.parent else ["-d", str(swift_dir)]
+    version_id = entry_id(names[2]) if len(names) == 3 else None
+    if version_id is not None:
+        directory, names = [*directory, "--version-id", version_id], [*names[:2], key_of(names[2])]
     return shlex.join(["objstore-get-nodes", "--head", *directory, "--", str(ring_file), *names])
 
 
