@@ -65,7 +65,7 @@ def _version(entry: ListedEntry) -> ListedVersion:
 
 
 def _keys_with_links(client: InternalClient, bucket: LifecycleBucket, prefix: str) -> Iterator[ListedKey]:
-    rows = stored_rows(client, bucket.path, prefix, more={WRITE_TIMES: "true"})
+    rows = stored_rows(client, bucket.path, prefix, has_write_times=True)
     entries = ((row["name"], _current(row, bucket)) for row in rows)
     entry = next(entries, None)
     versions = listed_versions(client, bucket, prefix) if bucket.has_versions else ()
@@ -147,10 +147,16 @@ def _ticks(last_modified: str) -> int:
 
 
 def stored_rows(
-    client: InternalClient, path: str, prefix: str, *, is_newest: bool = False, more: Mapping[str, str] | None = None
+    client: InternalClient,
+    path: str,
+    prefix: str,
+    *,
+    is_newest: bool = False,
+    has_write_times: bool = False,
+    more: Mapping[str, str] | None = None,
 ) -> Iterator[Row]:
     """Yields the rows of a container, however many there are. A missing container has none. Raises ListingFailed."""
-    marker, more = "", more or {}
+    marker, more = "", {**(more or {}), **({WRITE_TIMES: "true"} if has_write_times else {})}
     while True:
         query = urlencode({"format": "json", "prefix": prefix, "marker": marker, **more}, errors="surrogateescape")
         response = client.request("GET", path, query=query, headers={"x-newest": "true"} if is_newest else None)

@@ -179,8 +179,10 @@ class CandidateCheck:
         self.stored: Headers = {}
         self._remover = remover
         self.environ = remover.client.services()
-        self.objects = StoredBucket(bucket, self.environ, remover.listings)
-        self.candidate: StoredCandidate = (EntryCandidate if bucket.has_entries else LinkedCandidate)(self.objects, due)
+        self._objects = StoredBucket(bucket, self.environ, remover.listings)
+        self.candidate: StoredCandidate = (EntryCandidate if bucket.has_entries else LinkedCandidate)(
+            self._objects, due
+        )
         self.deciding_rule = due.rules[0]
 
     def refusal(self) -> Response | None:
@@ -214,6 +216,10 @@ class CandidateCheck:
             self.candidate.check_lone()
         self.deciding_rule = rule
         return rule
+
+    def read(self, container: str, name: str) -> Headers:
+        """Works like StoredBucket.read()."""
+        return self._objects.read(container, name)
 
     def replication(self) -> ReplicationRules | None:
         """Returns the bucket's replication rules. Raises RulesNotApplied."""

@@ -76,7 +76,7 @@ def _transition(remover: LifecycleRemover, check: CandidateCheck) -> str:
         if BODY_OF in check.stored and is_current:
             # A restored version shares an older one's body, which moves along unless another rule has moved it.
             holder = check.candidate.location(check.stored[BODY_OF])
-            if check.objects.read(*holder).get(STORED_CLASS, STANDARD_CLASS) == present:
+            if check.read(*holder).get(STORED_CLASS, STANDARD_CLASS) == present:
                 steps.append((*holder, None))
         container, name = (bucket.name, due.key) if due.version is None else check.candidate.location(due.version.id)
         steps.append((container, name, timestamp_in(check.stored, WRITTEN)))
