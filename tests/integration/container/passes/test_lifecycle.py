@@ -1,5 +1,6 @@
 """The container-lifecycle daemon against real servers: what it removes, and what it must keep."""
 
+import json
 import random
 import time
 
@@ -236,7 +237,8 @@ def test_an_encrypted_object_becomes_a_version_only_with_the_keys(nodes, world):
         assert world.run(bucket, days=2)[FAILURES] == 1 and world.keys(bucket) == ["k"]
         world = LifecycleWorld(nodes, inside=encrypting)
     assert world.run(bucket, days=2)["expired"] == 1
-    assert client.get(f"{ACCOUNT}/{bucket}/k", query=f"version-id={world.versions(bucket)[1]}").body == b"secret"
+    _, kept = json.loads(client.get(f"{ACCOUNT}/{bucket}", query="versions&format=json").body)
+    assert client.get(f"{ACCOUNT}/{bucket}/k", query=f"version-id={kept['version_id']}").body == b"secret"
 
 
 # When a bucket is scanned
