@@ -50,7 +50,7 @@ class VersionedBucket:
 
     def objects(self):
         reply = self("GET")
-        return list(zip(*(reply.texts(f"Contents/{name}") for name in ("Key", "ETag", "Size")), strict=True))
+        return list(zip(*(reply.texts(name) for name in ("Key", "ETag", "Size")), strict=True))
 
     def observed(self):
         """Returns the listings, and the response to every GET."""

@@ -79,17 +79,18 @@ def test_pages_of_versions_add_up_wherever_the_null_entry_is(s3, seed):
 
 def test_the_acls_of_a_container_do_not_open_its_versions(nodes):
     site = both_apis.Site(nodes.proxy())
-    name = site.bucket()
-    grants = {"x-container-read": "main:friend", "x-container-write": "main:friend"}
-    assert site.swift("owner", "PUT", f"/{name}/k", b"before").status == 201
-    assert site.swift("owner", "POST", f"/{name}", **{"x-versions-enabled": "true"}, **grants).status == 204
-    assert site.s3("friend", "GET", f"/{name}/k?versionId=null").status == 200
-    version = site.swift("friend", "PUT", f"/{name}/k", b"after").headers["x-object-version-id"]
-    assert site.swift("friend", "GET", f"/{name}/k").body == b"after"
+    name = "shared"
+    assert site.s3("main:owner", "PUT", f"/{name}").status == 200
+    grants = {"x-container-read": "main:member", "x-container-write": "main:member"}
+    assert site.swift("main:owner", "PUT", f"/{name}/k", b"before").status == 201
+    assert site.swift("main:owner", "POST", f"/{name}", **{"x-versions-enabled": "true"}, **grants).status == 204
+    assert site.s3("main:member", "GET", f"/{name}/k?versionId=null").status == 200
+    version = site.swift("main:member", "PUT", f"/{name}/k", b"after").headers["x-object-version-id"]
+    assert site.swift("main:member", "GET", f"/{name}/k").body == b"after"
     for method in ("GET", "DELETE"):
-        assert site.swift("friend", method, f"/{name}/k", query=f"version-id={version}").status == 403
-        assert site.s3("friend", method, f"/{name}/k?versionId=null").status == 403
-    assert site.s3("owner", "GET", f"/{name}/k?versionId=null").body == b"before"
+        assert site.swift("main:member", method, f"/{name}/k", query=f"version-id={version}").status == 403
+        assert site.s3("main:member", method, f"/{name}/k?versionId=null").status == 403
+    assert site.s3("main:owner", "GET", f"/{name}/k?versionId=null").body == b"before"
 
 
 def test_a_client_cannot_name_an_entry(bucket):
