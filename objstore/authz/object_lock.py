@@ -14,6 +14,8 @@ from objstore.http.wsgi.response import Response, response_for_error
 BYPASS_HEADER = "HTTP_X_AMZ_BYPASS_GOVERNANCE_RETENTION"
 BYPASS_ACTION = "s3:BypassGovernanceRetention"
 
+LOCK_APPLIED = "objstore.lock_applied"
+"""Present once the object layer has applied the bucket's default retention to this PUT."""
 LOCK_CHANGE = "objstore.lock_change"
 """The LockChange that this POST applies to a version."""
 MERGED_LOCK = "objstore.merged_lock"

@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from objstore.authz.check import denial
-from objstore.authz.object_lock import BYPASS_ACTION, BYPASS_HEADER, BYPASSES, LOCK_CHANGE, is_permitted
+from objstore.authz.object_lock import BYPASS_ACTION, BYPASS_HEADER, BYPASSES, LOCK_APPLIED, LOCK_CHANGE, is_permitted
 from objstore.authz.removal import REMOVAL_HEADER, ObjectLockRule, expected_refusal
 from objstore.authz.request_parser import sets_expiry
 from objstore.core.http.headers import environ_key, is_true
@@ -73,6 +73,7 @@ def put(store: ObjectStore, request: ObjectRequest) -> SubResponse:
         lock = replace(lock, retention=default.starting_at(store.clock.now().seconds))
     if lock.retention is not None or lock.hold == ON:
         check_lockable(lambda name: environ.get(environ_key(name)))
+    environ[LOCK_APPLIED] = True
     if lock != VersionLock():
         environ[LOCK_KEY] = lock.dump()  # A restore that only moves the link does not use it.
     return format_of(request.info).put(store, request)

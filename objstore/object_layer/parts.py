@@ -39,6 +39,7 @@ from objstore.http.wsgi.listing_rows import Row
 from objstore.object_layer.entries.key import KeyEntries
 from objstore.object_layer.errors import StoreUnavailable
 from objstore.object_layer.legacy import container_named, location_of
+from objstore.object_layer.request import check_not_converted
 from objstore.object_layer.store import ObjectStore, is_gone
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
@@ -104,11 +105,13 @@ class PartCleanup:
         self, environ: Environ, path: ClientPath, info: ContainerInfo, uploaded: UploadedObject
     ) -> UploadedObject | None:
         """Returns an object that needs the parts, or None."""
+        info = info.for_key(path.obj or "")
         for container, name in self._locations(environ, path, info, uploaded):
             state = self.store.head(environ, path._replace(container=container, obj=name))
             found = uploaded_object(state.headers) if state.is_there else None
             if found is not None and found.upload == uploaded.upload:
                 return found
+        check_not_converted(environ, path, info)
         return None
 
     def _locations(

@@ -134,3 +134,11 @@ def info_of(environ: Environ, path: ClientPath) -> ContainerInfo:
     if info.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
         raise StoreUnavailable("The container's settings could not be read.")
     return info if path.obj is None else info.for_key(path.obj)
+
+
+def check_not_converted(environ: Environ, key: ClientPath, began: ContainerInfo) -> None:
+    """Raises StoreUnavailable if a conversion may have hidden a version of a key since the info `began`."""
+    if began.has_versions and (info := info_of(environ, key)).has_versions:
+        is_held = any(each is not None and each.holds(key.obj or "") for each in (began.conversion, info.conversion))
+        if is_held or info.has_entries != began.has_entries:
+            raise StoreUnavailable("The versions of this key are being converted to another format.")

@@ -10,13 +10,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from objstore.authz.bucket_access import OBJECT_ACL, OBJECT_ACLS
-from objstore.authz.object_lock import BYPASSES, LOCK_CHANGE, MERGED_LOCK, lock_refusal
+from objstore.authz.object_lock import BYPASSES, LOCK_APPLIED, LOCK_CHANGE, MERGED_LOCK, lock_refusal
 from objstore.authz.removal import KEEPS_CONTENT
 from objstore.authz.request_parser import visible_container
 from objstore.core.entries import HIDES_VERSIONS, SHARES_BODIES
 from objstore.core.errors import ClocksUnavailable
 from objstore.core.http.headers import environ_key
 from objstore.core.info import ContainerInfo
+from objstore.core.names import RESERVED
 from objstore.core.object_lock import LOCK, LOCK_KEY, OFF, LockChange, LockRefused, check_lockable, lock_of
 from objstore.core.object_tags import CHANGED_TAGS, TAGS_HEADER
 from objstore.core.replicas import ACL_CHANGED, HOLD_CHANGED, RETENTION_CHANGED, TAGS_CHANGED
@@ -45,8 +46,11 @@ def put_refusal(environ: Environ, container: ContainerInfo) -> Response | None:
     """Refuses a PUT whose lock would not be enforced, or that has passed the object layer without becoming a
     version. Both happen if a filter had outdated container info. The reconciler, which names a policy, is exempt."""
     is_unguarded = LOCK_KEY in environ and not container.holds_locks
-    has_links = container.has_object_lock and not container.has_entries
-    is_unversioned = has_links and _VERSION_LINK_KEY not in environ and _POLICY_KEY not in environ
+    if container.has_entries:
+        has_passed = LOCK_APPLIED in environ or RESERVED in environ["PATH_INFO"]
+    else:
+        has_passed = _VERSION_LINK_KEY in environ
+    is_unversioned = container.has_object_lock and not has_passed and _POLICY_KEY not in environ
     return lock_refusal(_UNGUARDED) if is_unguarded or is_unversioned else None
 
 

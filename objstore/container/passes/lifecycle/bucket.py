@@ -73,6 +73,8 @@ class BucketReader:
             return None
         if info.has_legacy_versions:
             raise RulesNotApplied("the container has X-Versions-Location or X-History-Location; remove that header")
+        if info.conversion is not None:
+            raise RulesNotApplied("its versions are being converted; complete that with `objstore bucket convert`")
         self._confirm(quoted(f"/{partition}/{account}/{name}"), partition, stored)
         has_versions, is_enabled = info.has_versions, is_true(info.sysmeta.get("versions-enabled"))
         return LifecycleBucket(account, name, partition, rules, has_versions, is_enabled, trash, info.has_entries)

@@ -90,7 +90,7 @@ class RowSync:
         info = infos.container(environ, self._account, self._container)
         if is_unavailable(info):
             return RowSyncResult(RowSyncStatus.FAILED, f"the local container cannot be read (status {info.status})")
-        if info.has_entries or names_entry(row.name):
+        if info.for_key(row.name).has_entries or names_entry(row.name):
             return self._bring_key(
                 row, at, infos.stored_object(environ, self._account, self._container, key_of(row.name))
             )

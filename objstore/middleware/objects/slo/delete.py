@@ -48,7 +48,7 @@ from objstore.middleware.objects.versioning.remaining import (
     stored_deletion,
 )
 from objstore.object_layer.errors import StoreUnavailable
-from objstore.object_layer.request import is_enabled, null_version_deletion
+from objstore.object_layer.request import check_not_converted, is_enabled, null_version_deletion
 from objstore.object_layer.subrequests import internal_environ, read_current
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
@@ -172,7 +172,7 @@ class SloDelete:
         # A client that may read an object may read its current version.
         current = None if version_id not in ("", NULL) else _current_version(response)
         infos: InfoService = environ[keys.INFO]
-        info = infos.container(environ, path.account or "", path.container or "")
+        info = infos.container(environ, path.account or "", path.container or "").for_key(path.obj or "")
         if current is not None and not info.has_entries:
             response.discard()
             response = read_current(self._app, environ, _path(path, name_of_version(path, current)))
@@ -198,6 +198,7 @@ class SloDelete:
                 if not names:
                     break
                 self._exclude_referenced(environ, path, other, names)
+            check_not_converted(environ, path, info)
         except (StoreUnavailable, ManifestUnreadable) as error:
             _log.warning("path=%r: not deleted, another version cannot be read: %s", environ["PATH_INFO"], error)
             why = "Another version, which may need the same segments, cannot be read."

@@ -326,8 +326,9 @@ class ObjectExpirer:
             policy = info.policy_index
             self._sharded.add(names)
         is_special = is_guarded(*names, info) or NOTIFICATIONS in info.sysmeta or info.is_moving
-        is_batched = not (is_special or info.has_snapshots or info.has_entries)
-        return _Home(policy if is_batched else None, info.has_entries, is_unavailable(info), now_s)
+        is_batched = not (is_special or info.has_snapshots or info.has_entries or info.conversion)
+        is_unknown = is_unavailable(info) or info.conversion is not None  # Its keys then have different formats.
+        return _Home(policy if is_batched else None, info.has_entries, is_unknown, now_s)
 
     # Single objects
 
