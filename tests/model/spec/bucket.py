@@ -122,6 +122,8 @@ class Bucket:
             if key.is_native and current and current is not key.versions[-1]:
                 key.current = self.restored_copy(current, f"{current.label} at {key.restored.tick}", key.restored)
                 key.versions.append(key.current)
+            if key.is_native and not was_native and key.null and not key.null.is_plain:
+                key.null.was_linked = True
             # In the native format, the null version has the id null in the Swift API whenever it is current.
             for version in key.versions if key.is_native else ():
                 version.is_plain, version.may_be_plain, key.restored = (
@@ -129,8 +131,12 @@ class Bucket:
                     False,
                     None,
                 )
+            if key.is_native and key.null:
+                key.null.posted = NEVER  # Its position is the time of its PUT.
             if was_native and not key.is_native and current and current.is_null:
-                current.is_plain, current.may_be_plain = False, True  # It depends on how the version was stored.
+                is_locked = current.hold or current.retention or {"hold", "retention"} & current.changed.keys()
+                current.is_plain = not (current.was_linked or is_locked)
+                current.may_be_plain = current.is_replica
             for version in key.versions if was_native != key.is_native else ():
                 version.shares_body = False
 

@@ -57,6 +57,7 @@ class Version:
     is_null: Its id in the S3 API is null.
     is_plain: It was written without versioning and has not been replaced, so its id in the Swift API is null too.
     may_be_plain: It is a standby's null version, which is plain if it has arrived before the bucket's versioning.
+    was_linked: It is a null version that a conversion has taken from the hidden container, and would return there.
     changed: When each attribute that replication merges was last set.
     archived: When it ceased to be plain.
     posted: Its last change while it was plain.
@@ -76,6 +77,7 @@ class Version:
     is_null: bool = False
     is_plain: bool = False
     may_be_plain: bool = False
+    was_linked: bool = False
     is_replica: bool = False
     shares_body: bool = False
     is_expiry: bool = False
