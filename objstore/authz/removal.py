@@ -111,7 +111,7 @@ class SnapshotRule:
     """Keeps the versions that a snapshot contains. Snapshots end with their account, so the reaper is exempt."""
 
     def guards(self, account: str, container: str, info: ContainerInfo) -> bool:
-        return info.has_snapshots and container.startswith(VERSIONS_PREFIX)
+        return info.has_snapshots and (info.has_entries or container.startswith(VERSIONS_PREFIX))
 
     def objection(self, removal: ObjectRemoval) -> str | None:
         if removal.environ is None or _has_been_moved(removal):

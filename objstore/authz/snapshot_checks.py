@@ -1,7 +1,7 @@
 """Protects what a snapshot contains from the two changes that the removal check (authz/removal.py) does not see.
 
-That check guards only the versions container, so that the links need no conditional writes, and it ignores POSTs. The
-parameters are as in ObjectRemoval.
+In Swift's format, that check guards only the versions container, so that the links need no conditional writes. In both
+formats, it ignores POSTs. The parameters are as in ObjectRemoval.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 
 from objstore.authz.removal import RemovalRefused, RemovalUndecided, removal_response
 from objstore.authz.snapshots import PinsUnavailable, snapshot_objection, stored_headers
+from objstore.core.entries import names_entry, null_name
 from objstore.core.info import ContainerInfo
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import VERSION_LINK, is_deleted, version_name, versions_container
@@ -46,8 +47,11 @@ def post_refusal(environ: Environ, names: tuple[str, str, str], info: ContainerI
 def _refusal(
     environ: Environ, names: tuple[str, str, str], info: ContainerInfo, is_harmless: Callable[[Mapping[str, str]], bool]
 ) -> Response | None:
+    account, container, name = names
+    if info.has_entries and not names_entry(name):
+        name = null_name(name)
     try:
-        stored = stored_headers(environ, *names) if info.has_snapshots else {}
+        stored = stored_headers(environ, account, container, name) if info.has_snapshots else {}
         if not stored or VERSION_LINK in stored or is_harmless(stored):
             return None
         objection = snapshot_objection(environ, names, info, stored)

@@ -19,6 +19,8 @@ from objstore.object_layer import listings
 from objstore.object_layer.entries import listing, requests
 from objstore.object_layer.entries.key import KeyEntries
 from objstore.object_layer.request import ObjectRequest
+from objstore.object_layer.snapshots.entry_reads import EntrySnapshotReader
+from objstore.object_layer.snapshots.reads import SnapshotReader
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.version_history import VersionHistory
 from objstore.object_layer.versions import deletions, reads, writes
@@ -37,14 +39,17 @@ class VersionFormat(NamedTuple):
     list_objects: Operation
     list_versions: Operation
     history: Callable[[ObjectStore, Environ, ClientPath], VersionHistory]
+    snapshot_reader: type[SnapshotReader]
 
 
 _NATIVE = VersionFormat(
-    requests.get, requests.put, requests.post, requests.delete, listing.of_objects, listing.of_versions, KeyEntries
-)
+    requests.get, requests.put, requests.post, requests.delete, listing.of_objects, listing.of_versions, KeyEntries,
+    EntrySnapshotReader,
+)  # fmt: skip
 _SWIFT = VersionFormat(
-    reads.get, writes.put, writes.post, deletions.delete, listings.of_objects, listings.of_versions, KeyVersions
-)
+    reads.get, writes.put, writes.post, deletions.delete, listings.of_objects, listings.of_versions, KeyVersions,
+    SnapshotReader,
+)  # fmt: skip
 
 
 def format_of(info: ContainerInfo) -> VersionFormat:

@@ -4,16 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from objstore.core.listing import Selection
+from objstore.core.listing import POSITION, Selection
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import ALL, CHANGES, NO_VERSION, SNAPSHOT, TRASH
+from objstore.core.version_names import NULL
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_layer import past
+from objstore.object_layer.formats import format_of
 from objstore.object_layer.page_reads import PageReads
 from objstore.object_layer.request import ObjectRequest
-from objstore.object_layer.snapshots.reads import SnapshotReader
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.versions.history import KeyHistory, RowOfKey
 
@@ -27,7 +28,7 @@ def list_changes(store: ObjectStore, request: ObjectRequest) -> SubResponse:
             return _last_loss
         wanted = past.rows_at(at)
         if SNAPSHOT in query:
-            reader = SnapshotReader(store, request, query[SNAPSHOT], reads)
+            reader = format_of(request.info).snapshot_reader(store, request, query[SNAPSHOT], reads)
             wanted = _matching(reader.keys(Selection(0, query.get("marker", ""), prefix=query.get("prefix", ""))))
         return wanted if query[CHANGES] == ALL else lambda history: _change(history, wanted(history))
 
@@ -42,7 +43,10 @@ def _matching(keys: Iterator[tuple[str, Row | None]]) -> RowOfKey:
         nonlocal found
         while found is not None and found[0] < history.name:
             found = next(keys, None)
-        return found[1] if found is not None and found[0] == history.name else None
+        row = found[1] if found is not None and found[0] == history.name else None
+        if row is not None and (position := row.pop(POSITION, None)) and history.current_id != NULL:
+            row["version_id"] = position  # That is the id of a null entry which is not current.
+        return row
 
     return find
 

@@ -257,7 +257,7 @@ def responding(operation: Operation, store: ObjectStore, request: ObjectRequest)
 
 def _listing_of(request: ObjectRequest, ordinary: Operation) -> Operation:
     if READS_SNAPSHOT in request.environ:
-        return list_snapshot
+        return partial(list_snapshot, reader=format_of(request.info).snapshot_reader)
     if parameter(request.environ, AT) is None:
         return ordinary
     return past.list_objects if parameter(request.environ, CHANGES) is None else restore_plans.list_changes

@@ -9,6 +9,7 @@ from functools import lru_cache
 
 from objstore.authz.request_parser import visible_container
 from objstore.authz.snapshot_checks import plain_refusal
+from objstore.core.entries import key_of
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.core.snapshots import catalog_of, is_plain_state
@@ -37,6 +38,8 @@ class SnapshotGuard:
             if version is None or environ["REQUEST_METHOD"] == "PUT":
                 return None
             key = name._replace(container=bucket, obj=version[0])
+        elif info.has_entries:
+            key = name._replace(obj=key_of(name.obj or ""))
         latest = catalog.snapshots[-1]
         if not latest.is_ready:
             # Another proxy could otherwise put a write that follows this one into the snapshot.

@@ -13,7 +13,9 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from functools import partial
 
-from objstore.core.listing import WRITE_TIMES
+from objstore.core.entry_bounds import after_entries
+from objstore.core.entry_rows import ListedEntry, in_order
+from objstore.core.listing import OF_VERSIONS, WRITE_TIMES
 from objstore.core.names import RESERVED, ClientPath
 from objstore.core.row_etag import split
 from objstore.core.snapshots import (
@@ -30,6 +32,7 @@ from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.response import Response
 from objstore.object_layer.contents import EmptyRecord
 from objstore.object_layer.errors import StoreUnavailable
+from objstore.object_layer.request import info_of
 from objstore.object_layer.store import Applied, NameState, ObjectStore, Overtaken, Refused, WriteResult
 from objstore.object_layer.subrequests import list_page
 from objstore.object_layer.versions.key import contended
@@ -37,6 +40,7 @@ from objstore.object_layer.versions.listing import version_of_row
 
 _ATTEMPTS = 10
 """How often a pin is attempted while other requests change it."""
+_FIRST_ROWS = 10
 
 
 def read_pins(store: ObjectStore, environ: Environ, key: ClientPath) -> KeyPins:
@@ -56,7 +60,11 @@ def pin(store: ObjectStore, environ: Environ, key: ClientPath, catalog: Snapshot
             if not _replace(store, environ, name, pins, opened):
                 opened = None
                 continue
-        decided = opened.decided(state_of_row(current_row(store, environ, key), key))
+        if info_of(environ, key).has_entries:
+            latest = latest_entry(store, environ, key)
+            decided = opened.decided(state_of_entry(latest) if latest and latest.is_shown else ABSENT)
+        else:
+            decided = opened.decided(state_of_row(current_row(store, environ, key), key))
         if _replace(store, environ, name, opened, decided):
             return decided
     raise contended()
@@ -76,8 +84,23 @@ def state_of_row(row: Row | None, bucket: ClientPath) -> str:
         row = {**row, "symlink_path": f"/v1/account/{parameters['symlink_target']}"}
     if (version_id := version_of_row(row, bucket.container or "")) is not None:
         return version_id
+    return plain_state(time_of_row(row))
+
+
+def latest_entry(store: ObjectStore, environ: Environ, key: ClientPath) -> ListedEntry | None:
+    query = {OF_VERSIONS: "true", WRITE_TIMES: "true", "end_marker": after_entries(key.obj or "")}
+    return next(in_order(store.rows(environ, key, key.obj or "", expected=_FIRST_ROWS, more=query)), None)
+
+
+def state_of_entry(entry: ListedEntry) -> str:
+    """Returns the state of a key that shows this entry."""
+    return plain_state(time_of_row(entry.row)) if entry.is_null else entry.id
+
+
+def time_of_row(row: Row) -> str:
+    """Returns last_modified in the form of an id."""
     whole, _, fraction = row["last_modified"].partition(".")
-    return plain_state(f"{datetime.fromisoformat(whole).replace(tzinfo=UTC).timestamp():010.0f}.{fraction[:5]}")
+    return f"{datetime.fromisoformat(whole).replace(tzinfo=UTC).timestamp():010.0f}.{fraction[:5]}"
 
 
 def record_of(key: ClientPath) -> ClientPath:

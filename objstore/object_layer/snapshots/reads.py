@@ -6,8 +6,9 @@ to a write that began before the snapshot and can still take effect, so the read
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
+from typing import NamedTuple
 
 from objstore.core.listing import Selection
 from objstore.core.names import RESERVED, ClientPath, quoted
@@ -56,8 +57,24 @@ _PIN_REQUESTS = 4
 _LAST_CHARACTER = "\U0010ffff"
 
 
-def list_snapshot(store: ObjectStore, request: ObjectRequest) -> SubResponse:
-    """Lists the objects of the snapshot in READS_SNAPSHOT. Each row also describes its version."""
+class NextKeys(NamedTuple):
+    """Consecutive keys that a snapshot may have. `last` is the last of them if more may follow.
+
+    row_of: Returns the row of one of them, or None if the snapshot lacks it. That may take further requests.
+    """
+
+    names: Sequence[str]
+    row_of: Callable[[str], Row | None]
+    last: str | None
+
+
+def list_snapshot(
+    store: ObjectStore, request: ObjectRequest, reader: type[SnapshotReader] | None = None
+) -> SubResponse:
+    """Lists the objects of the snapshot in READS_SNAPSHOT. Each row also describes its version.
+
+    reader: The class for the bucket's format, if that is not Swift's.
+    """
     environ, query = request.environ, Request(request.environ).query
     response = store.forward({**environ, "QUERY_STRING": "format=json&limit=0", ACCEPTS_ROWS: True})
     if not is_json_listing(response):  # The proxy has refused the client.
@@ -65,13 +82,13 @@ def list_snapshot(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     response.discard()
     prefix, marker, delimiter = (query.get(name, "") for name in ("prefix", "marker", "delimiter"))
     selection = Selection(int(query["limit"]), marker, prefix=prefix, delimiter=delimiter)
-    rows, next_marker = SnapshotReader(store, request, environ[READS_SNAPSHOT]).page(selection)
+    rows, next_marker = (reader or SnapshotReader)(store, request, environ[READS_SNAPSHOT]).page(selection)
     response.header_list += [(NEXT_MARKER, quoted(next_marker))] if next_marker else []
     return call(partial(send_listing, response, rows), environ)
 
 
 class SnapshotReader:
-    """Reads one snapshot of the request's bucket with the system's permissions."""
+    """Reads one snapshot of the request's bucket with the system's permissions. The bucket has Swift's format."""
 
     def __init__(self, store: ObjectStore, request: ObjectRequest, name: str, reads: PageReads | None = None) -> None:
         self._store = store
@@ -117,29 +134,34 @@ class SnapshotReader:
         folder = marker if selection.subdir_of(marker) == marker else ""
         after: str | None = folder + _LAST_CHARACTER if folder else marker
         while after is not None:
-            keys, after = self._after(selection.prefix, after, self._reads.size(size))
-            for key, current, pins, versions in keys:
+            keys, row_of, after = self._next_keys(selection.prefix, after, self._reads.size(size))
+            for key in keys:
                 if folder and key.startswith(folder):
                     continue
-                row = self._row(key, current, pins, versions)
+                row = row_of(key)
                 folder = "" if row is None else selection.subdir_of(key)
                 yield (folder, {"subdir": folder}) if folder else (key, row)
             size = _PAGE_ROWS if len(keys) > 1 else _FOLDER_PAGE_ROWS
             if after is not None and folder and after.startswith(folder):
                 after, size = max(after, folder + _LAST_CHARACTER), _FOLDER_PAGE_ROWS
 
-    def _after(
-        self, prefix: str, after: str, size: int
-    ) -> tuple[list[tuple[str, Row | None, KeyPins, Sequence[Row]]], str | None]:
-        """Returns the next keys with their rows, pins and newest versions. The last key follows if more may exist."""
+    def _pins_after(self, prefix: str, after: str, size: int) -> dict[str, str]:
+        records = self._bucket._replace(container=snapshots_container(self._bucket.container or ""))
+        rows = self._reads.rows(records, size, prefix=RESERVED + prefix, marker=RESERVED + (after or "\0~"))
+        return {row["name"][1:]: row["content_type"] for row in rows}
 
+    def _pinned(self, key: ClientPath) -> str:
+        """Pins a key, and returns its state."""
+        self._reads.charge(_PIN_REQUESTS)
+        return pin(self._store, self._environ, key, self._catalog, self._epoch).state_in(self._epoch) or ABSENT
+
+    def _next_keys(self, prefix: str, after: str, size: int) -> NextKeys:
         def page(container: ClientPath, start: str, marker: str) -> list[Row]:
             return self._reads.rows(container, size, prefix=start + prefix, marker=marker)
 
         # A key is pinned before its row changes, and copied before it is replaced. The rows are therefore read first.
-        records = self._bucket._replace(container=snapshots_container(self._bucket.container or ""))
         current = {row["name"]: row for row in page(self._bucket, "", after)}
-        pins = {row["name"][1:]: row["content_type"] for row in page(records, RESERVED, RESERVED + (after or "\0~"))}
+        pins = self._pins_after(prefix, after, size)
         versions: dict[str, list[Row]] = {}
         listed = page(self._versions, RESERVED, f"{RESERVED}{after}{RESERVED}{AFTER_IDS}")
         for row in listed:
@@ -151,7 +173,11 @@ class SnapshotReader:
         ]
         last = min((max(keys) for keys, count in pages if count == size), default=None)
         names = sorted(key for key in {*current, *pins, *versions} if last is None or key <= last)
-        return [(key, current.get(key), KeyPins.load(pins.get(key, "")), versions.get(key, ())) for key in names], last
+
+        def row_of(key: str) -> Row | None:
+            return self._row(key, current.get(key), KeyPins.load(pins.get(key, "")), versions.get(key, ()))
+
+        return NextKeys(names, row_of, last)
 
     def _row(self, key: str, current: Row | None, pins: KeyPins, versions: Sequence[Row]) -> Row | None:
         path = self._bucket._replace(obj=key)
@@ -174,8 +200,7 @@ class SnapshotReader:
                 return state
         elif state != UNDECIDED:
             return state
-        self._reads.charge(_PIN_REQUESTS)
-        return pin(self._store, self._environ, key, self._catalog, self._epoch).state_in(self._epoch) or ABSENT
+        return self._pinned(key)
 
     def _row_of(self, key: str, state: str, known: Sequence[Row]) -> Row | None:
         """Returns the row of the version in a state. `known` are some of the key's rows."""

@@ -115,7 +115,8 @@ class ObjectReads:
                 found, is_shown, marks = reader.read_entry(name, request.method, headers, is_newest=is_newest), True, {}
                 if now is not None and found.is_found and has_expired(found.headers, now):
                     del found.headers["x-delete-at"]
-                    is_shown = name != key or reader.stored().position.is_version
+                    # A snapshot may have the null entry, which expiry then only hides.
+                    is_shown = name != key or info.has_snapshots or reader.stored().position.is_version
         except EntriesUnavailable:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         if found.is_found and not is_shown:

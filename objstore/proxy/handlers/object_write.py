@@ -9,9 +9,9 @@ from objstore.authz.check import denial
 from objstore.authz.removal import is_unavailable
 from objstore.authz.snapshot_checks import post_refusal
 from objstore.core.constraints import check_metadata, check_name
-from objstore.core.entries import key_of, names_entry, stored_name
+from objstore.core.entries import HIDDEN, key_of, names_entry, stored_name
 from objstore.core.errors import BadRequest, BodyTooLarge
-from objstore.core.http.headers import is_true, title
+from objstore.core.http.headers import environ_key, is_true, title
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath, is_reserved, text_of
 from objstore.core.stubs import Stub
@@ -56,6 +56,7 @@ _REROUTES_AT_MOST = 6
 _BY_ABSENCE = (HTTPStatus.NOT_FOUND, HTTPStatus.PRECONDITION_FAILED)
 _DEFAULT_TYPE = "application/octet-stream"
 _TEXT = "text/plain"
+_HIDDEN_KEY = environ_key(HIDDEN)
 _SHOWN_AFTER_POST = tuple(
     f"x-object-sysmeta-{name}"
     for name in (
@@ -144,7 +145,11 @@ class ObjectWrites:
         if names_policy(environ):
             return None  # The daemon only moves the object to that policy.
         if change.request.method == "POST":
-            return post_refusal(environ, change.names, info)
+            refused = post_refusal(environ, change.names, info)
+            if refused is not None or _HIDDEN_KEY not in environ:  # Hiding a version changes what its key shows.
+                return refused
+        if change.addition is not None and change.addition.is_null:
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)  # It began without versioning, and has no removal check.
         if self._snapshots is None:
             return failure(HTTPStatus.NOT_IMPLEMENTED)
         return self._snapshots.before_change(environ, ClientPath("v1", *change.names), info)

@@ -1,0 +1,88 @@
+"""Reading a snapshot of a bucket with entries. A key without a pin has its latest entry."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import groupby
+
+from objstore.core.entries import entry_name
+from objstore.core.entry_bounds import after_entries
+from objstore.core.entry_rows import ListedEntry, in_order
+from objstore.core.listing import OF_VERSIONS, POSITION
+from objstore.core.snapshots import ABSENT, UNDECIDED, KeyPins, is_plain_state, plain_state
+from objstore.core.timestamp import Timestamp
+from objstore.http.wsgi.listing_rows import Row
+from objstore.object_layer.listing_rows import pop_parameters
+from objstore.object_layer.snapshots.pins import latest_entry, read_pins, state_of_entry, time_of_row
+from objstore.object_layer.snapshots.reads import NextKeys, SnapshotReader
+from objstore.object_layer.versions.listing import VERSION_PARAMETERS
+
+_ALL_ROWS = {OF_VERSIONS: "true"}
+
+
+class EntrySnapshotReader(SnapshotReader):
+    """The null entry has the id NULL, even if it is no longer current. Its row has POSITION."""
+
+    def version_id(self, key: str) -> str | None:
+        path = self._bucket._replace(obj=key)
+        latest = latest_entry(self._store, self._environ, path)
+        entry = self._entry(key, read_pins(self._store, self._environ, path), [latest] if latest else [])
+        return None if entry is None else entry.id
+
+    def _next_keys(self, prefix: str, after: str, size: int) -> NextKeys:
+        # A key is pinned before its entries change, so they are read first.
+        rows = self._reads.rows(self._bucket, size, prefix=prefix, marker=after_entries(after), **_ALL_ROWS)
+        entries = {key: list(own) for key, own in groupby(in_order(rows), lambda each: each.key)}
+        ends = []
+        if len(rows) == size:  # The page may end among the entries of its last key.
+            cut, _ = entries.popitem()
+            if not entries:
+                self._reads.charge(1)
+                latest = latest_entry(self._store, self._environ, self._bucket._replace(obj=cut))
+                entries[cut] = [latest] if latest else []
+            ends.append(max(entries))
+        pins = self._pins_after(prefix, after, size)
+        last = min([*ends, *([max(pins)] if len(pins) == size else [])], default=None)
+        names = sorted(key for key in {*entries, *pins} if last is None or key <= last)
+
+        def row_of(key: str) -> Row | None:
+            entry = self._entry(key, KeyPins.load(pins.get(key, "")), entries.get(key, ()))
+            return None if entry is None else _listed(entry)
+
+        return NextKeys(names, row_of, last)
+
+    def _entry(self, key: str, pins: KeyPins, known: Sequence[ListedEntry]) -> ListedEntry | None:
+        """Returns the snapshot's version of a key. `known` are its latest entries, which were read before the pins."""
+        state = pins.state_in(self._epoch)
+        if state is None:
+            return known[0] if known and known[0].is_shown else None
+        if state == UNDECIDED:
+            state = self._pinned(self._bucket._replace(obj=key))
+        if state == ABSENT:
+            return None
+        return next((each for each in known if state_of_entry(each) == state), None) or self._named(key, state)
+
+    def _named(self, key: str, state: str) -> ListedEntry | None:
+        """Finds the entry of a state, which a conversion may have turned from a version into the null entry or back."""
+        at = state.removeprefix(plain_state(""))
+        marker = entry_name(key, Timestamp(Timestamp.parse(at).ticks + 1))
+        if is_plain_state(state):
+            null = next((each for each in self._first(key, "") if state_of_entry(each) == state), None)
+            return null or next((each for each in self._first(key, marker) if each.id == at), None)
+        version = next((each for each in self._first(key, marker) if each.id == at), None)
+        return version or next((each for each in self._first(key, "") if _is_null_until(each, at)), None)
+
+    def _first(self, key: str, marker: str) -> Iterator[ListedEntry]:
+        rows = self._reads.rows(self._bucket, 1, prefix=key, marker=marker, end_marker=after_entries(key), **_ALL_ROWS)
+        return map(ListedEntry.of, rows)
+
+
+def _is_null_until(entry: ListedEntry, at: str) -> bool:
+    return entry.is_null and time_of_row(entry.row) <= at
+
+
+def _listed(entry: ListedEntry) -> Row:
+    row = entry.client_row()
+    pop_parameters(row, VERSION_PARAMETERS)
+    own = {POSITION: entry.position} if entry.is_null else {"last_modified": Timestamp.parse(entry.id).isoformat}
+    return {**row, **own, "version_id": entry.id, "is_latest": True}
