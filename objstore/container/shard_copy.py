@@ -1,6 +1,7 @@
 """Copies the rows of a source to its destinations, in the background of the server that has a replica of the source.
 
 1. The other replicas push their rows here. Once a quorum has done so, this replica has every acknowledged row.
+   It also gets their seal (peers/seals.py), which the destinations inherit.
 2. One snapshot is taken and checked. For each destination in turn, a file is built from it and sent to that shard's
    replicas, which merge their own rows into it.
 3. The source's table records the ROWIDs that the snapshot covers, so that only later rows are forwarded at retirement.
@@ -33,6 +34,7 @@ from objstore.http.status import HTTPStatus
 from objstore.peers.database_replication import CallSucceeded, DatabaseLocation
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
+from objstore.peers.seals import DatabaseSeals
 from objstore.peers.shards import LONG_TIMEOUT_S, ShardingFailed, ShardPeers
 from objstore.replication.databases.file_transfer import DatabaseFileSender
 from objstore.runtime import green
@@ -61,13 +63,19 @@ class ShardCopier:
     files: DatabaseFileSender
     _drives: KeyedLock = field(default_factory=KeyedLock)
 
-    def poll(self, broker: ContainerBroker, destinations: Sequence[ShardRange], own_id: int | None) -> CopyStatus:
-        """Returns the status of a copy. With own_id, the ID of this drive, it starts one that is not running."""
+    def poll(
+        self, broker: ContainerBroker, destinations: Sequence[ShardRange], own_id: int | None, seal: int = 0
+    ) -> CopyStatus:
+        """Returns the status of a copy. With own_id, the ID of this drive, it starts one that is not running.
+
+        seal: Distinguishes the copy that is repeated for a snapshot with this seal.
+        """
         state, location = broker.state(fresh=False), broker.database.location
         if state.is_retired:
             return CopyStatus(sharding.RETIRED)
         threads, device = self.node.databases.threads, location.device_path
-        directory = CopyDirectory.of(self.node.databases.fs, location, (each.name for each in destinations))
+        names = [*(each.name for each in destinations), *([str(seal)] if seal else [])]
+        directory = CopyDirectory.of(self.node.databases.fs, location, names)
         with disk_errors(location.device):
             status = threads.run_short(device, directory.status)
             if own_id is None or status.state in (sharding.RUNNING, sharding.DONE):
@@ -100,6 +108,7 @@ class ShardCopier:
             is_long = any(database.read_in_thread(is_large, each) for each in database.files())
             with self._drives.held(device, _QUEUED_S) if is_long else nullcontext():
                 self._complete(path, own_id)
+                DatabaseSeals(self.peers).catch_up(path, own_id)
                 state, problem = self._copy(broker, path, ranges, directory), ""
         except (DomainError, OSError, sqlite3.Error, Busy) as error:
             _log.warning("container=%r problem=%s: its rows were not copied to its new shards", path, error)

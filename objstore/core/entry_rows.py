@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
 from objstore.core.entries import HIDDEN_PARAMETER, entry_id, is_shown
-from objstore.core.listing import POSITION
+from objstore.core.listing import MARK, POSITION
 from objstore.core.names import RESERVED
 from objstore.core.version_names import NULL, is_deleted
 
@@ -48,10 +48,15 @@ class ListedEntry(NamedTuple):
         """Whether the key exists while this is its latest entry."""
         return is_shown(self.row["content_type"])
 
+    def is_too_late(self, seal: int) -> bool:
+        """Returns whether the row has arrived after the snapshot with this seal. A seal of 0 excludes no row."""
+        return 0 < seal <= int(self.row.get(MARK, 0))
+
     def client_row(self) -> Row:
         """Returns the row under the key's name, without what only the store needs."""
         row = {**self.row, "name": self.key, "content_type": self.row["content_type"].replace(HIDDEN_PARAMETER, "")}
         row.pop(POSITION, None)
+        row.pop(MARK, None)
         return row
 
 

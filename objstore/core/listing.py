@@ -3,7 +3,7 @@
 An item is the mapping that appears in the JSON form:
 
     in an account     {name, count, bytes, last_modified[, storage_policy]}
-    in a container    {bytes, hash, name, content_type, last_modified[, version_id or position]}
+    in a container    {bytes, hash, name, content_type, last_modified[, version_id, position or mark]}
     in either         {subdir}
 
 The storage servers and the proxy's listing filter share these rules. A name may contain any character, so all values
@@ -37,6 +37,8 @@ VERSION_ID_KEY = "version_id"
 """The JSON key with the id of a current row that is a version."""
 POSITION = "position"
 """The JSON key, in a listing with OF_VERSIONS, that has the position of a null entry in the form of an id."""
+MARK = "mark"
+"""The JSON key, in a listing with OF_VERSIONS, that has the mark of an entry if it has one (core/timestamp.py)."""
 
 _OFFERED = (TEXT, JSON, XML, TEXT_XML)
 _BY_FORMAT = {"plain": TEXT, "json": JSON, "xml": XML}

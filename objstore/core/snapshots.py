@@ -11,8 +11,9 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from functools import lru_cache
+from itertools import pairwise
 from time import gmtime, strftime
 from typing import NamedTuple
 
@@ -53,6 +54,7 @@ class SnapshotRefused(DomainError):
 class BucketSnapshot(NamedTuple):
     """epoch: The revision of the catalog that added it. It orders the snapshots, whatever the clocks say.
     is_ready: Whether every proxy knows it. Until then it keeps versions, but cannot be read.
+    seal: If the bucket had entries when it became ready, the number of the seal that fixes its rows. Otherwise 0.
     """
 
     name: str
@@ -60,6 +62,7 @@ class BucketSnapshot(NamedTuple):
     created_s: int
     is_scheduled: bool = False
     is_ready: bool = False
+    seal: int = 0
 
 
 class SnapshotSchedule(NamedTuple):
@@ -85,6 +88,7 @@ class SnapshotCatalog(NamedTuple):
 
     stamp_ticks: The timestamp of its copies in the containers' metadata. It grows with the revision.
     scheduled_s: The time of the last scheduled snapshot, which may have been deleted.
+    attempt: The number of the last attempt to seal the bucket's rows, or 0. No earlier attempt can still succeed.
     """
 
     revision: int = 0
@@ -92,6 +96,11 @@ class SnapshotCatalog(NamedTuple):
     snapshots: tuple[BucketSnapshot, ...] = ()
     schedule: SnapshotSchedule | None = None
     scheduled_s: int = 0
+    attempt: int = 0
+
+    @property
+    def latest_seal(self) -> int:
+        return max((each.seal for each in self.snapshots), default=0)
 
     def named(self, name: str) -> BucketSnapshot | None:
         return next((each for each in self.snapshots if each.name == name), None)
@@ -116,9 +125,22 @@ class SnapshotCatalog(NamedTuple):
     def without(self, names: Collection[str]) -> SnapshotCatalog:
         return self._replace(snapshots=tuple(each for each in self.snapshots if each.name not in names))
 
-    def ready_until(self, epoch: int) -> SnapshotCatalog:
-        ready = (each._replace(is_ready=each.is_ready or each.epoch <= epoch) for each in self.snapshots)
+    def ready_until(self, epoch: int, seal: int = 0) -> SnapshotCatalog:
+        """Makes snapshots ready, unless another attempt has followed the one that has created their seal."""
+        if seal and seal != self.attempt:
+            return self
+        ready = (
+            each if each.is_ready or each.epoch > epoch else each._replace(is_ready=True, seal=seal)
+            for each in self.snapshots
+        )
         return self._replace(snapshots=tuple(ready))
+
+    def is_ready_until(self, epoch: int) -> bool:
+        return all(each.is_ready or each.epoch > epoch for each in self.snapshots)
+
+    def attempting(self, epoch: int) -> SnapshotCatalog:
+        """Begins an attempt if snapshots need one. Its number also exceeds those of a deleted bucket of this name."""
+        return self if self.is_ready_until(epoch) else self._replace(attempt=self.stamp_ticks + 1)
 
     def adding_due(self, now_s: int) -> SnapshotCatalog:
         """Adds the snapshot of the current interval if it is missing. Raises SnapshotRefused."""
@@ -138,7 +160,9 @@ class SnapshotCatalog(NamedTuple):
 
     def pieces(self) -> dict[str, str]:
         """Returns the items of system metadata that store it."""
-        return long_values.split_long_value(CATALOG, json.dumps(self, separators=(",", ":")))
+        snapshots = [each if each.seal else each[:-1] for each in self.snapshots]
+        fields = [*self[:2], snapshots, *self[3 : None if self.attempt else -1]]
+        return long_values.split_long_value(CATALOG, json.dumps(fields, separators=(",", ":")))
 
 
 class KeyPins(NamedTuple):
@@ -167,8 +191,15 @@ class KeyPins(NamedTuple):
         kept = (pin for pin in self.pins if pin in needed and pin[1] != UNDECIDED)
         return KeyPins((*kept, (max([epoch, *(until for until, _ in self.pins)]), UNDECIDED)))
 
-    def decided(self, state: str) -> KeyPins:
-        return KeyPins((*self.pins[:-1], (self.pins[-1][0], state)))
+    def decided(self, state: str, earlier: Sequence[tuple[int, str]] = ()) -> KeyPins:
+        """earlier: The epoch and the state of snapshots that the UNDECIDED pin covers, and that may have another."""
+        own = [*earlier, (self.pins[-1][0], state)]
+        return KeyPins((*self.pins[:-1], *(pin for pin, later in pairwise(own) if pin[1] != later[1]), own[-1]))
+
+    def undecided_among(self, catalog: SnapshotCatalog) -> list[BucketSnapshot]:
+        """Returns the snapshots that the last pin covers."""
+        after = self.pins[-2][0] if len(self.pins) > 1 else 0
+        return [each for each in catalog.snapshots if after < each.epoch <= self.pins[-1][0]]
 
     def is_obsolete(self, catalog: SnapshotCatalog) -> bool:
         """Returns whether no snapshot needs these pins. They may be for snapshots that are newer than the catalog."""
@@ -189,9 +220,9 @@ def catalog_of(sysmeta: Mapping[str, str]) -> SnapshotCatalog:
 
 @lru_cache(maxsize=256)
 def _parsed(pieces: tuple[tuple[str, str], ...]) -> SnapshotCatalog:
-    revision, ticks, listed, schedule, scheduled_s = json.loads(long_values.joined(CATALOG, dict(pieces)) or "")[:5]
-    snapshots = tuple(BucketSnapshot(*each[:5]) for each in listed)
-    return SnapshotCatalog(revision, ticks, snapshots, schedule and SnapshotSchedule(*schedule[:3]), scheduled_s)
+    revision, ticks, listed, schedule, *numbers = json.loads(long_values.joined(CATALOG, dict(pieces)) or "")[:6]
+    snapshots = tuple(BucketSnapshot(*each[:6]) for each in listed)
+    return SnapshotCatalog(revision, ticks, snapshots, schedule and SnapshotSchedule(*schedule[:3]), *numbers)
 
 
 def plain_state(written: str) -> str:

@@ -27,6 +27,7 @@ _INVERSION = 999_999_999_999_999
 _EPOCH = datetime(1970, 1, 1)
 _FIXED = re.compile(r"([0-9]{10})\.([0-9]{5})\Z")
 _ENCODED = re.compile(r"([0-9.]+(?:_[0-9a-f]+)?)([+-][0-9a-f]+)?([+-][0-9a-f]+)?\Z")
+_OF_ROW = re.compile(_ENCODED.pattern.removesuffix(r"\Z") + r"(?:@[0-9]{1,18})?\Z")
 _DAYS = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
 _MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
 
@@ -179,14 +180,28 @@ def encode(data: Timestamp, content_type: Timestamp, meta: Timestamp) -> str:
 def decode(text: str) -> tuple[Timestamp, Timestamp, Timestamp]:
     """Decodes the text of encode() into (data, content type, metadata).
 
-    An absent or zero difference repeats the previous timestamp, including its offset.
+    An absent or zero difference repeats the previous timestamp, including its offset. A mark is ignored.
     """
-    matched = _ENCODED.match(text)
+    matched = _OF_ROW.match(text)
     if matched is None:
         raise InvalidTimestamp(text)
     data = Timestamp.parse(matched[1])
     content_type = _shifted(data, matched[2])
     return data, content_type, _shifted(content_type, matched[3])
+
+
+def mark_of(text: str) -> int:
+    """Returns the mark that follows the text of encode() in a row, or 0.
+
+    The row of an entry with the mark N is not in the snapshots whose seal is N or less (db/container/seals.py).
+    """
+    mark = text.partition("@")[2]
+    return int(mark) if mark.isascii() and mark.isdigit() else 0
+
+
+def with_mark(text: str, mark: int) -> str:
+    times = text.partition("@")[0]
+    return f"{times}@{mark}" if mark else times
 
 
 def encode_meta_name(meta: Timestamp, content_type: Timestamp | None) -> str:

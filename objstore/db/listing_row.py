@@ -25,7 +25,8 @@ _VALUES = {
     "name": "name",
     "content_type": "CASE WHEN instr(content_type, ';') THEN listed_type(content_type) ELSE content_type END",
     "last_modified": (
-        "CASE WHEN length(created_at) = 16 OR (substr(created_at, 17, 1) = '_' AND created_at NOT GLOB '*[-+]*') THEN "
+        "CASE WHEN length(created_at) = 16 OR substr(created_at, 17, 1) = '@' "
+        "OR (substr(created_at, 17, 1) = '_' AND created_at NOT GLOB '*[-+]*') THEN "
         f"{DATA_TIME} ELSE listed_time(created_at) END"
     ),
 }

@@ -5,7 +5,8 @@ metadata, of which the row holds only the timestamp. The newer value of each par
 replica and a PUT on another both survive. The three timestamps are stored as one text in `created_at`
 (core.timestamp.encode). The content type parameter swift_bytes is the true size of a large object, and belongs to the
 data. A deletion wins against data with the same timestamp, as it does on the object servers. The merge is commutative,
-associative and idempotent, provided that equal timestamps otherwise mean equal content.
+associative and idempotent, provided that equal timestamps otherwise mean equal content. A live row also keeps the
+greater mark (core.timestamp.mark_of).
 
 A container's row in its account is the container's latest report. Timestamps only increase, and the counts are those of
 the report that arrived last. However, counts from a replica that has missed the container's deletion do not revive the
@@ -20,7 +21,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from objstore.core.object_row import ObjectRow as ObjectRow
-from objstore.core.timestamp import Timestamp, decode, encode
+from objstore.core.timestamp import Timestamp, decode, encode, mark_of, with_mark
 
 _PLAIN_LENGTH = 16
 BYTES = "swift_bytes"
@@ -66,7 +67,12 @@ def merge_object(stored: ObjectRow | None, incoming: ObjectRow) -> ObjectRow | N
     if len(stored.created_at) == len(incoming.created_at) == _PLAIN_LENGTH:
         # Each row has one timestamp for all three parts, so text order is time order.
         return incoming if incoming.created_at > stored.created_at else None
-    return _merge_parts(stored, incoming)
+    if "@" not in stored.created_at and "@" not in incoming.created_at:
+        return _merge_parts(stored, incoming)
+    winner = _merge_parts(stored, incoming) or stored
+    mark = 0 if winner.deleted else max(mark_of(stored.created_at), mark_of(incoming.created_at))
+    winner = winner._replace(created_at=with_mark(winner.created_at, mark))
+    return None if winner == stored else winner
 
 
 def merge_objects(rows: Iterable[ObjectRow]) -> dict[tuple[str, int], ObjectRow]:

@@ -13,7 +13,7 @@ from typing import Any
 
 from objstore.core.timestamp import InvalidTimestamp
 from objstore.db.connection import chexor_all
-from objstore.db.container import current
+from objstore.db.container import current, seals
 from objstore.db.container.moved import read_spans_policies
 from objstore.db.merge import ContainerRow, ObjectRow, merge_container, merge_object, merge_objects
 
@@ -56,6 +56,9 @@ def merge_object_rows(connection: sqlite3.Connection, rows: Sequence[ObjectRow])
         key = (row.name, row.storage_policy_index)
         stored[key] = row
         row_ids.setdefault(key, []).append((row_id,))
+    if marked := seals.with_marks(connection, rows, {name for name, _ in stored}):
+        rows = [*rows, *marked]
+        incoming = merge_objects(rows)
     if len({index for _, index in chain(incoming, stored)}) > 1 and read_spans_policies(connection):
         _merge_by_name(connection, rows)
         return

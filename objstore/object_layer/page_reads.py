@@ -7,7 +7,7 @@ from objstore.core.names import ClientPath
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.listing_rows import Row
 from objstore.object_layer.store import ObjectStore
-from objstore.object_layer.subrequests import list_page
+from objstore.object_layer.subrequests import list_page, with_seal
 
 _PAGE_COST = 10_000
 """The rows after which a page ends, however few of them it shows."""
@@ -31,10 +31,10 @@ class PageReads:
         """Returns the number of rows in a full response to rows()."""
         return min(wanted, self._store.page_rows or wanted)
 
-    def rows(self, container: ClientPath, wanted: int, **query: str) -> list[Row]:
-        """Returns rows with their write times. Raises StoreUnavailable."""
+    def rows(self, container: ClientPath, wanted: int, seal: int = 0, /, **query: str) -> list[Row]:
+        """Returns rows with their write times. For `seal`, see with_seal(). Raises StoreUnavailable."""
         query |= {"limit": str(self.size(wanted)), WRITE_TIMES: "true"}
-        rows = list_page(self._store.app, self._environ, container, query)
+        rows = list_page(self._store.app, with_seal(self._environ, seal), container, query)
         self._cost += len(rows) + _READ_COST
         return rows
 

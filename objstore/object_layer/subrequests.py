@@ -15,9 +15,11 @@ from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
 from objstore.object_layer.errors import StoreUnavailable
 from objstore.wire.object_read import OPEN_EXPIRED
 from objstore.wire.request import ALLOW_RESERVED
+from objstore.wire.seals import SEAL
 
 SOURCE = "VW"
 _ALLOW_RESERVED_KEY = environ_key(ALLOW_RESERVED)
+_SEAL_KEY = "objstore.listed_seal"
 
 
 def internal_environ(environ: Environ, method: str, path: str, query: str = "", **headers: str) -> Environ:
@@ -93,10 +95,16 @@ def list_rows(
         query["marker"] = last
 
 
+def with_seal(environ: Environ, seal: int) -> Environ:
+    """Returns a request for which list_page() reads a replica with this seal instead of a quorum, unless it is 0."""
+    return {**environ, _SEAL_KEY: seal} if seal else environ
+
+
 def list_page(app: WSGIApp, environ: Environ, container: ClientPath, query: Mapping[str, str]) -> list[Row]:
     """Returns one page of a listing. A missing container has no rows. Raises StoreUnavailable."""
     text = urlencode({**query, "format": "json"}, errors="surrogateescape")
-    response = call(app, internal_environ(environ, "GET", path_of(container._replace(obj=None)), text))
+    sealed = {SEAL: str(environ[_SEAL_KEY])} if _SEAL_KEY in environ else {}
+    response = call(app, internal_environ(environ, "GET", path_of(container._replace(obj=None)), text, **sealed))
     if is_json_listing(response):
         return rows_of(response)
     response.discard()

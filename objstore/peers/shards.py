@@ -104,12 +104,15 @@ class ShardPeers:
                 return _parsed(path, reply, NameSurvey)
         raise ShardingFailed(path, "no replica was surveyed", results)
 
-    def copy(self, source: str, destinations: Sequence[ShardRange]) -> CopyStatus:
+    def copy(self, source: str, destinations: Sequence[ShardRange], seal: int = 0) -> CopyStatus:
         """Starts or polls the copy of a source's rows to all its destinations. Returns RUNNING, DONE or RETIRED.
 
         Every writer must know the destinations before the first call. After a failure, a call resumes the copy.
+
+        seal: Repeats the copy, because the source has received this seal since.
         """
-        results = self._call(source, "copy", _items(destinations), None)
+        again = [seal] if seal else []
+        results = self._call(source, "copy", _items(destinations), None, *again)
         replies = [each for each in results if isinstance(each, Reply) and each.is_success]
         found = [(each, _parsed(source, each, CopyStatus)) for each in replies]
         for state in (sharding.DONE, sharding.RETIRED, sharding.RUNNING):
@@ -118,7 +121,7 @@ class ShardPeers:
         if not found:
             raise ShardingFailed(source, "no replica can copy it", results)
         node = min(found, key=lambda each: _rank(*each))[0].node
-        (reply,) = results = self._call(source, "copy", _items(destinations), node.id, nodes=[node])
+        (reply,) = results = self._call(source, "copy", _items(destinations), node.id, *again, nodes=[node])
         if not isinstance(reply, Reply) or not reply.is_success:
             raise ShardingFailed(source, "starting its copy", results)
         status = _parsed(source, reply, CopyStatus)

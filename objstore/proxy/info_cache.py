@@ -43,6 +43,7 @@ from objstore.proxy.object_policy import names_policy, object_policy
 from objstore.proxy.policy_types.interface import ObjectReader, ObjectReadResult
 from objstore.proxy.services import REPLICATION_FLAG, RingLocation, Services, uses_replication
 from objstore.proxy.shards.deletion import head_of_deleted_root
+from objstore.proxy.shards.seals import SealStep, for_listed_databases
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import jittered_timestamp_after
 from objstore.proxy.write.update_targets import plan_without_targets
@@ -203,6 +204,19 @@ class InfoCache:
 
     def check_lock_support(self, policy_index: int | None, *, for_snapshots: bool = False) -> None:
         servers.check_support(self._services, policy_index, for_snapshots=for_snapshots)
+
+    def seal_rows(self, environ: Environ, account: str, container: str, seal: int, earlier: int) -> bool:
+        return self._with_seals(environ, account, container, lambda seals, path: seals.create(path, seal, earlier))
+
+    def spread_seals(self, environ: Environ, account: str, container: str, seal: int) -> bool:
+        return self._with_seals(environ, account, container, lambda seals, path: seals.spread(path, seal))
+
+    def _with_seals(self, environ: Environ, account: str, container: str, step: SealStep) -> bool:
+        info = self.container_leased(environ, account, container)
+        if not info.exists or (info.is_sharded and not info.shard_generation):
+            return False  # The shards that Swift has made must first be adopted by the container-sharder.
+        root = f"{account}/{container}"
+        return for_listed_databases(self._services, Request(environ), root, info.shard_generation, step)
 
     def keeps_entries(self, policy_index: int | None) -> bool:
         services = self._services

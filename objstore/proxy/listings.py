@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from contextlib import closing
 from urllib.parse import parse_qsl, quote, urlencode
 
 from objstore.core.errors import BadRequest
@@ -29,6 +30,7 @@ from objstore.proxy.shards.merged_rows import MergeStalled, merged_page
 from objstore.wire.consistency.times import WANTS_DIGEST
 from objstore.wire.container_info import RECORD_TYPE, SHARD_GENERATION, is_sharded
 from objstore.wire.listing_query import query_of, selection_in
+from objstore.wire.seals import SEAL, number_in
 from objstore.wire.shard_range import WANTS_ROWS
 
 LISTING_BYTES_AT_MOST = 256 << 20
@@ -72,6 +74,38 @@ def listing_headers(services: Services, request: Request, extra_headers: Headers
 
 def fetch(services: Services, request: Request, place: RingLocation, backend: BackendRequest) -> Response:
     """Sends a GET or HEAD of a database on behalf of `request`, and returns the response with its whole body."""
+    if backend.method == "GET" and (seal := number_in(request.header(SEAL))):
+        return _fetch_sealed(services, request, place, backend, seal)
+    return _fetch_by_quorum(services, request, place, backend)
+
+
+def _fetch_sealed(
+    services: Services, request: Request, place: RingLocation, backend: BackendRequest, seal: int
+) -> Response:
+    """Returns the page of any one replica that has a seal, and therefore knows the rows of that snapshot.
+
+    If all members respond without it, their rows are all that survives.
+    """
+    unsealed_count = 0
+    with closing(services.primary_calls(place, backend, uses_replication(request.environ))) as calls:
+        while calls.active or calls.send_next(backend):
+            for exchange in filter(calls.check_response, calls.wait()):
+                assert exchange.head is not None
+                if exchange.request is calls.how_new:
+                    calls.let_go(exchange)
+                    calls.send(exchange.node, backend)
+                elif number_in(exchange.head.headers.get(SEAL)) < seal:
+                    calls.let_go(exchange)
+                    unsealed_count += 1
+                elif (body := exchange.read_body(place.settings.node_timeout, LISTING_BYTES_AT_MOST)) is not None:
+                    return _page("GET", exchange.head, body)
+    response = _fetch_by_quorum(services, request, place, backend)
+    if unsealed_count == len(calls.nodes) or not is_success(response.status) or is_sharded(response.headers):
+        return response
+    return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+
+
+def _fetch_by_quorum(services: Services, request: Request, place: RingLocation, backend: BackendRequest) -> Response:
     environ = request.environ
     answers_required = len(place.primaries) if is_true(request.header("x-newest")) else 1
     for _ in range(_READ_RETRIES):

@@ -7,9 +7,11 @@
     create   range, policy index, root  204
     survey   step                       200 with a NameSurvey
     copy     destinations, drive ID     200 with a CopyStatus; without the server's own drive ID, no copy is started
+             [, seal]                   with a seal, the copy is one of its own, even if another has ended
     confirm                             200 with a CopyReceipt
 
 All but the first and the third get 404 if there is no database. A generation is a timestamp in normal form.
+seals.py has further operations.
 """
 
 from __future__ import annotations

@@ -36,6 +36,7 @@ from objstore.wire.container_info import (
     policy_usage,
     usage,
 )
+from objstore.wire.seals import SEAL
 
 EXACT_COUNT_MAX = 10_000
 """The most objects of a container whose listings have exact counts. Those of a HEAD are always exact."""
@@ -81,7 +82,9 @@ def get(service: ContainerService, request: Request) -> Response:
             return remaining_rows(broker, selection, policy_index, headers)
         is_compared, page = DIGEST in headers and _has_comparable_pages(state), ListingPage(b"[]")
         if not state.is_retired:
-            page = broker.page(selection, policy_index, fresh=fresh, with_unshown=is_compared)
+            with_seal = request.header(SEAL) is not None
+            page = broker.page(selection, policy_index, fresh=fresh, with_unshown=is_compared, with_seal=with_seal)
+            headers |= {SEAL: str(page.seal)} if with_seal else {}
     except RowsRetired:
         return get(service, request)
     except (NotFound, Corrupt):

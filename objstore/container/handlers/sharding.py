@@ -5,13 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
+from objstore.container.handlers import seals
 from objstore.container.handlers.rows import json_list
 from objstore.container.service import ContainerService
 from objstore.container.shard_copy import ShardCopier
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.errors import BadRequest
 from objstore.core.names import BackendPath
-from objstore.core.timestamp import Timestamp
+from objstore.core.timestamp import MAX_TICKS, Timestamp
 from objstore.db.container import shard_files
 from objstore.db.container.broker import ContainerBroker, new_replica_id
 from objstore.db.container.survey import survey
@@ -43,14 +44,21 @@ class ShardingHandler:
                 return self._create(path, broker, shard_range_of(item), policy_index, text(root))
             case ["survey", int(step)] if row_id(step) > 0:
                 return _ok(survey(broker.database, step))
-            case ["copy", list(items), int() | None as own_id] if items:
+            case ["copy", list(items), int() | None as own_id, *again] if items and len(again) <= 1:
                 root = broker.root()
                 ranges = _checked(sorted(map(shard_range_of, items), key=lambda each: each.order), root)
                 if any(each.name in (root, _name(path)) for each in ranges):
                     raise BadRequest("A destination must be a new shard")
-                return _ok(self.copier.poll(broker, ranges, own_id))
+                return _ok(self.copier.poll(broker, ranges, own_id, *map(row_id, again)))
             case ["confirm"]:
                 return self._confirm(path, broker)
+            case ["seals"]:
+                return seals.report(broker)
+            case ["fence" | "seal" as operation, str(replica_id), int(number), bool(is_new)]:
+                seal = number if operation == "seal" else 0
+                return seals.advance(broker, replica_id, _seal(number), seal, is_new=is_new)
+            case ["close", str(generation)]:
+                return seals.close(broker, Timestamp.parse(generation))
         raise BadRequest(f"Invalid {sharding.SHARD}: expected a known operation and its arguments")
 
     def _publish(
@@ -93,6 +101,12 @@ def _checked(ranges: list[ShardRange], root: str) -> list[ShardRange]:
         if not may_hold_rows(each.name, root) or (each.upper and each.lower >= each.upper):
             raise BadRequest(f"{each.name!r} from {each.lower!r} to {each.upper!r} cannot be a shard of {root!r}")
     return ranges
+
+
+def _seal(number: int) -> int:
+    if not 0 <= number <= MAX_TICKS:
+        raise BadRequest(f"{number} is not a seal")
+    return number
 
 
 def _name(path: BackendPath) -> str:

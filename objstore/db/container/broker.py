@@ -20,7 +20,7 @@ from objstore.core.listing import Selection
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.db import metadata as meta
 from objstore.db.connection import read_transaction
-from objstore.db.container import acknowledged, current, generations, schema, shards, sync_links
+from objstore.db.container import acknowledged, current, generations, schema, seals, shards, sync_links
 from objstore.db.container.listing import OF_POLICY, ListingPage, read_listing, read_page
 from objstore.db.container.moved import move_in, spans_policies
 from objstore.db.database import Database, MissingStat
@@ -270,7 +270,13 @@ class ContainerBroker:
         return self.page(selection, policy_index, fresh=fresh).body
 
     def page(
-        self, selection: Selection, policy_index: int | None, *, fresh: bool = True, with_unshown: bool = False
+        self,
+        selection: Selection,
+        policy_index: int | None,
+        *,
+        fresh: bool = True,
+        with_unshown: bool = False,
+        with_seal: bool = False,
     ) -> ListingPage:
         """Works like listing(). With with_unshown, the result also has the digest of the keys that the page omits."""
 
@@ -278,7 +284,8 @@ class ContainerBroker:
             with read_transaction(connection):
                 if shards.map_state(connection).is_retired:
                     raise RowsRetired
-                return read_page(connection, selection, policy_index, with_unshown=with_unshown)
+                page = read_page(connection, selection, policy_index, with_unshown=with_unshown)
+                return page._replace(seal=seals.seal_of(connection)) if with_seal else page
 
         files = self.database.files()
         return self.database.query(read, path=files[0] if len(files) > 1 else None, fresh=fresh)

@@ -11,7 +11,7 @@ import sqlite3
 from dataclasses import replace
 from typing import NamedTuple
 
-from objstore.core.listing import POSITION, VERSION_ID_KEY, Selection
+from objstore.core.listing import MARK, POSITION, VERSION_ID_KEY, Selection
 from objstore.db import listing_row
 from objstore.db.connection import read_transaction
 from objstore.db.container import current
@@ -39,8 +39,10 @@ _OF_CURRENT = {
     for key, times in ((False, {}), (True, {"last_modified": sql.iso_time("rank / 2")}))
 }
 _POSITION = {POSITION: sql.id_text(sql.null_ticks("object"))}
+_MARK = {MARK: "CAST(substr(created_at, instr(created_at, '@') + 1) AS INTEGER)"}
 _WITH_POSITION = {
-    key: f"CASE WHEN {sql.has_nul('object')} THEN {_PLAIN[key]} ELSE {listing_row.json_of(_POSITION | times)} END"
+    key: f"""CASE WHEN NOT {sql.has_nul("object")} THEN {listing_row.json_of(_POSITION | times)}
+        WHEN instr(created_at, '@') THEN {listing_row.json_of(_MARK | times)} ELSE {_PLAIN[key]} END"""
     for key, times in ((False, {}), (True, {"last_modified": listing_row.DATA_TIME}))
 }
 
@@ -50,10 +52,12 @@ class ListingPage(NamedTuple):
 
     unshown: The digest of the unshown current rows in the page's range, or b"" if there are none. It is None if there
     are more than UNSHOWN_MAX.
+    seal: The seal of the replica (seals.py), if it was requested.
     """
 
     body: bytes
     unshown: bytes | None = b""
+    seal: int = 0
 
 
 def read_listing(connection: sqlite3.Connection, selection: Selection, policy_index: int | None) -> bytes:

@@ -13,7 +13,7 @@ from contextlib import closing
 
 from objstore.db.account.schema import NO_HASH, columns
 from objstore.db.connection import connect, read_transaction, retry_while_busy
-from objstore.db.container import current, schema, shards
+from objstore.db.container import current, schema, seals, shards
 from objstore.db.container.broker import read_info
 from objstore.db.container.generations import COPIED
 from objstore.db.database import Database
@@ -103,7 +103,7 @@ def _copy_tables(old: sqlite3.Connection, new: sqlite3.Connection) -> None:
     schema.create_tables(new)
     others = "type = 'table' AND name NOT IN ('object', 'policy_stat') AND name NOT LIKE 'sqlite%'"
     for table, statement in old.execute(f"SELECT name, sql FROM sqlite_master WHERE {others}").fetchall():
-        if table in current.TABLES:
+        if table in (*current.TABLES, seals.TABLE):  # They describe the rows that are dropped.
             continue
         if not columns(new, table):
             new.execute(statement)

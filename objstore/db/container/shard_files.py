@@ -15,7 +15,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
 from objstore.db import range_copy
 from objstore.db.connection import connect
-from objstore.db.container import current, origins, shards
+from objstore.db.container import current, origins, seals, shards
 from objstore.db.container.broker import initialize, read_info
 from objstore.db.file_copy import run_program
 from objstore.db.live_copy import is_large
@@ -44,6 +44,7 @@ def build_shard(snapshot: str, path: str, shard: ShardRange) -> str:
         connection.execute("BEGIN")
         initialize_shard(connection, shard, shards.root_of(info), info.storage_policy_index, new_id)
         origins.inherit(source, connection)
+        seals.inherit(source, connection)
         connection.execute("COMMIT")
         has_entries = current.is_derived(source)
     bounds = stored_bounds(shard.name, shard.lower, shard.upper)

@@ -20,7 +20,7 @@ from objstore.db import metadata as meta
 from objstore.db.account import broker
 from objstore.db.connection import connect, identity_of, retry_while_busy
 from objstore.db.container import broker as container
-from objstore.db.container import shards
+from objstore.db.container import seals, shards
 from objstore.db.container.moved import move_in
 from objstore.db.container.origins import merge_copied_rows, read_origins
 from objstore.db.database import Database, MissingStat
@@ -130,6 +130,9 @@ def merge_database_file(
     raise_sync_points(connection, points)
     if datadir == CONTAINERS:
         container.follow_move(connection, meta.parse(ours.metadata), merged)
+        seals.add_ranges(
+            connection, [each._replace(fence=0, seal=0) for each in seals.read_ranges(other) if each.closed]
+        )
         shards.merge_ranges(connection, shards.read_ranges(other, with_deleted=True, with_own=True))
         connection.execute("UPDATE container_info SET x_container_sync_point1 = -1, x_container_sync_point2 = -1")
 
@@ -203,11 +206,14 @@ def install_merged(database: Database, arrived: str, now: str) -> bool:
         def change(connection: sqlite3.Connection) -> int:
             assign_new_id(connection, location.datadir, location.device)
             absorb = partial(_absorb_rows, connection, other, location.datadir)
+            fenced = seals.to_take_over(connection, retry_while_busy(partial(seals.read_ranges, other), time.sleep))
             known = _known_rows(connection, other, location.datadir)
             copied = retry_while_busy(partial(read_origins, other), time.sleep)
             if known < 0 and not {each.id for each in copied} <= {each.id for each in read_origins(connection)}:
                 known = merge_copied_rows(connection, copied, absorb)  # This shard has another source too.
-            return absorb(known)
+            last = absorb(known)
+            seals.add_ranges(connection, fenced)
+            return last
 
         with closing(retry_while_busy(lambda: connect(current), time.sleep)) as other:
             return _change_file(fs, own, change)

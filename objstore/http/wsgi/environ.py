@@ -222,6 +222,12 @@ class InfoService(Protocol):
     def check_lock_support(self, policy_index: int | None, *, for_snapshots: bool = False) -> None:
         """Raises LockRefused unless the cluster can keep object locks, or snapshots, in a policy or the default one."""
 
+    def seal_rows(self, environ: Environ, account: str, container: str, seal: int, earlier: int) -> bool:
+        """Fixes the rows of a new snapshot. `earlier` is the seal of the previous one. Returns False on failure."""
+
+    def spread_seals(self, environ: Environ, account: str, container: str, seal: int) -> bool:
+        """Lets all replicas of a bucket's databases list its snapshots, of which the latest has this seal."""
+
     def keeps_entries(self, policy_index: int | None) -> bool:
         """Returns whether buckets in a policy, or in the default one, may have the native format of versions."""
 

@@ -5,11 +5,13 @@ metadata of the bucket and of its versions container, where every write finds it
 timestamp that the revision states, so a late one cannot replace a newer one.
 
 A snapshot is added, published, and only then marked as ready. A change of metadata ends after the leases of all proxies
-have expired, so every write that begins after that pins its key.
+have expired, so every write that begins after that pins its key. In a bucket with entries, the rows are
+sealed between these steps, so that no earlier write can join the snapshot later.
 """
 
 from __future__ import annotations
 
+import random
 from collections.abc import Callable
 from functools import partial
 
@@ -33,18 +35,21 @@ from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_layer.contents import EmptyRecord
 from objstore.object_layer.errors import StoreUnavailable
 from objstore.object_layer.request import info_of, is_enabled
-from objstore.object_layer.snapshots.pins import has_lost, unless_changed
+from objstore.object_layer.snapshots.pins import OF_OBJECT, has_lost, stored_catalog, unless_changed
 from objstore.object_layer.store import Applied, ObjectStore
 from objstore.object_layer.subrequests import internal_environ, list_page, path_of
+from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire import container_info
-from objstore.wire.header_values import headers_with_prefix
 from objstore.wire.request import POLICY_INDEX
 
 _ATTEMPTS = 100
 """How often a change is attempted. Each failure means that another change has succeeded."""
 _SWEEP_ROWS, _SWEEP_CONCURRENCY = 1000, 8
-_OF_OBJECT, _OF_CONTAINER = "x-object-sysmeta-", "x-container-sysmeta-"
+_SEAL_PAUSES_S = (0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 0.0)
+"""The least pause after each attempt to seal the rows."""
+_OF_CONTAINER = "x-container-sysmeta-"
+_UNSEALED = "The snapshot could not be completed, because a database of the bucket is unavailable or is being split."
 _FAILED = "The snapshots of the bucket could not be changed."
 
 
@@ -55,6 +60,7 @@ class BucketSnapshots:
         self._store = store
         self._environ = environ
         self._bucket = bucket = bucket._replace(obj=None)
+        self._names = bucket.account or "", bucket.container or ""
         self._published = bucket, bucket._replace(container=versions_container(bucket.container or ""))
         self._hidden = bucket._replace(container=snapshots_container(bucket.container or ""))
         self._name = self._hidden._replace(obj=CATALOG_NAME)
@@ -63,8 +69,7 @@ class BucketSnapshots:
         return self._stored(self._environ | {RESOLVES_IN_DOUBT: True})
 
     def _stored(self, environ: Environ) -> SnapshotCatalog:
-        found = self._store.head(environ, self._name)
-        return catalog_of(headers_with_prefix(found.headers, _OF_OBJECT) if found.is_there else {})
+        return stored_catalog(self._store, environ, self._bucket)
 
     def create(self, name: str) -> BucketSnapshot:
         self._prepare()
@@ -96,6 +101,9 @@ class BucketSnapshots:
             catalog = self._change(lambda catalog: catalog.without_outdated(now_s))
             if not self._is_published(catalog):
                 self._publish(catalog)
+        if catalog.attempt and info_of(self._environ, self._bucket).has_entries:
+            if not self._environ[INFO].spread_seals(self._environ, *self._names, catalog.latest_seal):
+                raise StoreUnavailable("Too few replicas of the bucket's databases can list its snapshots.")
         return catalog
 
     def sweep(self, catalog: SnapshotCatalog, marker: str) -> str:
@@ -128,9 +136,26 @@ class BucketSnapshots:
         if all(each.is_ready for each in catalog.snapshots):
             return catalog
         self._publish(catalog)
-        ready = self._change(lambda later: later.ready_until(catalog.revision))
+        if info_of(self._environ, self._bucket).has_entries:
+            ready = self._sealed(catalog.revision)
+        else:
+            ready = self._change(lambda later: later.ready_until(catalog.revision))
         self._publish(ready)
         return ready
+
+    def _sealed(self, epoch: int) -> SnapshotCatalog:
+        """Seals the bucket's rows, and makes the snapshots up to a published revision ready."""
+        for pause_s in _SEAL_PAUSES_S:
+            started_s = green.monotonic()
+            catalog = self._change(lambda later: later.attempting(epoch))
+            if not catalog.is_ready_until(epoch):
+                if self._environ[INFO].seal_rows(self._environ, *self._names, catalog.attempt, catalog.latest_seal):
+                    catalog = self._change(partial(SnapshotCatalog.ready_until, epoch=epoch, seal=catalog.attempt))
+            if catalog.is_ready_until(epoch):
+                return catalog
+            if pause_s:  # An attempt that has replaced this one needs about as long.
+                green.sleep(random.uniform(1, 2) * (pause_s + green.monotonic() - started_s))
+        raise StoreUnavailable(_UNSEALED)
 
     def _change(self, change: Callable[[SnapshotCatalog], SnapshotCatalog], *, always: bool = False) -> SnapshotCatalog:
         """Stores change(catalog) as the next revision if it differs, and returns the catalog."""
@@ -141,7 +166,7 @@ class BucketSnapshots:
             # A container's deletion has cleared its metadata with a timestamp before its latest PUT.
             created = [container_info.put_at(self._send("HEAD", each).headers).ticks for each in self._published]
             new = new._replace(revision=old.revision + 1, stamp_ticks=max(old.stamp_ticks, *created) + 1)
-            headers = {_OF_OBJECT + name: value for name, value in new.pieces().items()}
+            headers = {OF_OBJECT + name: value for name, value in new.pieces().items()}
             record = EmptyRecord(headers, partial(self._unless_changed, old))
             result = self._store.write(self._environ, self._name, record)
             if isinstance(result, Applied):

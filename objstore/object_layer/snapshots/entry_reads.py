@@ -1,4 +1,7 @@
-"""Reading a snapshot of a bucket with entries. A key without a pin has its latest entry."""
+"""Reading a snapshot of a bucket with entries.
+
+A key without a pin has its latest entry that was not too late for the snapshot's seal (db/container/seals.py).
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from objstore.core.snapshots import ABSENT, UNDECIDED, KeyPins, is_plain_state, 
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.listing_rows import Row
 from objstore.object_layer.listing_rows import pop_parameters
-from objstore.object_layer.snapshots.pins import latest_entry, read_pins, state_of_entry, time_of_row
+from objstore.object_layer.snapshots.pins import latest_entries, read_pins, state_of_entry, time_of_row
 from objstore.object_layer.snapshots.reads import NextKeys, SnapshotReader
 from objstore.object_layer.versions.listing import VERSION_PARAMETERS
 
@@ -24,22 +27,23 @@ class EntrySnapshotReader(SnapshotReader):
     """The null entry has the id NULL, even if it is no longer current. Its row has POSITION."""
 
     def version_id(self, key: str) -> str | None:
-        path = self._bucket._replace(obj=key)
-        latest = latest_entry(self._store, self._environ, path)
-        entry = self._entry(key, read_pins(self._store, self._environ, path), [latest] if latest else [])
+        # A key that has changed may have many later entries, so its pins are read before them as well.
+        pins, latest = self._pins(key), list[ListedEntry]()
+        if pins.state_in(self._epoch) is None:
+            latest, pins = self._latest(key), self._pins(key)
+        entry = self._entry(key, pins, latest)
         return None if entry is None else entry.id
 
     def _next_keys(self, prefix: str, after: str, size: int) -> NextKeys:
         # A key is pinned before its entries change, so they are read first.
-        rows = self._reads.rows(self._bucket, size, prefix=prefix, marker=after_entries(after), **_ALL_ROWS)
+        rows = self._reads.rows(self._bucket, size, self._seal, prefix=prefix, marker=after_entries(after), **_ALL_ROWS)
         entries = {key: list(own) for key, own in groupby(in_order(rows), lambda each: each.key)}
         ends = []
         if len(rows) == size:  # The page may end among the entries of its last key.
             cut, _ = entries.popitem()
             if not entries:
-                self._reads.charge(1)
-                latest = latest_entry(self._store, self._environ, self._bucket._replace(obj=cut))
-                entries[cut] = [latest] if latest else []
+                self._reads.charge(2)
+                entries[cut] = self._latest(cut) if self._pins(cut).state_in(self._epoch) is None else []
             ends.append(max(entries))
         pins = self._pins_after(prefix, after, size)
         last = min([*ends, *([max(pins)] if len(pins) == size else [])], default=None)
@@ -51,11 +55,19 @@ class EntrySnapshotReader(SnapshotReader):
 
         return NextKeys(names, row_of, last)
 
+    def _pins(self, key: str) -> KeyPins:
+        return read_pins(self._store, self._environ, self._bucket._replace(obj=key))
+
+    def _latest(self, key: str) -> list[ListedEntry]:
+        found = latest_entries(self._store, self._environ, self._bucket._replace(obj=key), [self._seal])
+        return [each for each in found if each is not None]
+
     def _entry(self, key: str, pins: KeyPins, known: Sequence[ListedEntry]) -> ListedEntry | None:
         """Returns the snapshot's version of a key. `known` are its latest entries, which were read before the pins."""
         state = pins.state_in(self._epoch)
         if state is None:
-            return known[0] if known and known[0].is_shown else None
+            latest = next((each for each in known if not each.is_too_late(self._seal)), None)
+            return latest if latest and latest.is_shown else None
         if state == UNDECIDED:
             state = self._pinned(self._bucket._replace(obj=key))
         if state == ABSENT:

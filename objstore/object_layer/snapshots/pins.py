@@ -6,12 +6,16 @@ pinned it, and a reader may see that. A pin is therefore made in three steps:
 1. It is stored as UNDECIDED. From then on, readers do not trust the row, and help to decide the pin.
 2. The row is read. It is at least as new as any that a reader has trusted.
 3. The state replaces UNDECIDED by a conditional write, so all requests agree on one.
+
+In a bucket with entries, the state in a sealed snapshot is that of the latest entry that was not too late for it.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from functools import partial
+from itertools import tee
 
 from objstore.core.entry_bounds import after_entries
 from objstore.core.entry_rows import ListedEntry, in_order
@@ -20,9 +24,11 @@ from objstore.core.names import RESERVED, ClientPath
 from objstore.core.row_etag import split
 from objstore.core.snapshots import (
     ABSENT,
+    CATALOG_NAME,
     UNDECIDED,
     KeyPins,
     SnapshotCatalog,
+    catalog_of,
     plain_state,
     snapshots_container,
 )
@@ -34,13 +40,15 @@ from objstore.object_layer.contents import EmptyRecord
 from objstore.object_layer.errors import StoreUnavailable
 from objstore.object_layer.request import info_of
 from objstore.object_layer.store import Applied, NameState, ObjectStore, Overtaken, Refused, WriteResult
-from objstore.object_layer.subrequests import list_page
+from objstore.object_layer.subrequests import list_page, with_seal
 from objstore.object_layer.versions.key import contended
 from objstore.object_layer.versions.listing import version_of_row
+from objstore.wire.header_values import headers_with_prefix
 
 _ATTEMPTS = 10
 """How often a pin is attempted while other requests change it."""
 _FIRST_ROWS = 10
+OF_OBJECT = "x-object-sysmeta-"
 
 
 def read_pins(store: ObjectStore, environ: Environ, key: ClientPath) -> KeyPins:
@@ -61,8 +69,7 @@ def pin(store: ObjectStore, environ: Environ, key: ClientPath, catalog: Snapshot
                 opened = None
                 continue
         if info_of(environ, key).has_entries:
-            latest = latest_entry(store, environ, key)
-            decided = opened.decided(state_of_entry(latest) if latest and latest.is_shown else ABSENT)
+            decided = _decided_by_entries(store, environ, key, opened)
         else:
             decided = opened.decided(state_of_row(current_row(store, environ, key), key))
         if _replace(store, environ, name, opened, decided):
@@ -87,9 +94,36 @@ def state_of_row(row: Row | None, bucket: ClientPath) -> str:
     return plain_state(time_of_row(row))
 
 
-def latest_entry(store: ObjectStore, environ: Environ, key: ClientPath) -> ListedEntry | None:
+def _decided_by_entries(store: ObjectStore, environ: Environ, key: ClientPath, opened: KeyPins) -> KeyPins:
+    """An entry that was too late for one snapshot is in the next, so the key may have several states.
+
+    The catalog is read again, because a reader may have learned of a seal before this proxy.
+    """
+    covered = opened.undecided_among(stored_catalog(store, environ, key))
+    seals = sorted({each.seal for each in covered} or {0})
+    entries = dict(zip(seals, latest_entries(store, environ, key, seals), strict=True))
+    states = {seal: state_of_entry(entry) if entry and entry.is_shown else ABSENT for seal, entry in entries.items()}
+    last = covered.pop().seal if covered else 0
+    return opened.decided(states[last], [(each.epoch, states[each.seal]) for each in covered])
+
+
+def latest_entries(
+    store: ObjectStore, environ: Environ, key: ClientPath, seals: Sequence[int]
+) -> list[ListedEntry | None]:
+    """Returns the latest entry of a key for each of some ascending seals. For 0, it is the latest one now."""
+    if len(seals) > 1 and not seals[0]:
+        return [*latest_entries(store, environ, key, [0]), *latest_entries(store, environ, key, seals[1:])]
     query = {OF_VERSIONS: "true", WRITE_TIMES: "true", "end_marker": after_entries(key.obj or "")}
-    return next(in_order(store.rows(environ, key, key.obj or "", expected=_FIRST_ROWS, more=query)), None)
+    rows = store.rows(with_seal(environ, seals[-1]), key, key.obj or "", expected=_FIRST_ROWS, more=query)
+    return [
+        next((entry for entry in entries if not entry.is_too_late(seal)), None)
+        for seal, entries in zip(seals, tee(in_order(rows), len(seals)), strict=True)
+    ]
+
+
+def stored_catalog(store: ObjectStore, environ: Environ, bucket: ClientPath) -> SnapshotCatalog:
+    found = store.head(environ, record_of(bucket)._replace(obj=CATALOG_NAME))
+    return catalog_of(headers_with_prefix(found.headers, OF_OBJECT) if found.is_there else {})
 
 
 def state_of_entry(entry: ListedEntry) -> str:

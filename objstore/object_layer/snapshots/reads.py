@@ -96,7 +96,8 @@ class SnapshotReader:
         self._bucket = request.path._replace(obj=None)
         self._versions = self._bucket._replace(container=versions_container(request.path.container or ""))
         self._catalog = catalog_of(request.info.sysmeta)
-        self._epoch = self._catalog.readable(name).epoch
+        snapshot = self._catalog.readable(name)
+        self._epoch, self._seal = snapshot.epoch, snapshot.seal
         self._reads = reads or PageReads(store, request.environ)
 
     def version_id(self, key: str) -> str | None:

@@ -13,9 +13,9 @@ from typing import Any
 
 from objstore.core.entries import entry_id, is_shown, key_of, null_position
 from objstore.core.entry_bounds import after_entries
-from objstore.core.listing import POSITION, VERSION_ID_KEY, Selection
+from objstore.core.listing import MARK, POSITION, VERSION_ID_KEY, Selection
 from objstore.core.names import RESERVED
-from objstore.core.timestamp import Timestamp, decode
+from objstore.core.timestamp import Timestamp, decode, mark_of
 from objstore.db.container.current import has_entries
 from objstore.db.listing_row import item_of
 from objstore.db.merge import ObjectRow, merge_objects
@@ -73,6 +73,8 @@ class RowMerger:
         if self._wants_rows:
             return row._asdict()
         item = item_of(row, has_write_time=selection.has_write_times)
+        if mark := mark_of(row.created_at):
+            return item | {MARK: mark}
         return item | {POSITION: _position(row)} if self._is_of_bucket and RESERVED not in row.name else item
 
     def _current_items(self, keys: Selection, read: RowReader) -> tuple[list[dict[str, Any]], str | None]:

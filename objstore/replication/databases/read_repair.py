@@ -39,7 +39,17 @@ from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.wire.consistency import backfill
-from objstore.wire.consistency.times import DIGEST, LATEST, NO_DATABASE, SPREAD, TIMES, TO, URGENT, devices_in
+from objstore.wire.consistency.times import (
+    DIGEST,
+    EXHAUSTIVE,
+    LATEST,
+    NO_DATABASE,
+    SPREAD,
+    TIMES,
+    TO,
+    URGENT,
+    devices_in,
+)
 from objstore.wire.container_change import CLOSED, is_closed
 from objstore.wire.part_power import stated_power
 
@@ -94,9 +104,12 @@ class DatabaseRepairHandlers:
         if not targets:
             raise BadRequest(f"{TO}: expected drive IDs")
         check = partial(self.node.databases.threads.check, database.location.device_path)
-        return unless_stalled(partial(self._repair, database, path, targets, bool(request.header(URGENT))), check)
+        terms = bool(request.header(URGENT)), bool(request.header(EXHAUSTIVE))
+        return unless_stalled(partial(self._repair, database, path, targets, *terms), check)
 
-    def _repair(self, database: Database, path: BackendPath, targets: Iterable[int], is_urgent: bool) -> Response:
+    def _repair(
+        self, database: Database, path: BackendPath, targets: Iterable[int], is_urgent: bool, is_exhaustive: bool
+    ) -> Response:
         state, repaired, status = self._state(database), [], HTTPStatus.OK
         for node in self.node.ring.drives(targets):
             if is_urgent and (database, node.id) in self._in_background:
@@ -104,13 +117,19 @@ class DatabaseRepairHandlers:
                 continue
             fate = self._push_database(database, state, node, path.partition, is_for_read=True, is_urgent=is_urgent)
             if fate is PeerStatus.CONFIRMED:
-                repaired.append(str(node.id))
+                place = DatabaseLocation(node, int(path.partition), database.location.hash)
+                if not is_exhaustive or self._has_all_rows(database, state, place):
+                    repaired.append(str(node.id))
             elif fate is PeerStatus.POSTPONED and is_urgent:
                 status = HTTPStatus.ACCEPTED
                 if (database, node.id) not in self._in_background:
                     self._in_background.add((database, node.id))
                     green.spawn(self._repair_in_background, database, node, path.partition)
         return Response(status, {TO: ",".join(repaired)})
+
+    def _has_all_rows(self, database: Database, state: outbound.LocalState, place: DatabaseLocation) -> bool:
+        """Completes a confirmed push. A database that has been retired meanwhile has pushed only its shard ranges."""
+        return not self._state(database).managed.is_retired and self.sender.send_rest(database, state, place)
 
     def _repair_in_background(self, database: Database, node: ReplicaLocation, partition: str) -> None:
         try:

@@ -24,6 +24,7 @@ from objstore.core.errors import DomainError
 from objstore.core.policy import Policies
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.db import metadata as meta
+from objstore.db.connection import read_transaction
 from objstore.db.container import shards
 from objstore.db.container.broker import ContainerBroker
 from objstore.db.container.generations import MARKER
@@ -162,6 +163,27 @@ class DatabaseSender:
             return SendResult(PeerStatus.POSTPONED)
         except DomainError as error:  # The local file is locked, full or has just been quarantined.
             return exchange.failed(str(error))
+
+    def send_rest(self, database: Database, state: LocalState, place: DatabaseLocation) -> bool:
+        """Sends the rows above those of `state`, which the peer has confirmed. Returns whether it has reached the end.
+
+        A row that changes gets a new ROWID, so send() may have missed it in both its forms.
+        """
+
+        def read(connection: sqlite3.Connection, after: int) -> list[dict[str, Any]] | None:
+            with read_transaction(connection):
+                is_same = outbound.local_state(connection, datadir).id == state.id
+                return outbound.rows_after(connection, datadir, after, self.limits.per_diff) if is_same else None
+
+        after, datadir = state.max_row, database.location.datadir
+        for _ in range(self.limits.max_diffs):
+            rows = database.read(partial(read, after=after), fresh=False)
+            if rows is None or (rows and not isinstance(self.peers.merge_items(place, rows, state.id), CallSucceeded)):
+                break
+            if len(rows) < self.limits.per_diff:
+                return True
+            after = rows[-1]["ROWID"]
+        return False
 
 
 @dataclass(slots=True)

@@ -17,6 +17,7 @@ from objstore.container.passes.shard.shard_map import ShardChange, ShardMap, Sha
 from objstore.core.errors import DomainError
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.shard_maps import ShardMapService
+from objstore.peers.seals import DatabaseSeals
 from objstore.peers.shards import RangeTable, ShardPeers
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
@@ -125,6 +126,8 @@ class ShardSteps:
         shard_map = state.map
         for shard in shard_map.unannounced:
             self.peers.create(shard, shard_map.root, state.policy_index)
+        if shard_map.shards and not self._passes_on_seals(shard_map):
+            return state
         # The register goes first, because only the table leads a daemon back to this root after a crash.
         if not shard_map.shards and not self.registers.remove(shard_map.root, state.etag):
             raise MapChanged
@@ -136,6 +139,27 @@ class ShardSteps:
                 raise MapChanged
         published = replace(shard_map, published=shard_map.generation)
         return self._store(state, published) if shard_map.shards else state._replace(map=published, etag="")
+
+    def _passes_on_seals(self, shard_map: ShardMap) -> bool:
+        """Lets the destinations that a generation activates list the snapshots of their sources.
+
+        A source is copied once more if a snapshot has followed its copy. Returns False while that is running.
+        """
+        seals, table = DatabaseSeals(self.peers), self.peers.table(shard_map.root)
+        if table is None or not table.generation or table.generation >= shard_map.generation.normal:
+            return True
+        if not container_info.decode(0, table.headers).has_entries:
+            return True
+        shown = ShardMap.of_table(shard_map.root, table.ranges, Timestamp.parse(table.generation))
+        listed = {each.name for each in shard_map.listed}
+        for change in shown.changes if shown else ():
+            if all(each.name in listed for each in change.destinations):
+                seal = min([seals.close(each.name, shard_map.generation.normal) for each in change.sources])
+                if seal and min([seals.spread(each.name) for each in change.destinations]) < seal:
+                    for source in change.sources:
+                        if self.peers.copy(source.name, change.destinations, seal).state == sharding.RUNNING:
+                            return False
+        return True
 
     def _copy(self, change: ShardChange) -> dict[str, Sequence[int]]:
         """Returns the counts of the destinations that are complete. The last one is so only when all copies have ended.

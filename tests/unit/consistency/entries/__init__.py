@@ -1,8 +1,8 @@
 """Executable models of the rules in decision 74. They import nothing from objstore.
 
 network.py runs operations in a random order, and loses and delays their messages. keys.py has the rules for the entries
-of one key, generations.py those for snapshots, and history.py judges what the clients have seen.
+of one key, seals.py those for snapshots, and history.py judges what the clients have seen.
 
-The models assume that a drive keeps what it has stored, that an abort lasts until its tombstone has arrived, and that
-the ring does not change. They have no clocks: ids are small numbers, which often tie and arrive out of order.
+The models assume that an abort lasts until its tombstone has arrived, and that the ring does not change. Only seals.py
+loses drives. They have no clocks: ids are small numbers, which often tie and arrive out of order.
 """

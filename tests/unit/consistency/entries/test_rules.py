@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from tests.unit.consistency.entries import generations, history
+from tests.unit.consistency.entries import history, seals
 from tests.unit.consistency.entries.keys import RULES, Proxy, Scheme
 from tests.unit.consistency.entries.network import Unavailable
 
@@ -26,7 +26,7 @@ def test_a_key_behaves_like_one_stack_of_versions(scheme, seeds):
 @pytest.mark.parametrize("seeds", SEEDS)
 @pytest.mark.parametrize("replica_count", [2, 3, 4, 5])
 def test_a_snapshot_has_the_acknowledged_rows_and_never_changes(replica_count, seeds):
-    runs = {seed: generations.run(replica_count, seed) for seed in seeds}
+    runs = {seed: seals.run(replica_count, seed) for seed in seeds}
     assert {seed: problem for seed, (_, problem) in runs.items() if problem} == {}
     assert sum(read_count for read_count, _ in runs.values()) > len(seeds)
 
@@ -108,6 +108,6 @@ def test_random_runs_fail_without_a_rule_for_keys(rule):
     assert any(history.run(Scheme(3), seed, rule)[1] for seed in range(3000))
 
 
-@pytest.mark.parametrize("rule", generations.RULES)
+@pytest.mark.parametrize("rule", seals.RULES)
 def test_random_runs_fail_without_a_rule_for_snapshots(rule):
-    assert any(generations.run(3, seed, rule)[1] for seed in range(3000))
+    assert any(seals.run(3, seed, rule)[1] for seed in range(3000))

@@ -1,0 +1,59 @@
+"""The operations of SHARD that fence and seal a replica (wire/seals.py). They raise NotFound or BadRequest."""
+
+from __future__ import annotations
+
+import sqlite3
+
+from objstore.core.errors import BadRequest
+from objstore.core.timestamp import Timestamp
+from objstore.db.connection import read_transaction
+from objstore.db.container import current, seals
+from objstore.db.container.broker import ContainerBroker, read_info
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.response import JSON, Response, plain
+from objstore.wire import sharding
+from objstore.wire.seals import ReplicaSeal
+
+
+def report(broker: ContainerBroker) -> Response:
+    def read(connection: sqlite3.Connection) -> ReplicaSeal:
+        with read_transaction(connection):
+            return _state(connection)
+
+    return _response(broker.database.query(read))
+
+
+def advance(broker: ContainerBroker, replica_id: str, fence: int, seal: int, *, is_new: bool) -> Response:
+    def change(connection: sqlite3.Connection) -> ReplicaSeal | None:
+        if replica_id not in ("", read_info(connection).id) or (is_new and seals.is_closed(connection)):
+            return None
+        return _changed(connection, seals.whole_range(connection)._replace(fence=fence, seal=seal))
+
+    if fence and not replica_id:
+        raise BadRequest("Expected the ID of the replica")
+    return _response(broker.database.write(change))
+
+
+def close(broker: ContainerBroker, generation: Timestamp) -> Response:
+    def change(connection: sqlite3.Connection) -> ReplicaSeal:
+        return _changed(connection, seals.whole_range(connection)._replace(closed=generation.normal))
+
+    return _response(broker.database.write(change))
+
+
+def _changed(connection: sqlite3.Connection, whole: seals.FencedRange) -> ReplicaSeal:
+    if not current.may_derive(connection):
+        raise BadRequest("Only the databases of buckets have seals")
+    seals.add_ranges(connection, [whole])
+    return _state(connection)
+
+
+def _state(connection: sqlite3.Connection) -> ReplicaSeal:
+    info = read_info(connection)
+    return ReplicaSeal(info.id, info.hash, seals.seal_of(connection))
+
+
+def _response(state: ReplicaSeal | None) -> Response:
+    if state is None:
+        return plain(HTTPStatus.CONFLICT, "The replica has been replaced, or its database is being retired")
+    return Response(HTTPStatus.OK, {"content-type": JSON}, sharding.encode(*state))
