@@ -153,6 +153,8 @@ class EntryAddition:
         if (fixed := self._terms.fixed) is not None:
             return fixed if fixed > after else page(HTTPStatus.CONFLICT, headers={ID_TAKEN: "true"})
         first = next(iter(self._change.request.environ.get(CHOSEN_ID, ())), self._change.stamp)
+        if not self._terms.is_null:
+            first = Timestamp(first.ticks)  # With an offset, it would replace the version that has this id.
         return first if first > after and not self._met.is_set() else timestamp_after(self._services.clock, after)
 
     # The outcome of an attempt
