@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from urllib.parse import unquote
 
 from objstore.authz.request_parser import visible_container
-from objstore.core.entries import entry_id, entry_name, key_of
+from objstore.core.entries import entry_id, key_of
 from objstore.core.errors import DomainError
 from objstore.core.info import ContainerInfo
 from objstore.core.names import RESERVED
@@ -19,14 +19,12 @@ from objstore.core.snapshots import (
     plain_state,
     snapshots_container,
 )
-from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import (
     LINK_TARGET,
     NULL,
     NULL_WRITTEN,
     VERSION_ID,
     VERSION_LINK,
-    is_plain_time,
     parse_version_name,
 )
 from objstore.http.status import HTTPStatus, is_success
@@ -53,33 +51,26 @@ def snapshot_objection(
     """
     account, container, key = names
     bucket, states = visible_container(container), {state_of(headers)}
+    if NULL_WRITTEN in headers:
+        states.add(plain_state(headers[NULL_WRITTEN]))
     if bucket != container:
         key, version_id = parse_version_name(key) or (key, "")
         states = {version_id, plain_state(headers.get(NULL_WRITTEN, version_id))}
     elif info.has_entries:
-        if (at := entry_id(key)) is not None:
-            states = {at, plain_state(at)}
-        key = key_of(key)
+        # A conversion may have turned a pinned version into the null entry, or the reverse.
+        at = entry_id(key) or headers.get(NULL_WRITTEN) or timestamp_in(headers, WRITTEN).normal
+        key, states = key_of(key), {at, plain_state(at), *(() if entry_id(key) else states)}
     # A key is pinned before it changes, so the pins are read last.
     shown = stored_headers(environ, account, bucket, key)
     current = shown[_SHOWN_ID] if info.has_entries and shown.get(_SHOWN_ID, NULL) != NULL else state_of(shown)
     pins = KeyPins.load(
         stored_headers(environ, account, snapshots_container(bucket), RESERVED + key).get("content-type", "")
     )
-    if info.has_entries and entry_id(names[2]) is None:
-        states |= _former_ids(environ, (account, bucket, key), pins, timestamp_in(headers, WRITTEN).normal)
     for snapshot in catalog_of(info.sysmeta).snapshots:
         state = pins.state_in(snapshot.epoch)
         if (current if state in (None, UNDECIDED) else state) in states:
             return f"The snapshot {snapshot.name!r} contains this version. Delete the snapshot first."
     return None
-
-
-def _former_ids(environ: Environ, names: tuple[str, str, str], pins: KeyPins, written: str) -> set[str]:
-    """Returns the pinned ids that mean a key's null entry, which was a version before the bucket's conversion."""
-    account, bucket, key = names
-    ids = {state for _, state in pins.pins if is_plain_time(state) and state >= written}
-    return {at for at in ids if not stored_headers(environ, account, bucket, entry_name(key, Timestamp.parse(at)))}
 
 
 def state_of(headers: Mapping[str, str]) -> str:

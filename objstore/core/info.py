@@ -113,6 +113,11 @@ class ContainerInfo:
         """The record of an unfinished conversion between the formats. Until it ends, use for_key()."""
         return running_conversion(self.sysmeta) if CONVERSION in self.sysmeta else None
 
+    @property
+    def may_have_entries(self) -> bool:
+        """Whether any key may have the native format."""
+        return self.has_entries or self.conversion is not None
+
     def for_key(self, name: str) -> ContainerInfo:
         """Returns the info with the format of a key, or of the entry with this name."""
         if CONVERSION not in self.sysmeta or (running := self.conversion) is None:

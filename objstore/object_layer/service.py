@@ -274,7 +274,7 @@ def _of_history(listing: Operation, store: ObjectStore, request: ObjectRequest) 
 
 def _listing_of(request: ObjectRequest) -> Operation:
     if READS_SNAPSHOT in request.environ:
-        return partial(list_snapshot, reader=format_of(request.info).snapshot_reader)
+        return lambda store, own: list_snapshot(store, own, format_of(own.info).snapshot_reader)
     if parameter(request.environ, AT) is None:
         return lambda store, own: format_of(own.info).list_versions(store, own)
     return past.list_objects if parameter(request.environ, CHANGES) is None else restore_plans.list_changes

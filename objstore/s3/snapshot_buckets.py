@@ -17,8 +17,8 @@ from objstore.core.timestamp import ZERO
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import S3_REQUEST
 from objstore.http.wsgi.response import Response
+from objstore.object_layer.conversion.requests import in_snapshot
 from objstore.object_layer.errors import OperationRefused
-from objstore.object_layer.formats import format_of
 from objstore.object_layer.request import ObjectRequest
 from objstore.object_layer.store import ObjectStore
 from objstore.s3.actions import amend, s3_request
@@ -84,7 +84,7 @@ def _version_id(call: S3Call, account: str, bucket: str, name: str, key: str, as
         environ = {**request.environ, SNAPSHOT_ALIAS: (bucket, alias_of(bucket, name))}
         if (denied := bucket_denial(environ, request.path._replace(obj=key), request.info, _OF_READS)) is not None:
             raise OperationRefused(denied)
-        return format_of(request.info).snapshot_reader(store, request, name).version_id(key)
+        return in_snapshot(store, request, name, key)
 
     found = in_object_layer(call, account, bucket, find, is_authorized=False)
     return found if found is not None and asked in (None, found) else _NO_VERSION

@@ -34,6 +34,7 @@ from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse, call
 from objstore.object_layer.conversion.steps import HEARTBEAT_S, BucketConverter
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
+from objstore.object_layer.formats import format_of
 from objstore.object_layer.listing_rows import send_listing
 from objstore.object_layer.request import ObjectRequest, info_of
 from objstore.object_layer.store import ObjectStore
@@ -112,6 +113,18 @@ def of_history(store: ObjectStore, request: ObjectRequest, execute: Execute) -> 
         if not response.is_success or _state(info) == _state(began):
             return response
         response.close()
+        request = request._replace(info=info)
+    raise _contended()
+
+
+def in_snapshot(store: ObjectStore, request: ObjectRequest, name: str, key: str) -> str | None:
+    """Returns SnapshotReader.version_id() for the format of the key. `request` is one for the bucket."""
+    for _ in range(_ATTEMPTS):
+        if request.info.conversion is not None:
+            request = _wait(store, request, lambda running: running.is_frozen and running.holds(key))
+        found = format_of(request.info.for_key(key)).snapshot_reader(store, request, name).version_id(key)
+        if _state(info := info_of(request.environ, request.path._replace(obj=None))) == _state(request.info):
+            return found
         request = request._replace(info=info)
     raise _contended()
 

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
+from functools import partial
 from http import HTTPStatus
 
 from objstore.core.entries import HAS_ENTRIES, HIDES_VERSIONS
@@ -35,9 +36,11 @@ from objstore.http.wsgi.response import plain
 from objstore.object_layer.contents import EmptyRecord
 from objstore.object_layer.conversion import to_native, to_swift
 from objstore.object_layer.conversion.forms import FormWriter, post_sysmeta
-from objstore.object_layer.conversion.windows import CONCURRENCY, ConversionDirection, KeyWindow
+from objstore.object_layer.conversion.windows import CONCURRENCY, ConversionDirection, KeyRows, KeyWindow
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.request import info_of
+from objstore.object_layer.snapshots.catalog import BucketSnapshots
+from objstore.object_layer.snapshots.pins import pinned_for_conversion
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.subrequests import internal_environ, path_of
 from objstore.runtime import green
@@ -112,13 +115,19 @@ class BucketConverter:
         window, direction = self._window(record), _direction(record)
         try:
             found = list(direction.old_rows(window))
-            bounded_map(CONCURRENCY, lambda each: direction.copy(window.writer, *each), found)
+            bounded_map(CONCURRENCY, partial(self._copy, direction, window), found)
         except Exception:  # Whatever has failed, the window's keys must accept writes again.
             with suppress(OperationRefused):
                 self._end_window(self._next(record, phase=ConversionPhase.ABANDON))
             raise
         count = record.version_count + sum(len(rows) for _, rows in found)
         self._end_window(self._next(record, phase=ConversionPhase.SWAP, version_count=count))
+
+    def _copy(self, direction: ConversionDirection, window: KeyWindow, found: KeyRows) -> None:
+        key, rows = found
+        is_plain = all(row["name"] == key.obj for row in rows)
+        with nullcontext() if is_plain else pinned_for_conversion(self._store, self._environ, key):
+            direction.copy(window.writer, key, rows)
 
     def _end_window(self, record: FormatConversion) -> None:
         window, direction = self._window(record, uses_reserve=True), _direction(record)
@@ -157,12 +166,11 @@ class BucketConverter:
         """Creates the hidden container with the settings that protect its versions, unless the bucket refers to it."""
         info = self.info()
         if not info.sysmeta.get(_HIDDEN_FLAG):
-            kept = {name: value for name, value in info.sysmeta.items() if name.startswith(CATALOG)}
             self._send("PUT", self._hidden, {POLICY_INDEX: str(info.policy_index)})
             if info.has_object_lock:
                 post_sysmeta(self._store, self._environ, self._hidden, {VERSIONS_LOCKED: "true"})
-            if kept:
-                post_sysmeta(self._store, self._environ, self._hidden, kept)
+            if CATALOG in info.sysmeta:
+                BucketSnapshots(self._store, self._environ, self._bucket).publish_again()
             flag = {_HIDDEN_FLAG: quoted(self._hidden.container or "")}
             post_sysmeta(self._store, self._environ, self._bucket, flag)
 

@@ -91,6 +91,10 @@ class BucketSnapshots:
             self._prepare()
         self._publish(self._change(lambda catalog: catalog._replace(schedule=schedule)))
 
+    def publish_again(self) -> None:
+        """Gives a new versions container the catalog. That needs a revision that is later than the container."""
+        self._publish(self._change(lambda same: same, always=True))
+
     def maintain(self, now_s: int) -> SnapshotCatalog:
         """Follows the schedule, and completes interrupted changes. Several nodes may do so at the same time."""
         if not info_of(self._environ, self._bucket).exists:
@@ -101,7 +105,7 @@ class BucketSnapshots:
             catalog = self._change(lambda catalog: catalog.without_outdated(now_s))
             if not self._is_published(catalog):
                 self._publish(catalog)
-        if catalog.attempt and info_of(self._environ, self._bucket).has_entries:
+        if catalog.latest_seal or (catalog.attempt and info_of(self._environ, self._bucket).has_entries):
             if not self._environ[INFO].spread_seals(self._environ, *self._names, catalog.latest_seal):
                 raise StoreUnavailable("Too few replicas of the bucket's databases can list its snapshots.")
         return catalog
@@ -136,7 +140,7 @@ class BucketSnapshots:
         if all(each.is_ready for each in catalog.snapshots):
             return catalog
         self._publish(catalog)
-        if info_of(self._environ, self._bucket).has_entries:
+        if info_of(self._environ, self._bucket).may_have_entries:
             ready = self._sealed(catalog.revision)
         else:
             ready = self._change(lambda later: later.ready_until(catalog.revision))

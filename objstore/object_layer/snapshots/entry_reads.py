@@ -16,7 +16,7 @@ from objstore.core.snapshots import ABSENT, UNDECIDED, KeyPins, is_plain_state, 
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.listing_rows import Row
 from objstore.object_layer.listing_rows import pop_parameters
-from objstore.object_layer.snapshots.pins import latest_entries, read_pins, state_of_entry, time_of_row
+from objstore.object_layer.snapshots.pins import latest_entries, read_pins, state_of_entry
 from objstore.object_layer.snapshots.reads import NextKeys, SnapshotReader
 from objstore.object_layer.versions.listing import VERSION_PARAMETERS
 
@@ -72,25 +72,23 @@ class EntrySnapshotReader(SnapshotReader):
             state = self._pinned(self._bucket._replace(obj=key))
         if state == ABSENT:
             return None
-        return next((each for each in known if state_of_entry(each) == state), None) or self._named(key, state)
+        return next((each for each in known if _is_in_state(each, state)), None) or self._named(key, state)
 
     def _named(self, key: str, state: str) -> ListedEntry | None:
         """Finds the entry of a state, which a conversion may have turned from a version into the null entry or back."""
         at = state.removeprefix(plain_state(""))
-        marker = entry_name(key, Timestamp(Timestamp.parse(at).ticks + 1))
-        if is_plain_state(state):
-            null = next((each for each in self._first(key, "") if state_of_entry(each) == state), None)
-            return null or next((each for each in self._first(key, marker) if each.id == at), None)
-        version = next((each for each in self._first(key, marker) if each.id == at), None)
-        return version or next((each for each in self._first(key, "") if _is_null_until(each, at)), None)
+        markers = ["", entry_name(key, Timestamp(Timestamp.parse(at).ticks + 1))]
+        found = (each for marker in markers[:: 1 if is_plain_state(state) else -1] for each in self._first(key, marker))
+        return next((each for each in found if _is_in_state(each, state)), None)
 
     def _first(self, key: str, marker: str) -> Iterator[ListedEntry]:
         rows = self._reads.rows(self._bucket, 1, prefix=key, marker=marker, end_marker=after_entries(key), **_ALL_ROWS)
         return map(ListedEntry.of, rows)
 
 
-def _is_null_until(entry: ListedEntry, at: str) -> bool:
-    return entry.is_null and time_of_row(entry.row) <= at
+def _is_in_state(entry: ListedEntry, state: str) -> bool:
+    """A null entry that has been stored again has its original time as its position."""
+    return state == state_of_entry(entry) or state.removeprefix(plain_state("")) == entry.position
 
 
 def _listed(entry: ListedEntry) -> Row:

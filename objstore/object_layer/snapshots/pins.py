@@ -12,11 +12,13 @@ In a bucket with entries, the state in a sealed snapshot is that of the latest e
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from datetime import UTC, datetime
-from functools import partial
+from functools import cache, partial
 from itertools import tee
 
+from objstore.core.entries import null_name
 from objstore.core.entry_bounds import after_entries
 from objstore.core.entry_rows import ListedEntry, in_order
 from objstore.core.listing import OF_VERSIONS, WRITE_TIMES
@@ -29,9 +31,11 @@ from objstore.core.snapshots import (
     KeyPins,
     SnapshotCatalog,
     catalog_of,
+    is_plain_state,
     plain_state,
     snapshots_container,
 )
+from objstore.core.version_names import VERSION_LINK
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.listing_rows import Row
@@ -41,9 +45,11 @@ from objstore.object_layer.errors import StoreUnavailable
 from objstore.object_layer.request import info_of
 from objstore.object_layer.store import Applied, NameState, ObjectStore, Overtaken, Refused, WriteResult
 from objstore.object_layer.subrequests import list_page, with_seal
-from objstore.object_layer.versions.key import contended
+from objstore.object_layer.versions.key import contended, written_time
 from objstore.object_layer.versions.listing import version_of_row
+from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.header_values import headers_with_prefix
+from objstore.wire.object_read import WRITTEN
 
 _ATTEMPTS = 10
 """How often a pin is attempted while other requests change it."""
@@ -71,10 +77,25 @@ def pin(store: ObjectStore, environ: Environ, key: ClientPath, catalog: Snapshot
         if info_of(environ, key).has_entries:
             decided = _decided_by_entries(store, environ, key, opened)
         else:
-            decided = opened.decided(state_of_row(current_row(store, environ, key), key))
+            state = state_of_row(current_row(store, environ, key), key)
+            decided = opened.decided(_as_written(store, environ, key, state))
         if _replace(store, environ, name, opened, decided):
             return decided
     raise contended()
+
+
+@contextmanager
+def pinned_for_conversion(store: ObjectStore, environ: Environ, key: ClientPath) -> Iterator[None]:
+    """Surrounds the copying of a key's versions to the other format. Raises OperationRefused.
+
+    The copies do not keep the marks of late rows, and a fence marks all new entries. The key is therefore pinned first.
+    """
+    before = catalog_of(info_of(environ, key).sysmeta)
+    if before.latest_seal or not before.is_ready_until(before.revision):
+        pin(store, environ, key, before, before.snapshots[-1].epoch)
+    yield
+    if any(each.epoch > before.revision for each in catalog_of(info_of(environ, key).sysmeta).snapshots):
+        raise StoreUnavailable("A snapshot was created while versions were being converted.")
 
 
 def current_row(store: ObjectStore, environ: Environ, key: ClientPath) -> Row | None:
@@ -102,9 +123,26 @@ def _decided_by_entries(store: ObjectStore, environ: Environ, key: ClientPath, o
     covered = opened.undecided_among(stored_catalog(store, environ, key))
     seals = sorted({each.seal for each in covered} or {0})
     entries = dict(zip(seals, latest_entries(store, environ, key, seals), strict=True))
-    states = {seal: state_of_entry(entry) if entry and entry.is_shown else ABSENT for seal, entry in entries.items()}
+    null = key._replace(obj=null_name(key.obj or ""))
+    as_written = cache(partial(_as_written, store, environ, null))
+    states = {seal: as_written(state_of_entry(it)) if it and it.is_shown else ABSENT for seal, it in entries.items()}
     last = covered.pop().seal if covered else 0
     return opened.decided(states[last], [(each.epoch, states[each.seal]) for each in covered])
+
+
+def _as_written(store: ObjectStore, environ: Environ, name: ClientPath, state: str) -> str:
+    """Gives a plain state the object's original time. Its row has a later one if a conversion has stored it again."""
+    if not is_plain_state(state):
+        return state
+    found = store.head(environ, name, if_expired=True)
+    return plain_state(written_time(found.headers).normal) if state in plain_states(found) else state
+
+
+def plain_states(found: NameState) -> set[str]:
+    """Returns the states that mean an object from before versioning."""
+    if not found.is_there or VERSION_LINK in found.headers:
+        return set()
+    return {plain_state(at.normal) for at in (timestamp_in(found.headers, WRITTEN), written_time(found.headers))}
 
 
 def latest_entries(

@@ -42,13 +42,11 @@ from objstore.http.wsgi.subrequest import SubResponse, call
 from objstore.object_layer.listing_rows import pop_parameters, send_listing
 from objstore.object_layer.page_reads import PageReads
 from objstore.object_layer.request import ObjectRequest
-from objstore.object_layer.snapshots.pins import current_row, pin, read_pins, state_of_row
+from objstore.object_layer.snapshots.pins import current_row, pin, plain_states, read_pins, state_of_row
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.versions.history import HistoryPage
 from objstore.object_layer.versions.key import KeyVersions
 from objstore.object_layer.versions.listing import VERSION_PARAMETERS
-from objstore.wire.consistency.times import timestamp_in
-from objstore.wire.object_read import WRITTEN
 
 _PAGE_ROWS = 1024
 _FOLDER_PAGE_ROWS = 64
@@ -110,8 +108,7 @@ class SnapshotReader:
         if not is_plain_state(state):
             return None if state == ABSENT else state
         found = store.head(environ, path)
-        is_same = found.is_there and plain_state(timestamp_in(found.headers, WRITTEN).normal) == state
-        if is_same and "x-delete-at" not in found.headers:
+        if state in plain_states(found) and "x-delete-at" not in found.headers:
             return NULL
         KeyVersions(store, environ, path).keep_current()  # Unlike the object, its copy does not expire.
         row = self._row_of(key, state, ())
@@ -185,13 +182,21 @@ class SnapshotReader:
         state = self._settled(path, pins.state_in(self._epoch), current, next(iter(versions), None))
         if state == ABSENT:
             return None
-        if is_plain_state(state) and current is not None and state_of_row(current, path) == state:
+        if is_plain_state(state) and current is not None and self._is_in_state(path, current, state):
             return {**current, "version_id": NULL, "is_latest": True}
         if (row := self._row_of(key, state, versions)) is None:
             return None
         version_id, written = _id_of(row), Timestamp.parse(_written(row)).isoformat
         pop_parameters(row, VERSION_PARAMETERS)
         return {**row, "name": key, "last_modified": written, "version_id": version_id, "is_latest": True}
+
+    def _is_in_state(self, key: ClientPath, current: Row, state: str) -> bool:
+        """Returns whether a key still has the object of a plain state, which a conversion may have stored again."""
+        listed = state_of_row(current, key)
+        if listed == state or not is_plain_state(listed):
+            return listed == state
+        self._reads.charge(1)
+        return state in plain_states(self._store.head(self._environ, key, if_expired=True))
 
     def _settled(self, key: ClientPath, state: str | None, current: Row | None, newest: Row | None) -> str:
         """Returns a key's state in the snapshot. `state` is that of its pins, which were read after `current`."""
