@@ -1,5 +1,6 @@
 """A row that arrives after a snapshot of a bucket with entries never joins it, whatever happens to the databases."""
 
+import json
 import shutil
 from contextlib import closing, contextmanager
 
@@ -13,14 +14,16 @@ from objstore.db.container import seals
 from objstore.db.merge import ObjectRow
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.object_layer.snapshots import catalog
+from objstore.object_layer.snapshots.guard import SnapshotGuard
 from objstore.peers.seals import DatabaseSeals
 from objstore.runtime.clock import SystemClock
 from objstore.wire.consistency.times import SPREAD, TO
 from tests.integration.s3.test_snapshots import Bucket
 from tests.support.both_apis import Site
 from tests.support.database_replicas import Replicas
+from tests.support.iam import OWNER
 from tests.support.sharder import ShardWorld
-from tests.support.storage_nodes import StorageNodes
+from tests.support.storage_nodes import StorageNodes, eventually
 
 A, B, C = ALL = range(3)
 BEFORE = {"a": b"old", "z": b"old"}
@@ -100,6 +103,20 @@ class World:
         assert listing.status == 200, listing.body
         return dict(zip(listing.texts("Key"), listing.texts("VersionId"), strict=True))
 
+    def plan(self):
+        listed = self.bucket.site.swift(
+            OWNER, "GET", f"/{self.bucket.name}", query="at=now&changes&snapshot=s&format=json"
+        )
+        return {row["name"]: (row["action"], row["version_id"]) for row in json.loads(listed.body)}
+
+    def convert(self, wanted):
+        def has_ended():
+            reply = self.bucket.site.swift(OWNER, "POST", f"/{self.bucket.name}", query=f"convert-versions={wanted}")
+            assert reply.status == 200, reply.body
+            return not json.loads(reply.body)["converting_to"]
+
+        eventually(has_ended, "the conversion has ended")
+
     def check(self, at="s"):
         """Compares the snapshot with BEFORE while each replica in turn is away."""
         for position in ALL:
@@ -175,6 +192,7 @@ def test_all_replicas_are_replaced_one_after_the_other(world):
     world.check()
 
 
+@pytest.mark.long
 def test_a_snapshot_remains_readable_if_every_seal_is_lost(world):
     world.bucket.snapshot()
     world.add_row("a")
@@ -197,13 +215,77 @@ def test_a_snapshot_that_could_not_be_sealed_is_completed_later(world, monkeypat
     world.check()
 
 
-def test_reading_a_snapshot_writes_nothing_and_so_needs_no_space(world):
+def test_a_snapshot_is_listed_and_its_restore_is_planned_while_no_server_can_write(world):
     world.bucket.snapshot()
     world.add_row("a", [A, B])
-    world.add_row("new", [C])
-    world.nodes.seen.clear()
-    assert (world.versions(), world.bucket.contents()) == (world.ids, BEFORE)
-    assert {method for _, _, method, *_ in world.nodes.seen} <= {"GET", "HEAD", "TIMES"}
+    world.nodes.refuses = lambda kind, node, environ: environ["REQUEST_METHOD"] not in ("GET", "HEAD", "TIMES")
+    try:
+        found = world.versions(), world.bucket.contents(), world.plan()
+    finally:
+        world.nodes.refuses = lambda kind, node, environ: False
+    assert found == (world.ids, BEFORE, {"a": ("revert", world.ids["a"])})
+
+
+def test_a_null_entry_that_is_no_longer_current_is_restored_by_its_position(world):
+    bucket = world.bucket = Bucket(world.bucket.site, is_versioned=False)
+    bucket.put("k", b"plain")
+    bucket.set_versioning("Enabled")
+    bucket.snapshot()
+    assert world.plan() == {}
+    bucket.put("k", b"later")
+    assert bucket.swift("PUT", "k", f"version-id={world.plan()['k'][1]}&restore").status == 201
+    assert (bucket("GET", "/k").body, world.plan(), world.versions()) == (b"plain", {}, {"k": "null"})
+
+
+@pytest.mark.long
+def test_conversions_keep_late_entries_out_of_a_snapshot_and_copied_ones_in_it(world, monkeypatch):
+    world.bucket.snapshot()
+    with monkeypatch.context() as patch:
+        patch.setattr(SnapshotGuard, "before_change", lambda *_: None)
+        world.bucket.put("a", b"late")
+    world.convert("swift")
+    world.bucket.put("new", b"new")
+    assert world.bucket.contents() == BEFORE
+    world.bucket.snapshot("next")
+    world.convert("native")
+    assert (world.bucket.contents(), world.bucket.contents("next")) == (BEFORE, BEFORE | {"a": b"late", "new": b"new"})
+
+
+@pytest.mark.long
+def test_a_pinned_null_version_stays_in_its_snapshots_when_conversions_store_it_again(world):
+    bucket = world.bucket = Bucket(world.bucket.site, is_versioned=False)
+    bucket.put("k", b"plain")
+    bucket.swift("POST", "k", x_object_meta_a="b")
+    bucket.set_versioning("Enabled")
+    names = []
+    for wanted in ("swift", "native", "swift", "native"):
+        names.append(f"s{len(names)}")
+        bucket.snapshot(names[-1])
+        later = bucket.put("k", b"later")
+        world.convert(wanted)
+        if wanted == "native":
+            assert bucket("DELETE", "/k?versionId=null").status == 403
+        assert bucket("DELETE", f"/k?versionId={later}").status == 204
+        assert bucket("DELETE", "/k?versionId=null").status == 403
+        assert [bucket.contents(each) for each in names] == [{"k": b"plain"}] * len(names)
+
+
+@pytest.mark.long
+def test_a_pinned_null_entry_that_stays_a_plain_object_is_still_in_the_snapshot(world):
+    bucket = world.bucket = Bucket(world.bucket.site, is_versioned=False)
+    bucket.put("k", b"plain")
+    bucket.set_versioning("Enabled")
+    bucket.snapshot()
+    later = bucket.put("k", b"later")
+    for wanted in ("swift", "native"):
+        world.convert(wanted)
+    assert bucket("DELETE", f"/k?versionId={later}").status == 204
+    world.convert("swift")
+    bucket.snapshot("next")
+    for _ in range(2):
+        assert bucket("DELETE", "/k?versionId=null").status == 403
+        assert bucket.contents() == bucket.contents("next") == {"k": b"plain"}
+        bucket.put("k", b"later")
 
 
 def test_a_bucket_without_snapshots_has_no_seals_and_no_marks(world):
@@ -243,6 +325,7 @@ def test_snapshots_outlast_a_merge_during_which_one_is_created(world, step_count
     world.check("next")
 
 
+@pytest.mark.long
 def test_a_replica_that_missed_the_snapshot_gets_its_seal_before_it_is_copied(world):
     world.add_row("a", [C])
     with world.down(C):
@@ -257,6 +340,7 @@ def test_a_replica_that_missed_the_snapshot_gets_its_seal_before_it_is_copied(wo
     world.check()
 
 
+@pytest.mark.long
 def test_a_source_that_is_about_to_be_retired_accepts_no_snapshot(world, monkeypatch):
     monkeypatch.setattr(catalog, "_SEAL_PAUSES_S", [0.0])
     world.begin_split("m")

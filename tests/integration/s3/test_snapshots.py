@@ -23,8 +23,10 @@ from tests.support.moves import MoveWorld
 from tests.support.object_filters import FilteredClient
 from tests.support.object_lock import NodesWithClocks
 from tests.support.s3_site import Reply
+from tests.support.storage_nodes import StorageNodes
 
 ACCOUNT = "/v1/AUTH_main"
+FORMATS = [pytest.param(4, id="swift"), pytest.param(5, id="native")]
 
 
 class Bucket:
@@ -69,6 +71,12 @@ class Bucket:
         assert [each.headers["etag"] for each in replies.values()] == listing.texts("ETag"), listing.body
         assert [str(len(each.body)) for each in replies.values()] == listing.texts("Size")
         return {key: each.body for key, each in replies.items()}
+
+
+@pytest.fixture(scope="module", params=FORMATS)
+def nodes(request, tmp_path_factory):
+    with StorageNodes(tmp_path_factory.mktemp("nodes"), stored_format=request.param) as running:
+        yield running
 
 
 @pytest.fixture(scope="module")
@@ -177,9 +185,8 @@ def test_an_imported_version_with_an_old_id_is_not_added(bucket):
     assert bucket.contents() == {}
 
 
-@pytest.mark.long
 def test_a_write_that_began_before_the_snapshot_and_appears_later_is_not_added(nodes, bucket):
-    """The link is written after the snapshot has been read, by a proxy that has checked for snapshots before it."""
+    """The link or entry is written after a read of the snapshot, by a proxy whose check came before the creation."""
     bucket.put("k", b"old")
     proxy, seen = nodes.proxy(), []
     puts = proxy.app._objects["PUT"].__self__._puts
@@ -364,6 +371,8 @@ def test_a_restored_version_outlives_the_version_whose_body_it_shares(bucket):
 
 @pytest.mark.long
 def test_snapshots_move_with_their_bucket(nodes, bucket):
+    if nodes.stored_format == 5:
+        pytest.skip("MoveWorld.stored() reads Swift's format")
     bucket.put("k", b"first")
     bucket.snapshot()
     bucket.put("k", b"second")
@@ -395,6 +404,8 @@ def test_a_bucket_with_a_snapshot_keeps_versioning_and_cannot_be_deleted(site, b
 
 @pytest.mark.long
 def test_lifecycle_rules_reclaim_a_version_and_its_pins_only_after_the_snapshot(nodes):
+    if nodes.stored_format == 5:
+        pytest.skip("lifecycle rules do not remove entries yet")
     world = LifecycleWorld(nodes)
     bucket = world.bucket(rule(expire(1) + noncurrent(1)), rule(LONE_MARKERS), versioning="Enabled")
     world.put(bucket, "k")
@@ -415,8 +426,9 @@ def test_lifecycle_rules_reclaim_a_version_and_its_pins_only_after_the_snapshot(
 
 
 @pytest.mark.long
-def test_expiry_removes_objects_from_the_bucket_but_not_from_a_snapshot(tmp_path):
-    with NodesWithClocks(tmp_path) as nodes:
+@pytest.mark.parametrize("stored_format", FORMATS)
+def test_expiry_removes_objects_from_the_bucket_but_not_from_a_snapshot(tmp_path, stored_format):
+    with NodesWithClocks(tmp_path, stored_format=stored_format) as nodes:
         expiry, bucket = Expiry(nodes), Bucket(Site(nodes.proxy()), is_versioned=False)
         for key in ("null", "versioned"):
             assert bucket.swift("PUT", key, x_delete_at=str(expiry.at)).status == 201
@@ -424,8 +436,11 @@ def test_expiry_removes_objects_from_the_bucket_but_not_from_a_snapshot(tmp_path
         bucket.snapshot()
         expiry.wait_for_queue(2)
         nodes.let_days_pass(1)
+        if stored_format == 5:
+            assert bucket.contents() == {"null": b"", "versioned": b""}
         expiry.run()
-        assert bucket("GET").texts("Key") == ["null"]  # It stays until it has been copied to a version.
+        # In Swift's format, it stays until it has been copied to a version.
+        assert bucket("GET").texts("Key") == ["null"] * (stored_format == 4)
         assert bucket.contents() == {"null": b"", "versioned": b""}
         expiry.run()
         assert (bucket("GET").texts("Key"), bucket.contents()) == ([], {"null": b"", "versioned": b""})
@@ -501,3 +516,11 @@ def test_a_bucket_whose_snapshots_are_gone_pays_nothing(nodes, bucket):
     assert request_count() > before
     bucket.forget()
     assert request_count() == request_count()
+
+
+def test_the_marker_of_a_lifecycle_rule_leaves_the_version_that_it_follows(nodes):
+    world = LifecycleWorld(nodes)
+    bucket = world.bucket(rule(expire(1)), versioning="Enabled")
+    held = world.put(bucket, "k")
+    world.run(bucket, 3)
+    assert world.versions(bucket) == ["marker", held]
