@@ -6,37 +6,55 @@ pinned it, and a reader may see that. A pin is therefore made in three steps:
 1. It is stored as UNDECIDED. From then on, readers do not trust the row, and help to decide the pin.
 2. The row is read. It is at least as new as any that a reader has trusted.
 3. The state replaces UNDECIDED by a conditional write, so all requests agree on one.
+
+In a bucket with entries, the state in a sealed snapshot is that of the latest entry that was not too late for it.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from datetime import UTC, datetime
-from functools import partial
+from functools import cache, partial
+from itertools import tee
 
-from objstore.core.listing import WRITE_TIMES
+from objstore.core.entries import null_name
+from objstore.core.entry_bounds import after_entries
+from objstore.core.entry_rows import ListedEntry, in_order
+from objstore.core.listing import OF_VERSIONS, WRITE_TIMES
 from objstore.core.names import RESERVED, ClientPath
 from objstore.core.row_etag import split
 from objstore.core.snapshots import (
     ABSENT,
+    CATALOG_NAME,
     UNDECIDED,
     KeyPins,
     SnapshotCatalog,
+    catalog_of,
+    is_plain_state,
     plain_state,
     snapshots_container,
 )
+from objstore.core.version_names import VERSION_LINK
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.response import Response
 from objstore.object_layer.contents import EmptyRecord
 from objstore.object_layer.errors import StoreUnavailable
+from objstore.object_layer.request import info_of
 from objstore.object_layer.store import Applied, NameState, ObjectStore, Overtaken, Refused, WriteResult
-from objstore.object_layer.subrequests import list_page
-from objstore.object_layer.versions.key import contended
+from objstore.object_layer.subrequests import list_page, with_seal
+from objstore.object_layer.versions.key import contended, written_time
 from objstore.object_layer.versions.listing import version_of_row
+from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.header_values import headers_with_prefix
+from objstore.wire.object_read import WRITTEN
 
 _ATTEMPTS = 10
 """How often a pin is attempted while other requests change it."""
+_FIRST_ROWS = 10
+OF_OBJECT = "x-object-sysmeta-"
 
 
 def read_pins(store: ObjectStore, environ: Environ, key: ClientPath) -> KeyPins:
@@ -56,10 +74,28 @@ def pin(store: ObjectStore, environ: Environ, key: ClientPath, catalog: Snapshot
             if not _replace(store, environ, name, pins, opened):
                 opened = None
                 continue
-        decided = opened.decided(state_of_row(current_row(store, environ, key), key))
+        if info_of(environ, key).has_entries:
+            decided = _decided_by_entries(store, environ, key, opened)
+        else:
+            state = state_of_row(current_row(store, environ, key), key)
+            decided = opened.decided(_as_written(store, environ, key, state))
         if _replace(store, environ, name, opened, decided):
             return decided
     raise contended()
+
+
+@contextmanager
+def pinned_for_conversion(store: ObjectStore, environ: Environ, key: ClientPath) -> Iterator[None]:
+    """Surrounds the copying of a key's versions to the other format. Raises OperationRefused.
+
+    The copies do not keep the marks of late rows, and a fence marks all new entries. The key is therefore pinned first.
+    """
+    before = catalog_of(info_of(environ, key).sysmeta)
+    if before.latest_seal or not before.is_ready_until(before.revision):
+        pin(store, environ, key, before, before.snapshots[-1].epoch)
+    yield
+    if any(each.epoch > before.revision for each in catalog_of(info_of(environ, key).sysmeta).snapshots):
+        raise StoreUnavailable("A snapshot was created while versions were being converted.")
 
 
 def current_row(store: ObjectStore, environ: Environ, key: ClientPath) -> Row | None:
@@ -76,8 +112,67 @@ def state_of_row(row: Row | None, bucket: ClientPath) -> str:
         row = {**row, "symlink_path": f"/v1/account/{parameters['symlink_target']}"}
     if (version_id := version_of_row(row, bucket.container or "")) is not None:
         return version_id
+    return plain_state(time_of_row(row))
+
+
+def _decided_by_entries(store: ObjectStore, environ: Environ, key: ClientPath, opened: KeyPins) -> KeyPins:
+    """An entry that was too late for one snapshot is in the next, so the key may have several states.
+
+    The catalog is read again, because a reader may have learned of a seal before this proxy.
+    """
+    covered = opened.undecided_among(stored_catalog(store, environ, key))
+    seals = sorted({each.seal for each in covered} or {0})
+    entries = dict(zip(seals, latest_entries(store, environ, key, seals), strict=True))
+    null = key._replace(obj=null_name(key.obj or ""))
+    as_written = cache(partial(_as_written, store, environ, null))
+    states = {seal: as_written(state_of_entry(it)) if it and it.is_shown else ABSENT for seal, it in entries.items()}
+    last = covered.pop().seal if covered else 0
+    return opened.decided(states[last], [(each.epoch, states[each.seal]) for each in covered])
+
+
+def _as_written(store: ObjectStore, environ: Environ, name: ClientPath, state: str) -> str:
+    """Gives a plain state the object's original time. Its row has a later one if a conversion has stored it again."""
+    if not is_plain_state(state):
+        return state
+    found = store.head(environ, name, if_expired=True)
+    return plain_state(written_time(found.headers).normal) if state in plain_states(found) else state
+
+
+def plain_states(found: NameState) -> set[str]:
+    """Returns the states that mean an object from before versioning."""
+    if not found.is_there or VERSION_LINK in found.headers:
+        return set()
+    return {plain_state(at.normal) for at in (timestamp_in(found.headers, WRITTEN), written_time(found.headers))}
+
+
+def latest_entries(
+    store: ObjectStore, environ: Environ, key: ClientPath, seals: Sequence[int]
+) -> list[ListedEntry | None]:
+    """Returns the latest entry of a key for each of some ascending seals. For 0, it is the latest one now."""
+    if len(seals) > 1 and not seals[0]:
+        return [*latest_entries(store, environ, key, [0]), *latest_entries(store, environ, key, seals[1:])]
+    query = {OF_VERSIONS: "true", WRITE_TIMES: "true", "end_marker": after_entries(key.obj or "")}
+    rows = store.rows(with_seal(environ, seals[-1]), key, key.obj or "", expected=_FIRST_ROWS, more=query)
+    return [
+        next((entry for entry in entries if not entry.is_too_late(seal)), None)
+        for seal, entries in zip(seals, tee(in_order(rows), len(seals)), strict=True)
+    ]
+
+
+def stored_catalog(store: ObjectStore, environ: Environ, bucket: ClientPath) -> SnapshotCatalog:
+    found = store.head(environ, record_of(bucket)._replace(obj=CATALOG_NAME))
+    return catalog_of(headers_with_prefix(found.headers, OF_OBJECT) if found.is_there else {})
+
+
+def state_of_entry(entry: ListedEntry) -> str:
+    """Returns the state of a key that shows this entry."""
+    return plain_state(time_of_row(entry.row)) if entry.is_null else entry.id
+
+
+def time_of_row(row: Row) -> str:
+    """Returns last_modified in the form of an id."""
     whole, _, fraction = row["last_modified"].partition(".")
-    return plain_state(f"{datetime.fromisoformat(whole).replace(tzinfo=UTC).timestamp():010.0f}.{fraction[:5]}")
+    return f"{datetime.fromisoformat(whole).replace(tzinfo=UTC).timestamp():010.0f}.{fraction[:5]}"
 
 
 def record_of(key: ClientPath) -> ClientPath:

@@ -6,8 +6,9 @@ to a write that began before the snapshot and can still take effect, so the read
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
+from typing import NamedTuple
 
 from objstore.core.listing import Selection
 from objstore.core.names import RESERVED, ClientPath, quoted
@@ -41,13 +42,11 @@ from objstore.http.wsgi.subrequest import SubResponse, call
 from objstore.object_layer.listing_rows import pop_parameters, send_listing
 from objstore.object_layer.page_reads import PageReads
 from objstore.object_layer.request import ObjectRequest
-from objstore.object_layer.snapshots.pins import current_row, pin, read_pins, state_of_row
+from objstore.object_layer.snapshots.pins import current_row, pin, plain_states, read_pins, state_of_row
 from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.versions.history import HistoryPage
 from objstore.object_layer.versions.key import KeyVersions
 from objstore.object_layer.versions.listing import VERSION_PARAMETERS
-from objstore.wire.consistency.times import timestamp_in
-from objstore.wire.object_read import WRITTEN
 
 _PAGE_ROWS = 1024
 _FOLDER_PAGE_ROWS = 64
@@ -56,8 +55,24 @@ _PIN_REQUESTS = 4
 _LAST_CHARACTER = "\U0010ffff"
 
 
-def list_snapshot(store: ObjectStore, request: ObjectRequest) -> SubResponse:
-    """Lists the objects of the snapshot in READS_SNAPSHOT. Each row also describes its version."""
+class NextKeys(NamedTuple):
+    """Consecutive keys that a snapshot may have. `last` is the last of them if more may follow.
+
+    row_of: Returns the row of one of them, or None if the snapshot lacks it. That may take further requests.
+    """
+
+    names: Sequence[str]
+    row_of: Callable[[str], Row | None]
+    last: str | None
+
+
+def list_snapshot(
+    store: ObjectStore, request: ObjectRequest, reader: type[SnapshotReader] | None = None
+) -> SubResponse:
+    """Lists the objects of the snapshot in READS_SNAPSHOT. Each row also describes its version.
+
+    reader: The class for the bucket's format, if that is not Swift's.
+    """
     environ, query = request.environ, Request(request.environ).query
     response = store.forward({**environ, "QUERY_STRING": "format=json&limit=0", ACCEPTS_ROWS: True})
     if not is_json_listing(response):  # The proxy has refused the client.
@@ -65,13 +80,13 @@ def list_snapshot(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     response.discard()
     prefix, marker, delimiter = (query.get(name, "") for name in ("prefix", "marker", "delimiter"))
     selection = Selection(int(query["limit"]), marker, prefix=prefix, delimiter=delimiter)
-    rows, next_marker = SnapshotReader(store, request, environ[READS_SNAPSHOT]).page(selection)
+    rows, next_marker = (reader or SnapshotReader)(store, request, environ[READS_SNAPSHOT]).page(selection)
     response.header_list += [(NEXT_MARKER, quoted(next_marker))] if next_marker else []
     return call(partial(send_listing, response, rows), environ)
 
 
 class SnapshotReader:
-    """Reads one snapshot of the request's bucket with the system's permissions."""
+    """Reads one snapshot of the request's bucket with the system's permissions. The bucket has Swift's format."""
 
     def __init__(self, store: ObjectStore, request: ObjectRequest, name: str, reads: PageReads | None = None) -> None:
         self._store = store
@@ -79,7 +94,8 @@ class SnapshotReader:
         self._bucket = request.path._replace(obj=None)
         self._versions = self._bucket._replace(container=versions_container(request.path.container or ""))
         self._catalog = catalog_of(request.info.sysmeta)
-        self._epoch = self._catalog.readable(name).epoch
+        snapshot = self._catalog.readable(name)
+        self._epoch, self._seal = snapshot.epoch, snapshot.seal
         self._reads = reads or PageReads(store, request.environ)
 
     def version_id(self, key: str) -> str | None:
@@ -92,8 +108,7 @@ class SnapshotReader:
         if not is_plain_state(state):
             return None if state == ABSENT else state
         found = store.head(environ, path)
-        is_same = found.is_there and plain_state(timestamp_in(found.headers, WRITTEN).normal) == state
-        if is_same and "x-delete-at" not in found.headers:
+        if state in plain_states(found) and "x-delete-at" not in found.headers:
             return NULL
         KeyVersions(store, environ, path).keep_current()  # Unlike the object, its copy does not expire.
         row = self._row_of(key, state, ())
@@ -117,29 +132,34 @@ class SnapshotReader:
         folder = marker if selection.subdir_of(marker) == marker else ""
         after: str | None = folder + _LAST_CHARACTER if folder else marker
         while after is not None:
-            keys, after = self._after(selection.prefix, after, self._reads.size(size))
-            for key, current, pins, versions in keys:
+            keys, row_of, after = self._next_keys(selection.prefix, after, self._reads.size(size))
+            for key in keys:
                 if folder and key.startswith(folder):
                     continue
-                row = self._row(key, current, pins, versions)
+                row = row_of(key)
                 folder = "" if row is None else selection.subdir_of(key)
                 yield (folder, {"subdir": folder}) if folder else (key, row)
             size = _PAGE_ROWS if len(keys) > 1 else _FOLDER_PAGE_ROWS
             if after is not None and folder and after.startswith(folder):
                 after, size = max(after, folder + _LAST_CHARACTER), _FOLDER_PAGE_ROWS
 
-    def _after(
-        self, prefix: str, after: str, size: int
-    ) -> tuple[list[tuple[str, Row | None, KeyPins, Sequence[Row]]], str | None]:
-        """Returns the next keys with their rows, pins and newest versions. The last key follows if more may exist."""
+    def _pins_after(self, prefix: str, after: str, size: int) -> dict[str, str]:
+        records = self._bucket._replace(container=snapshots_container(self._bucket.container or ""))
+        rows = self._reads.rows(records, size, prefix=RESERVED + prefix, marker=RESERVED + (after or "\0~"))
+        return {row["name"][1:]: row["content_type"] for row in rows}
 
+    def _pinned(self, key: ClientPath) -> str:
+        """Pins a key, and returns its state."""
+        self._reads.charge(_PIN_REQUESTS)
+        return pin(self._store, self._environ, key, self._catalog, self._epoch).state_in(self._epoch) or ABSENT
+
+    def _next_keys(self, prefix: str, after: str, size: int) -> NextKeys:
         def page(container: ClientPath, start: str, marker: str) -> list[Row]:
             return self._reads.rows(container, size, prefix=start + prefix, marker=marker)
 
         # A key is pinned before its row changes, and copied before it is replaced. The rows are therefore read first.
-        records = self._bucket._replace(container=snapshots_container(self._bucket.container or ""))
         current = {row["name"]: row for row in page(self._bucket, "", after)}
-        pins = {row["name"][1:]: row["content_type"] for row in page(records, RESERVED, RESERVED + (after or "\0~"))}
+        pins = self._pins_after(prefix, after, size)
         versions: dict[str, list[Row]] = {}
         listed = page(self._versions, RESERVED, f"{RESERVED}{after}{RESERVED}{AFTER_IDS}")
         for row in listed:
@@ -151,20 +171,32 @@ class SnapshotReader:
         ]
         last = min((max(keys) for keys, count in pages if count == size), default=None)
         names = sorted(key for key in {*current, *pins, *versions} if last is None or key <= last)
-        return [(key, current.get(key), KeyPins.load(pins.get(key, "")), versions.get(key, ())) for key in names], last
+
+        def row_of(key: str) -> Row | None:
+            return self._row(key, current.get(key), KeyPins.load(pins.get(key, "")), versions.get(key, ()))
+
+        return NextKeys(names, row_of, last)
 
     def _row(self, key: str, current: Row | None, pins: KeyPins, versions: Sequence[Row]) -> Row | None:
         path = self._bucket._replace(obj=key)
         state = self._settled(path, pins.state_in(self._epoch), current, next(iter(versions), None))
         if state == ABSENT:
             return None
-        if is_plain_state(state) and current is not None and state_of_row(current, path) == state:
+        if is_plain_state(state) and current is not None and self._is_in_state(path, current, state):
             return {**current, "version_id": NULL, "is_latest": True}
         if (row := self._row_of(key, state, versions)) is None:
             return None
         version_id, written = _id_of(row), Timestamp.parse(_written(row)).isoformat
         pop_parameters(row, VERSION_PARAMETERS)
         return {**row, "name": key, "last_modified": written, "version_id": version_id, "is_latest": True}
+
+    def _is_in_state(self, key: ClientPath, current: Row, state: str) -> bool:
+        """Returns whether a key still has the object of a plain state, which a conversion may have stored again."""
+        listed = state_of_row(current, key)
+        if listed == state or not is_plain_state(listed):
+            return listed == state
+        self._reads.charge(1)
+        return state in plain_states(self._store.head(self._environ, key, if_expired=True))
 
     def _settled(self, key: ClientPath, state: str | None, current: Row | None, newest: Row | None) -> str:
         """Returns a key's state in the snapshot. `state` is that of its pins, which were read after `current`."""
@@ -174,8 +206,7 @@ class SnapshotReader:
                 return state
         elif state != UNDECIDED:
             return state
-        self._reads.charge(_PIN_REQUESTS)
-        return pin(self._store, self._environ, key, self._catalog, self._epoch).state_in(self._epoch) or ABSENT
+        return self._pinned(key)
 
     def _row_of(self, key: str, state: str, known: Sequence[Row]) -> Row | None:
         """Returns the row of the version in a state. `known` are some of the key's rows."""
