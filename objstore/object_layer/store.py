@@ -59,6 +59,9 @@ class _Result:
 
     response: SubResponse
 
+    def __str__(self) -> str:
+        return f"status {self.response.status}"
+
 
 class Applied(_Result):
     """The write has taken effect. So has the deletion of a name that did not exist, which leaves a tombstone."""

@@ -209,5 +209,5 @@ def check_promise(name: str, stamp: Timestamp, latest: LatestEntry, seen: KeyHea
     """
     changed = latest.live.timestamp if latest.head.position else None
     floor = Timestamp(max((latest.head.position, *latest.prepared)))
-    if latest.head.settled != seen or stamp <= floor or (changed is not None and changed > touched):
+    if latest.head.settled != seen or stamp.ticks <= floor.ticks or (changed is not None and changed > touched):
         raise Conflict(name, floor)

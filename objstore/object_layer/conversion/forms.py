@@ -111,11 +111,11 @@ class FormWriter(NamedTuple):
         ticks = max(self.now.ticks, self.head(name).changed.ticks + 1, after.ticks + 1 if after else 0)
         result = self.store.delete(self.environ, name, Exactly(Timestamp(ticks, CONVERTED_OFFSET)))
         if not is_gone(result) and self.head(name).is_there:
-            raise _failure(name, f"could not be removed (status {result.response.status})")
+            raise _failure(name, f"could not be removed ({result})")
 
     def check(self, name: ClientPath, result: WriteResult) -> None:
         if not isinstance(result, Written):
-            raise _failure(name, f"could not be stored (status {result.response.status})")
+            raise _failure(name, f"could not be stored ({result})")
 
 
 def post_sysmeta(

@@ -184,7 +184,7 @@ class BucketConverter:
     def _next(self, record: FormatConversion, **changes: object) -> FormatConversion:
         """Publishes the record that follows this one. Raises OperationRefused if another request has chosen that."""
         store, environ = self._store, self._environ | {USES_RESERVE_KEY: "yes"}
-        ticks = max(record.stamp_ticks + 1, store.clock.now().ticks)
+        ticks = store.first_time_after(Timestamp(record.stamp_ticks)).ticks
         wanted = record._replace(serial=record.serial + 1, stamp_ticks=ticks, **changes)  # type: ignore[arg-type]
         bucket = f"{self._bucket.account}/{self._bucket.container}"
         name = _RECORDS._replace(obj=f"{bucket}/{record.stamp_ticks}-{record.serial}")
