@@ -404,8 +404,6 @@ def test_a_bucket_with_a_snapshot_keeps_versioning_and_cannot_be_deleted(site, b
 
 @pytest.mark.long
 def test_lifecycle_rules_reclaim_a_version_and_its_pins_only_after_the_snapshot(nodes):
-    if nodes.stored_format == 5:
-        pytest.skip("lifecycle rules do not remove entries yet")
     world = LifecycleWorld(nodes)
     bucket = world.bucket(rule(expire(1) + noncurrent(1)), rule(LONE_MARKERS), versioning="Enabled")
     world.put(bucket, "k")
