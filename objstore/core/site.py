@@ -14,18 +14,26 @@ import json
 import re
 
 from objstore.core.info import AccountInfo, ContainerInfo
+from objstore.core.names import quoted
+from objstore.core.version_names import versions_container
 
 SITE_MARK, SIGNATURE_HEADER = "objstore-site", "X-Objstore-Site"
 BUCKET_ID = "objstore-bucket-id"
 """A random value that tells a bucket from an earlier or an unrelated one of the same name."""
 _OF_ONE_SITE = re.compile(
-    r"closed|shard.*|quota-\w+-policy-\d+|objstore-(site|iam|keep-.*|move|posted|shared-bodies|uploads|watched|replication.*|snapshots.*)"
+    r"closed|shard.*|quota-\w+-policy-\d+|objstore-(site|iam|keep-.*|move|posted|uploads|watched|replication.*)"
+    r"|objstore-(snapshots.*|entries|hidden-versions|shared-bodies)"
 )
-"""The system metadata that describes a cluster's own state, or refers to its policies and targets."""
+"""The system metadata that describes a cluster's own state, or refers to its policies, formats and targets."""
+HAS_VERSIONS = "x-container-sysmeta-versions-container"
+"""Among the followed headers, this one says that a bucket has versions, in whichever format."""
 
 
-def followed_headers(info: AccountInfo | ContainerInfo) -> dict[str, str]:
-    """Returns the stored headers that are the same at both sites."""
+def followed_headers(info: AccountInfo | ContainerInfo, bucket: str = "") -> dict[str, str]:
+    """Returns the headers that are the same at both sites.
+
+    bucket: The name that the value of HAS_VERSIONS needs. Release 0.4 stores that header as it receives it.
+    """
     kind = "account" if isinstance(info, AccountInfo) else "container"
     found = {f"x-{kind}-meta-{name}": value for name, value in info.meta.items()}
     found |= {
@@ -38,6 +46,8 @@ def followed_headers(info: AccountInfo | ContainerInfo) -> dict[str, str]:
             "versions-location": info.versions,
         }
         found |= {f"x-{name}": value or "" for name, value in others.items()}
+        if info.has_versions:
+            found[HAS_VERSIONS] = info.sysmeta.get("versions-container") or quoted(versions_container(bucket))
     return {name: value for name, value in found.items() if value}
 
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from random import randrange
 
 from objstore.core.replicas import EXPIRY_OFFSET, JITTER_OFFSETS, REPLACED_OFFSET, postponed_tombstone
-from objstore.core.timestamp import Timestamp
+from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
 from objstore.core.version_names import BACKDATE_MAX_S, backdated_timestamp, follow_up_timestamp
 from objstore.runtime.clock import Clock
 
@@ -63,10 +63,14 @@ class Correcting:
 
 @dataclass(frozen=True, slots=True)
 class Replicating:
-    """The write has the `time` that another cluster gave it, unless it must be later to follow the change `after`."""
+    """The write has the `time` that another cluster gave it, unless it must be later to follow the change `after`.
+
+    keeps_position: The offset of a later timestamp records `time`, which so remains the position of a null entry.
+    """
 
     time: Timestamp
     after: Timestamp
+    keeps_position: bool = False
 
     def earliest(self, clock: Clock, *, is_deletion: bool) -> Timestamp:
         following = Timestamp(self.after.ticks + 1)
@@ -113,7 +117,10 @@ def timestamp_for(order: Order, clock: Clock, *, is_deletion: bool) -> Timestamp
         earliest = order.earliest(clock, is_deletion=is_deletion)
         if is_deletion:
             return postponed_tombstone(order.time, earliest)
-        # Two transfers of one version get different offsets, because they are encrypted with different keys.
+        # Two transfers of one version get different timestamps, because they are encrypted with different keys.
+        if order.keeps_position and order.time < earliest:
+            # This offset has no room for a random part, so the clock tells a retry apart. The write is conditional.
+            return postponed_tombstone(order.time, max(earliest, Timestamp(clock.now().ticks - TICKS_PER_SECOND)))
         return Timestamp(max(order.time, earliest).ticks, randrange(2, JITTER_OFFSETS))
     if not isinstance(order, Correcting):
         return None if order is None else order.stamp

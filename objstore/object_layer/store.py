@@ -137,10 +137,13 @@ class ObjectStore:
         """Executes a client's own request, which the proxy authorizes."""
         return call(self.app, environ)
 
-    def head(self, environ: Environ, name: ClientPath, *, is_newest: bool = True) -> NameState:
+    def head(
+        self, environ: Environ, name: ClientPath, *, is_newest: bool = True, if_expired: bool = False
+    ) -> NameState:
         """Raises StoreUnavailable. Without `is_newest`, any replica may respond unless the policy is strong."""
-        newest = {"x_newest": "true"} if is_newest else {}
-        response = call(self.app, internal_environ(environ, "HEAD", path_of(name), "symlink=get", **newest))
+        more = {"x_newest": "true"} if is_newest else {}
+        more |= {OPEN_EXPIRED: "true"} if if_expired else {}
+        response = call(self.app, internal_environ(environ, "HEAD", path_of(name), "symlink=get", **more))
         response.discard()
         return _state_of(response)
 

@@ -13,7 +13,7 @@ from objstore.object_layer.versions.key import KeyVersions
 
 def _slow_write_dropped() -> None:
     """The copier's wait for a commit counts from the version's id, and a slow write gets no new row."""
-    committed = source._KeyReader.committed
+    committed = source._LinkFinder.committed
 
     def impatient(reader, at):
         try:
@@ -23,7 +23,7 @@ def _slow_write_dropped() -> None:
                 raise
             return None
 
-    source._KeyReader.committed = impatient
+    source._LinkFinder.committed = impatient
     commit.renominate_if_slow = lambda *_: None
 
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from objstore.container.passes.copier import flow
 from objstore.object_layer.order import Correcting
-from objstore.object_layer.replicas import merge
+from objstore.object_layer.replicas import into_entries, into_links, steps
 
 
 def _last_arrival_wins() -> None:
@@ -20,12 +20,12 @@ def _last_arrival_wins() -> None:
         else:
             key.relink(version, max(key.current().stamp, version.at))
 
-    merge.settle_link = settle_link
+    into_links.settle_link = settle_link
 
 
 def _deletions_dropped() -> None:
     """The target acknowledges a permanent deletion without applying it."""
-    merge.ReplicaMerge._remove = lambda self, at: None
+    into_links.LinkMerge.remove = into_entries.EntryMerge.remove = lambda self, at: None
 
 
 def _failures_skipped() -> None:
@@ -40,8 +40,8 @@ def _failures_skipped() -> None:
 
 def _attributes_rewritten() -> None:
     """An echo writes the attributes of its version again."""
-    merged = merge.merged
-    merge.merged = lambda own, other, is_binding: replace(merged(own, other, is_binding), is_update=True)
+    merged = steps.merged
+    steps.merged = lambda own, other, is_binding: replace(merged(own, other, is_binding), is_update=True)
 
 
 MUTATIONS: dict[str, Callable[[], None]] = {

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import re
 import secrets
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, TypeVar
 
@@ -13,10 +13,11 @@ from objstore.admin.reports.stored_buckets import cluster_buckets
 from objstore.admin.site.ledger import FieldValues
 from objstore.admin.site.store import SiteConflict, SiteError, SiteStore
 from objstore.authz.object_lock import BYPASSES, LIFTED_HOLD
+from objstore.core.entries import HAS_ENTRIES, null_name
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.core.names import RESERVED
 from objstore.core.object_lock import BUCKET_LOCK, VERSIONS_LOCKED
-from objstore.core.site import BUCKET_ID, followed_headers
+from objstore.core.site import BUCKET_ID, HAS_VERSIONS, followed_headers
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import hidden_container
 from objstore.core.version_names import versions_container
@@ -31,12 +32,12 @@ from objstore.wire.object_read import CHANGED, OPEN_EXPIRED
 
 _SYSMETA = "x-container-sysmeta-"
 ID_FIELD, NAME_FIELD, _POLICY_FIELD = _SYSMETA + BUCKET_ID, "has-name", "policy"
-_VERSIONS, _LOCK = _SYSMETA + "versions-container", _SYSMETA + BUCKET_LOCK
+_ENTRIES, _LOCK = _SYSMETA + HAS_ENTRIES, _SYSMETA + BUCKET_LOCK
 _RECEIVED = "objstore-replication-received"
 """The standby_period in which a standby has created a bucket. It is local to a site, as all names with its prefix."""
 _PIECE = re.compile(r"(x-\w+-sysmeta-.*?)(-ids)?(-\d+)?")
 """The pieces of a long value are one field, and so are a policy and the IDs of its principals."""
-_REMOVED_AT_ONCE = 8
+_REMOVED_AT_ONCE, _PURGE_ATTEMPTS = 8, 3
 _Info = TypeVar("_Info", AccountInfo, ContainerInfo)
 
 
@@ -110,7 +111,7 @@ class BucketItems:
                 return None  # The database was lost, and a client has created an empty one.
             self._store.send("POST", f"{account}/{bucket}", {ID_FIELD: secrets.token_hex(8)})
             return self._read(name, {})
-        self.infos[name], fields = info, _fields(info)
+        self.infos[name], fields = info, _fields(info, bucket)
         if fields[ID_FIELD] == known.get(ID_FIELD):
             fields |= {key: known[key] for key in (NAME_FIELD, _POLICY_FIELD) if key in known}
         if NAME_FIELD not in fields and self._names.owner({}, bucket) == account:
@@ -148,7 +149,12 @@ class BucketItems:
             if (claimed := self._names.claim({}, bucket, account)) is None:
                 raise SiteError("its name cannot be claimed now")
             owner = claimed
-        if _VERSIONS in after and headers.keys() & {_VERSIONS, _LOCK, ID_FIELD}:
+        if HAS_VERSIONS not in after:
+            headers |= {_ENTRIES: ""} if HAS_VERSIONS in headers and info.has_entries else {}
+        elif self._takes_entries(info, named.index if named and placed else None):
+            headers.pop(HAS_VERSIONS, None)
+            headers |= {} if info.has_entries else {_ENTRIES: "true"}
+        elif headers.keys() & {HAS_VERSIONS, _LOCK, ID_FIELD}:
             locked = {_SYSMETA + VERSIONS_LOCKED: "true"} if _LOCK in after else {}
             exists = _checked(store.proxy.infos.container_now({}, account, versions_container(bucket))).exists
             store.send("PUT", f"{account}/{versions_container(bucket)}", locked if exists else locked | placed)
@@ -159,6 +165,15 @@ class BucketItems:
             raise AppliedDifferently(
                 f"S3 clients find the bucket of {owner} under its name at this site; rename one of them"
             )
+
+    def _takes_entries(self, info: ContainerInfo, new_policy_index: int | None) -> bool:
+        """Returns whether a bucket's versions have the native format at this site, or are to get it."""
+        if info.has_versions:
+            return info.has_entries
+        indexes: Sequence[int | None] = [info.policy_index if info.exists else new_policy_index]
+        if info.move is not None and info.is_moving:
+            indexes = info.move.policies
+        return all(map(self._store.proxy.infos.keeps_entries, indexes))
 
     def _remove(self, account: str, bucket: str, before_s: float, *, is_replaced: bool) -> bool:
         """Deletes the objects that the other site had. Returns whether none remain.
@@ -176,16 +191,27 @@ class BucketItems:
         return True
 
     def _purge(self, container: str, before_s: float) -> bool:
-        purge = partial(self._purge_object, before_s)
-        pages, is_empty = self._store.client.pages(f"/v1/{container}"), True
+        purge, infos = partial(self._purge_object, before_s), self._store.proxy.infos
+        has_entries = _checked(green.in_hub(partial(infos.container_now, {}, *container.split("/")))).has_entries
+        pages, is_empty = self._store.client.pages(f"/v1/{container}", is_of_versions=has_entries), True
         while page := green.in_hub(lambda: next(pages, None)):
             for start in range(0, len(page.rows), 100):
                 self._keep_lease()
-                paths = [f"{container}/{row['name']}" for row in page.rows[start : start + 100]]
+                names = [row["name"] for row in page.rows[start : start + 100]]
+                names = [null_name(name) if has_entries and RESERVED not in name else name for name in names]
+                paths = [f"{container}/{name}" for name in names]
                 is_empty &= all(green.in_hub(partial(bounded_map, _REMOVED_AT_ONCE, purge, paths)))
         return is_empty
 
     def _purge_object(self, before_s: float, path: str) -> bool:
+        """Returns whether the object is gone. The removal of an entry may change the one below it meanwhile."""
+        for _ in range(_PURGE_ATTEMPTS):
+            if (is_gone := self._try_purge(before_s, path)) is not None:
+                return is_gone
+        return False
+
+    def _try_purge(self, before_s: float, path: str) -> bool | None:
+        """Returns None if the object has changed after it was read."""
         found = self._store.client.request("HEAD", f"/v1/{path}", headers={OPEN_EXPIRED: "true"})
         found.discard()
         if not found.is_success and found.status != HTTPStatus.NOT_FOUND:
@@ -197,16 +223,17 @@ class BucketItems:
         stamp = {"x-timestamp": Timestamp(changed.ticks + 1).internal}
         # The other site has deleted the version before its bucket, so the same locks yield as to that deletion.
         lifted = {BYPASSES: True, LIFTED_HOLD: lifted_hold(found.headers, "", self.shared_before_s)}
-        if self._store.send("DELETE", path, stamp, 403, 404, 409, facts=lifted) == HTTPStatus.FORBIDDEN:
+        status = self._store.send("DELETE", path, stamp, 403, 404, 409, facts=lifted)
+        if status == HTTPStatus.FORBIDDEN:
             if math.isinf(before_s):
                 raise SiteConflict("the other site has deleted it, but object lock still protects versions here")
             return False
-        return True
+        return None if status == HTTPStatus.CONFLICT else True
 
 
-def _fields(info: AccountInfo | ContainerInfo) -> FieldValues:
+def _fields(info: AccountInfo | ContainerInfo, bucket: str = "") -> FieldValues:
     fields: dict[str, Any] = {}
-    for name, value in followed_headers(info).items():
+    for name, value in followed_headers(info, bucket).items():
         piece = _PIECE.fullmatch(name)
         fields.setdefault(piece[1] if piece else name, {})[name] = value
     return fields

@@ -38,10 +38,11 @@ from objstore.wire.container_update import ROW_ETAG
 from objstore.wire.object_read import CHANGED
 
 MANIFEST_FLAG, SLO_ETAG, SLO_SIZE = "x-static-large-object", "x-object-sysmeta-slo-etag", "x-object-sysmeta-slo-size"
+DELETE_AT = "x-delete-at"
 _POSTED = {
     "manifest": "x-object-manifest",
     "manifest-reads": reference_limits.DYNAMIC_READS,
-    "delete-at": "x-delete-at",
+    "delete-at": DELETE_AT,
     "robots": "x-robots-tag",
 }
 _WRITTEN = {
@@ -114,6 +115,11 @@ def described(key: str, version_id: str, headers: Mapping[str, str], *, is_versi
         metadata_changed=changed(METADATA_CHANGED if METADATA_CHANGED in headers else CHANGED),
         is_versioned=is_versioned,
     )
+
+
+def without_expiry(headers: Mapping[str, str]) -> dict[str, str]:
+    """Returns the headers of an entry with an id as other clusters see them. Versions do not expire."""
+    return {name: value for name, value in headers.items() if name != DELETE_AT}
 
 
 def written_headers(version: ObjectVersion) -> dict[str, str]:

@@ -8,6 +8,7 @@ import os
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from typing import NamedTuple
 
 from objstore.authz.removal import is_unavailable
 from objstore.consistency.quorum import majority
@@ -51,6 +52,15 @@ _FAR_BEHIND_S, _FAR_BEHIND_CACHED_S = 600.0, 60.0
 """The sum of both must be less than reclaim_age."""
 _OTHER_TARGET = "The target has been removed, or has just got another endpoint."
 _NOT_REGISTERED = "The rules were stored without being registered. Set them again."
+
+
+class BucketState(NamedTuple):
+    """The settings that decide what a bucket's rows mean. `rules` is None if it has none or is gone."""
+
+    rules: ReplicationRules | None
+    databases: list[str]
+    has_versions: bool
+    has_entries: bool
 
 
 def replication_of(environ: Environ) -> BucketReplication:
@@ -199,14 +209,18 @@ class BucketReplication:
         return written if is_deleted else ZERO
 
     def read_bucket(self, account: str, bucket: str) -> tuple[ReplicationRules | None, list[str]]:
-        """Returns the rules of a bucket, or None if it has none or is gone, and its databases."""
+        """Returns the rules and the databases of bucket_state()."""
+        return self.bucket_state(account, bucket)[:2]
+
+    def bucket_state(self, account: str, bucket: str) -> BucketState:
         info = self.info_of(account, bucket)
         if is_unavailable(info):
             raise ReplicationUnavailable(f"Too few container servers of the bucket are available ({info.status}).")
         try:
-            return stored_replication(info.sysmeta) if info.exists else None, databases_of(account, bucket, info)
+            rules = stored_replication(info.sysmeta) if info.exists else None
         except ValueError as error:
             raise ReplicationUnavailable(f"The replication rules cannot be read: {error}.") from None
+        return BucketState(rules, databases_of(account, bucket, info), info.has_versions, info.has_entries)
 
     def endpoint_of(self, target: str, age_s_max: float) -> str:
         """Returns the endpoint of a target, or "" if there is no such target."""
@@ -272,7 +286,8 @@ class BucketReplication:
         if entries := [each for each in backlog if each.nomination[:2] == (key, version_id)]:
             return FAILED if any(each.reason for each in entries) else PENDING
         (progress,) = snapshot.parts(rules, 1 << lane_of(key))
-        container, name = Nomination(key, version_id).stored_in(flow.bucket)
+        has_entries = self.bucket_state(flow.account, flow.bucket).has_entries
+        container, name = Nomination(key, version_id).stored_in(flow.bucket, has_entries=has_entries)
         passed = (
             row.row_id > row_id_of(flow.floor[reply.id]) if reply.id in flow.floor else None
             for reply in self.feed.find(f"{flow.account}/{container}", name, progress.cursors)

@@ -115,17 +115,17 @@ class FlowCopier:
 
     def _round(self) -> float:
         flow, started_s, now_s = self.flow, self._clock.monotonic(), self._clock.now().seconds
-        bucket = self.replication.read_bucket(flow.account, flow.bucket)
-        self.rules, self.databases = flow.rules_in(bucket[0]), bucket[1]
+        bucket = self.replication.bucket_state(flow.account, flow.bucket)
+        self.rules, self.databases = flow.rules_in(bucket.rules), bucket.databases
         progress, rules = self._adopt(self.rules), self.rules
         if progress is None or not (rules.enabled and flow.endpoint):
             return self._pause_s()
         page = self.replication.feed.page(self.databases, progress.cursors, progress.lanes, PAGE_ROWS)
-        # A rule or a database that was added meanwhile may concern these rows.
-        if self.replication.read_bucket(flow.account, flow.bucket) != bucket:
+        # A rule, a database or a format that the bucket has got meanwhile may concern these rows.
+        if self.replication.bucket_state(flow.account, flow.bucket) != bucket:
             return 0.0
-        nominations = list(nominations_of(page.rows, rules, has_versions=len(self.databases) > 1))
-        self.deliver(rules, nominations, progress.point_s)
+        nominations = nominations_of(page.rows, rules, has_versions=bucket.has_versions, has_entries=bucket.has_entries)
+        self.deliver(rules, list(nominations), progress.point_s)
         # Only the end counts: a row that is overwritten before it is read moves there.
         point_s = min(now_s, page.now_s) if page.is_complete else progress.point_s
         sent, self.sender.sent = self.sender.sent, Counter()

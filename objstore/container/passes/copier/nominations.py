@@ -12,20 +12,31 @@ from objstore.copying.version import ObjectVersion, VersionKind
 from objstore.core.bucket_replication.progress import Nomination
 from objstore.core.bucket_replication.rules import BucketChange, ChangeKind, ReplicationRules
 from objstore.core.encryption import SSE_KMS
+from objstore.core.entries import entry_id, key_of
 from objstore.core.replicas import NULL_DELETION, deletion_time, is_expiry, is_own_deletion, is_rollback
-from objstore.core.timestamp import Timestamp, decode
+from objstore.core.timestamp import ZERO, Timestamp, decode
 from objstore.core.version_names import EXPIRED_PARAMETER, NULL, parse_version_name
 from objstore.wire.row_feed import FeedRow
 
 
-def nominations_of(rows: Iterable[FeedRow], rules: ReplicationRules, *, has_versions: bool) -> Iterator[Nomination]:
-    """Yields the nominations of the rows that a rule may want. Only a site gets what lifecycle rules have done."""
+def nominations_of(
+    rows: Iterable[FeedRow], rules: ReplicationRules, *, has_versions: bool, has_entries: bool = False
+) -> Iterator[Nomination]:
+    """Yields the nominations of the rows that a rule may want. Only a site gets what lifecycle rules have done.
+
+    A conversion leaves rows with the names of the format that the bucket does not have. The deletion of such a name
+    says nothing about its version, which is therefore only read.
+    """
     is_site = is_for_site(rules)
     for row in rows:
-        key, version_id = parse_version_name(row.name) or (row.name, NULL)
+        of_entry = entry_id(row.name)
+        key, version_id = parse_version_name(row.name) or (key_of(row.name), of_entry or NULL)
         written, _, changed = decode(row.created_at)
         is_expired = is_expiry(written) if row.is_deleted else EXPIRED_PARAMETER in row.content_type
         if not rules.for_key(key) or (is_expired and not is_site):
+            continue
+        if row.is_deleted and version_id != NULL and has_entries != (of_entry is not None):
+            yield Nomination(key, version_id, 0, ZERO.internal, ZERO.internal, is_new=False)
             continue
         # The removal of a link has an offset. Its cause has a row among the versions.
         is_unlinking = has_versions and version_id == NULL and not is_own_deletion(written)
@@ -71,7 +82,7 @@ def wanted_form(
     if nomination.is_deleted != (kind is ChangeKind.DELETION):
         return None
     tags = dict(parse_qsl(version.tags.value, keep_blank_values=True))
-    at_s = math.inf if nomination.is_new else version.time.seconds
+    at_s = _change_time_s(version, nomination)
     is_resync = nomination.is_new and not nomination.changed
     is_replica = version.is_replica and not (version.is_from_pair or is_resync or is_for_site(rules))
     uses_kms = version.encryption is not None and version.encryption.mode == SSE_KMS
@@ -81,6 +92,17 @@ def wanted_form(
         version = replace(version, is_replica=False) if is_resync and rule.is_site else version
         return replace(version, storage_class=storage_class, is_update=is_replica)
     return None
+
+
+def _change_time_s(version: ObjectVersion, nomination: Nomination) -> float:
+    """Returns the time that is compared with the age of a rule. Infinity means that the rule has seen the change."""
+    if not nomination.is_new:
+        return version.time.seconds
+    if nomination.changed and not version.is_replica:
+        written, changed = Timestamp.parse(nomination.written), Timestamp.parse(nomination.changed)
+        if changed.ticks > max(written, version.last_change).ticks:
+            return version.last_change.seconds  # The store has renewed the row, as it does when it hides an entry.
+    return math.inf
 
 
 def is_for_site(rules: ReplicationRules) -> bool:

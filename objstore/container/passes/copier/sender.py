@@ -30,6 +30,7 @@ from objstore.copying.version import ObjectVersion, VersionKind
 from objstore.core.bucket_replication.progress import Nomination, ReplicationFlow
 from objstore.core.bucket_replication.rules import ReplicationRules
 from objstore.core.bucket_replication.targets import OBJSTORE, ReplicationTarget
+from objstore.core.entries import null_name
 from objstore.core.replicas import is_replacement
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL
@@ -183,12 +184,12 @@ class FlowSender:
         try:
             version = source.version(nomination.key, nomination.version_id)
             if is_behind_row(version, nomination):
-                stored = self._last_change(nomination)
+                bucket = replication_of(self._context.environ).bucket_state(flow.account, flow.bucket)
+                stored = self._last_change(nomination, has_entries=bucket.has_entries)
                 if stored.ticks >= Timestamp.parse(nomination.changed).ticks:
                     version = source.version(nomination.key, nomination.version_id)
                 elif nomination.is_deleted and not stored.is_set():
-                    databases = replication_of(self._context.environ).read_bucket(flow.account, flow.bucket)[1]
-                    version = deletion_of(nomination, has_versions=len(databases) > 1)
+                    version = deletion_of(nomination, has_versions=bucket.has_versions)
                 else:
                     return UNSEEN
         except WriteUnfinished:
@@ -206,10 +207,12 @@ class FlowSender:
             ExportCheck(flow, self._context.environ, self._context.auth).exported(version, rules, wanted_by) or PRESENT
         )
 
-    def _last_change(self, nomination: Nomination) -> Timestamp:
+    def _last_change(self, nomination: Nomination, *, has_entries: bool) -> Timestamp:
         """Returns the timestamp of the last write or deletion under the row's name, or ZERO."""
         environ, flow = self._context.environ, self._flow
-        found = environ[INFO].stored_object(environ, flow.account, *nomination.stored_in(flow.bucket))
+        container, name = nomination.stored_in(flow.bucket, has_entries=has_entries)
+        name = null_name(name) if has_entries and name == nomination.key else name
+        found = environ[INFO].stored_object(environ, flow.account, container, name)
         if not is_success(found.status) and found.status != HTTPStatus.NOT_FOUND:
             raise SourceUnavailable(f"too few object servers have responded (status {found.status})")
         return timestamp_in(found.headers, CHANGED)

@@ -1,0 +1,199 @@
+"""The merge into a bucket in the native format. It writes one entry, and the current one follows from that.
+
+The null entry is a register like an unversioned object. Another cluster may know it by its time as an id, so both names
+mean the same version. The null entry gets that id here too if the other cluster sends the version under it, or if a
+later null version arrives that must not destroy it.
+"""
+
+from __future__ import annotations
+
+import logging
+from contextlib import closing
+from dataclasses import dataclass
+
+from objstore.authz.admission import VersionEffect
+from objstore.authz.object_lock import LIFTED_HOLD
+from objstore.authz.removal import KEEPS_CONTENT, REMOVAL_HEADER, ObjectLockRule, expected_refusal
+from objstore.copying.version import VersionKind
+from objstore.core.entries import HIDDEN, SHOWN_HIDDEN
+from objstore.core.http.headers import environ_key
+from objstore.core.names import ClientPath
+from objstore.core.replicas import METADATA_CHANGED
+from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import NULL, NULL_WRITTEN, is_deleted
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import Environ
+from objstore.object_layer.contents import ClientUpload, ExactCopy, WriteContent
+from objstore.object_layer.entries.key import KeyEntries
+from objstore.object_layer.errors import OperationRefused, StoreUnavailable
+from objstore.object_layer.order import REPLICA_BACKDATE_S, Correcting, Exactly, Replicating
+from objstore.object_layer.parts import PartCleanup, uploaded_object
+from objstore.object_layer.replicas.null_entry import null_deletion_of, null_time_of
+from objstore.object_layer.replicas.steps import MergeSteps, ReplicaMarker, check_applied
+from objstore.object_layer.replicas.terms import state_of
+from objstore.object_layer.request import is_enabled
+from objstore.object_layer.store import Applied, NameState, ObjectStore, WriteResult
+from objstore.object_layer.subrequests import internal_environ, path_of
+from objstore.object_layer.versions.key import contended, with_version
+
+_log = logging.getLogger("objstore.uploads")
+
+
+class EntryMerge:
+    """The VersionMerge of the native format."""
+
+    def __init__(self, store: ObjectStore, steps: MergeSteps) -> None:
+        self._steps, self._version, self._store, self._environ = steps, steps.version, store, steps.request.environ
+        self._key = KeyEntries(store, steps.request.environ, steps.request.path)
+        self._null = self._key.name_of(None)
+
+    # Versions
+
+    def add(self, *, is_null: bool) -> None:
+        steps, version, time = self._steps, self._version, self._version.time
+        null, name = steps.head(self._null), self._key.name_of(time)
+        if null_time_of(null) == time:
+            if version.id == NULL or version.is_update:
+                return self._merge_into(self._null, null)
+            steps.admit(VersionEffect.CREATE, state_of(version))
+            if not self._copy_to_id(null):
+                return self._merge_into(self._null, null)
+            self._drop_copied_null(null)
+        elif version.id == NULL and null_deletion_of(null) >= time:
+            return
+        found = steps.head(name)
+        if not is_null or found.changed.is_set():
+            if found.is_there or not found.changed.is_set():
+                self._merge_into(name, found)
+        elif (null_time_of(null) or time) <= time and steps.wants_body(None):
+            self._replace_null(null)
+
+    def _merge_into(self, name: ClientPath, found: NameState) -> None:
+        if self._steps.has_content(found):
+            self._steps.merge_attributes(name, found)
+        elif self._steps.wants_body(self._steps.state(name, found)):
+            self._add(name, found, {})
+
+    def _replace_null(self, null: NameState) -> None:
+        facts = self._steps.bypass()
+        if null_time_of(null) is not None and not self._may_replace(null, facts):
+            if self._copy_to_id(null):
+                facts[KEEPS_CONTENT] = True
+            else:
+                self._steps.admit(VersionEffect.REMOVE, state_of(self._version), self._steps.state(self._null, null))
+        self._add(self._null, null, facts)
+        # A concurrent removal by the id has not found the null entry yet.
+        by_id = self._steps.head(self._key.name_of(self._version.time))
+        if not by_id.is_there and by_id.changed.is_set():
+            self._remove_null_at(self._version.time)
+
+    def _may_replace(self, null: NameState, facts: Environ) -> bool:
+        if not self._steps.may_supersede(self._null, null):
+            return False
+        removal = internal_environ(self._environ, "DELETE", path_of(self._null)) | facts
+        refused = expected_refusal(removal, [ObjectLockRule()])
+        if refused is not None and REMOVAL_HEADER not in refused.headers:
+            raise OperationRefused(refused)
+        return refused is None
+
+    def _add(self, name: ClientPath, found: NameState, facts: Environ) -> None:
+        steps, version, is_null = self._steps, self._version, name == self._null
+        order = Replicating(version.time, found.changed, keeps_position=is_null)
+        if is_null and (found.is_there or not order.keeps_time(self._store.clock, is_deletion=False)):
+            facts = facts | {keys.CONDITION: steps.unchanged(name, found)}
+        content: WriteContent = ClientUpload(self._environ, self._key.path, is_imported=False)
+        if version.kind is VersionKind.MARKER:
+            # The row of a null marker may be the first by which a database learns of entries.
+            content, facts = ReplicaMarker(version), facts | ({environ_key(HIDDEN): "true"} if is_null else {})
+
+        def write() -> WriteResult:
+            result = steps.write(name, _WithFacts(content, facts), order)
+            shown_id = NULL if is_null else version.time.normal
+            return Applied(with_version(result.response, shown_id)) if isinstance(result, Applied) else result
+
+        steps.add(name, write)
+        self._release_parts(found)
+
+    def _release_parts(self, replaced: NameState) -> None:
+        """ObjectService.change() omits this while versioning is enabled, when a client's PUT replaces nothing."""
+        request, uploaded = self._steps.request, uploaded_object(replaced.headers)
+        if uploaded is not None and is_enabled(request.info):
+            try:
+                PartCleanup(self._store).release(request.environ, request.path, request.info, uploaded)
+            except StoreUnavailable as error:
+                where = path_of(request.path), uploaded.upload
+                _log.warning("path=%r upload=%s: the parts were not deleted: %s", *where, error)
+
+    # Giving the null entry an id
+
+    def _drop_copied_null(self, null: NameState) -> None:
+        """The tombstone has an offset, so it does not travel as a deletion of the null version."""
+        order, unchanged = Correcting(null.changed, REPLICA_BACKDATE_S), self._steps.unchanged(self._null, null)
+        check_applied(self._store.delete(self._environ, self._null, order, condition=unchanged, rolls_back=True))
+
+    def _copy_to_id(self, null: NameState) -> bool:
+        """Stores the null entry under its time as an id. Returns False if that id has a tombstone."""
+        at = null_time_of(null)
+        assert at is not None
+        name = self._key.name_of(at)
+        found = self._steps.head(name)
+        if found.changed.is_set() and not (found.is_there and found.changed.ticks < null.changed.ticks):
+            return found.is_there
+        opened = self._store.open(self._environ, self._null)
+        with closing(opened.response):
+            if not opened.is_there or opened.changed != null.changed:
+                raise contended()
+            headers = {
+                METADATA_CHANGED: opened.headers.get(METADATA_CHANGED, opened.changed.normal),
+                NULL_WRITTEN: at.normal,
+            }
+            if SHOWN_HIDDEN in opened.headers and not is_deleted(opened.headers["content-type"]):
+                headers[HIDDEN] = "true"
+            copy = _WithFacts(ExactCopy(opened.response, headers=headers), {KEEPS_CONTENT: True})
+            check_applied(self._store.write(self._environ, name, copy, Exactly(null.changed)))
+        return True
+
+    # Permanent deletions
+
+    def remove(self, at: Timestamp) -> None:
+        steps, name = self._steps, self._key.name_of(at)
+        # The id gets no tombstone while the null entry is protected, because that would travel to other clusters.
+        self._remove_null_at(at)
+        steps.remove(name, steps.head(name), at)
+        self._remove_null_at(at)
+
+    def _remove_null_at(self, at: Timestamp) -> None:
+        """The tombstone records the time of the removed version, so that it covers no later null version."""
+        null = self._steps.head(self._null)
+        if null_time_of(null) == at:
+            self._delete_null(null, at)
+
+    def remove_null(self) -> None:
+        steps, time, null = self._steps, self._version.time, self._steps.head(self._null)
+        if (written := null_time_of(null)) is not None:
+            if written <= time:
+                self._delete_null(null, time)
+        elif null_deletion_of(null) < time:
+            steps.leave_tombstone(self._null, null.changed, steps.if_postponed(self._null, null))
+
+    def _delete_null(self, null: NameState, time: Timestamp) -> None:
+        steps = self._steps
+        facts = {
+            "REQUEST_METHOD": "DELETE",
+            LIFTED_HOLD: steps.admit_removal(self._null, null),
+            keys.CONDITION: steps.unchanged(self._null, null),
+        }
+        self._store.apply_order(facts, Replicating(time, null.changed))
+        steps.note(steps.delete_version(NULL, facts))
+
+
+@dataclass(frozen=True, slots=True)
+class _WithFacts:
+    """Content whose PUT has further environ entries."""
+
+    content: WriteContent
+    facts: Environ
+    is_repeatable = False
+
+    def request(self, environ: Environ, name: ClientPath) -> Environ:
+        return self.content.request(environ, name) | self.facts

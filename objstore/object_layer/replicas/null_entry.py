@@ -1,0 +1,24 @@
+"""Interprets what a read of a key's null entry has found. The module does no I/O.
+
+After a conversion from Swift's format, the name may still have a link or its tombstone. Neither is a null version or
+the deletion of one.
+"""
+
+from __future__ import annotations
+
+from objstore.core.http.headers import is_true
+from objstore.core.replicas import deletion_time, is_own_deletion
+from objstore.core.timestamp import ZERO, Timestamp
+from objstore.object_layer.links import VERSIONS_SYMLINK
+from objstore.object_layer.store import NameState
+from objstore.object_layer.versions.key import written_time
+
+
+def null_time_of(found: NameState) -> Timestamp | None:
+    """Returns the original time of the null version, or None if there is none."""
+    return written_time(found.headers) if found.is_there and not is_true(found.headers.get(VERSIONS_SYMLINK)) else None
+
+
+def null_deletion_of(found: NameState) -> Timestamp:
+    """Returns the time up to which null versions have been deleted, or ZERO."""
+    return deletion_time(found.changed) if not found.is_there and is_own_deletion(found.changed) else ZERO

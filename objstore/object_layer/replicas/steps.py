@@ -1,0 +1,298 @@
+"""The steps of a merge that are the same in every format: admitting an effect, and writing or deleting one name."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from enum import Enum
+from functools import partial
+from typing import Protocol
+
+from objstore.authz.admission import REPLICATE_DELETE, VersionEffect, VersionState
+from objstore.authz.object_lock import BYPASS_ACTION, BYPASSES, LIFTED_HOLD, MERGED_LOCK
+from objstore.authz.request_parser import VERSION_PARAMETER
+from objstore.copying.version import ObjectVersion, VersionKind
+from objstore.core.entries import entry_id, stored_name
+from objstore.core.http.headers import environ_key
+from objstore.core.names import ClientPath, wsgi_of
+from objstore.core.object_lock import BUCKET_LOCK, LOCK_KEY, OFF, DefaultRetention, LockRefused, VersionLock, lock_of
+from objstore.core.replicas import REPLICA, SENDER, SITE_PEER
+from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import NULL_MARK, NULL_WRITTEN
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.hooks import BeforeCommit
+from objstore.http.wsgi.response import Response, page
+from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_layer.contents import DeleteMarker, WriteContent
+from objstore.object_layer.errors import OperationRefused, StoreUnavailable
+from objstore.object_layer.order import Exactly, Replicating
+from objstore.object_layer.replicas.attributes import content_rank, merged
+from objstore.object_layer.replicas.headers import DELETE_AT, attribute_headers, described, replica_mark, without_expiry
+from objstore.object_layer.replicas.holds import hold_mark
+from objstore.object_layer.replicas.terms import SenderTerms, state_of, stored_state
+from objstore.object_layer.request import ObjectRequest
+from objstore.object_layer.store import Applied, NameState, ObjectStore, Refused, WriteResult
+from objstore.object_layer.subrequests import internal_environ, path_of
+from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.object_change import READ_AT
+from objstore.wire.object_read import OPEN_EXPIRED, WRITTEN
+
+
+class MergeOutcome(Enum):
+    APPLIED = "applied"
+    PRESENT = "present"
+    MISSING = "missing"
+    """The bucket needs the object, and the request has no body."""
+
+
+class BucketRules(Protocol):
+    """The operations of ObjectService on which a merge builds."""
+
+    store: ObjectStore
+
+    def change(self, request: ObjectRequest, execute: Callable[[], SubResponse]) -> SubResponse: ...
+
+    def delete(self, request: ObjectRequest) -> SubResponse: ...
+
+
+class MergeSteps:
+    """The steps of one merge of `version`. They raise OperationRefused and LockRefused.
+
+    denial: Returns the response that refuses the sender an action on the version's key, or None.
+    outcome: The result of the steps so far.
+    """
+
+    def __init__(
+        self,
+        rules: BucketRules,
+        request: ObjectRequest,
+        version: ObjectVersion,
+        terms: SenderTerms,
+        denial: Callable[[str], Response | None],
+    ) -> None:
+        self.request, self.version, self.outcome = request, version, MergeOutcome.PRESENT
+        self._rules, self._store, self._environ = rules, rules.store, request.environ
+        self._terms, self._denial = terms, denial
+
+    # Reading
+
+    def head(self, name: ClientPath) -> NameState:
+        return self._store.head(self._environ, name, if_expired=_has_own_expiry(name))
+
+    def has_content(self, found: NameState) -> bool:
+        """Returns whether a name has the version's content, or content that wins against it."""
+        version = self.version
+        return found.is_there and content_rank(described(version.key, version.id, found.headers)) >= content_rank(
+            version
+        )
+
+    def state(self, name: ClientPath, found: NameState) -> VersionState | None:
+        is_null = stored_name(name.obj or "") == self.request.path.obj or NULL_MARK in found.headers
+        return stored_state(_replicated_headers(name, found), is_null=is_null) if found.is_there else None
+
+    def unchanged(self, name: ClientPath, found: NameState) -> BeforeCommit:
+        """Returns the condition that a name is still as it was `found`."""
+
+        def refusal() -> Response | None:
+            with suppress(StoreUnavailable):
+                if self.head(name).changed == found.changed:
+                    return None
+            return page(HTTPStatus.SERVICE_UNAVAILABLE)
+
+        return refusal
+
+    def if_postponed(self, name: ClientPath, found: NameState) -> BeforeCommit | None:
+        """Returns the condition for a write whose timestamp is not its time, and so cannot decide a race."""
+        order, is_deletion = Replicating(self.version.time, found.changed), self.version.kind is not VersionKind.OBJECT
+        return None if order.keeps_time(self._store.clock, is_deletion=is_deletion) else self.unchanged(name, found)
+
+    # Admitting
+
+    def admit(self, effect: VersionEffect, wanted: VersionState | None, stored: VersionState | None = None) -> None:
+        if (refused := self._terms.refusal(effect, wanted, stored)) is not None:
+            raise OperationRefused(refused)
+
+    def admit_removal(self, name: ClientPath, found: NameState) -> str | None:
+        """Also admits the end of a legal hold that the deletion stands for (holds.py). Returns LIFTED_HOLD or None."""
+        stored = self.state(name, found)
+        self.admit(VersionEffect.REMOVE, None, stored)
+        lifted = self._terms.lifted_hold(found.headers)
+        if lifted is not None and stored is not None:
+            self.admit(VersionEffect.CHANGE, replace(stored, lock=VersionLock(stored.lock.retention, OFF)), stored)
+        return lifted
+
+    def may_supersede(self, name: ClientPath, found: NameState) -> bool:
+        """Returns whether the sender may remove a null version that the incoming one replaces or covers."""
+        successor = None if self.version.kind is VersionKind.REMOVAL else state_of(self.version)
+        refused = self._terms.refusal(VersionEffect.REMOVE, successor, self.state(name, found))
+        if refused is not None and refused.status != HTTPStatus.FORBIDDEN:
+            raise OperationRefused(refused)
+        return refused is None
+
+    def wants_body(self, replaced: VersionState | None) -> bool:
+        """Returns whether the request can store the version that the bucket lacks."""
+        if self.version.is_update:
+            return False
+        wanted = state_of(self.version)
+        self.admit(VersionEffect.CREATE, wanted)
+        if replaced is not None:
+            self.admit(VersionEffect.REMOVE, wanted, replaced)
+        if self._environ["REQUEST_METHOD"] == "POST":
+            self.outcome = MergeOutcome.MISSING
+        return self.outcome is not MergeOutcome.MISSING
+
+    def bypass(self) -> Environ:
+        """Returns the environ entry with which a removal passes governance mode, if the sender may do that."""
+        return {BYPASSES: True} if self.request.info.has_object_lock and self._may_bypass() else {}
+
+    def _may_bypass(self) -> bool:
+        return self._denial(BYPASS_ACTION) is None
+
+    # Writing
+
+    def add(self, name: ClientPath, write: Callable[[], WriteResult]) -> None:
+        """Stores the version, and raises its timestamp to its last change, which a client's POST must then follow."""
+        self.change(write)
+        if self.version.is_modified and (found := self.head(name)).is_there:
+            self.merge_attributes(name, found)
+
+    def write(self, name: ClientPath, content: WriteContent, order: Replicating) -> WriteResult:
+        version, environ = self.version, self._environ
+        if not order.keeps_time(self._store.clock, is_deletion=False):
+            environ[environ_key(NULL_WRITTEN)] = version.time.normal
+        if self._terms.sender:
+            environ[environ_key(SENDER)] = self._terms.sender
+        if version.kind is VersionKind.OBJECT and (lock := self._initial_lock()) != VersionLock():
+            environ[LOCK_KEY] = lock.dump()
+            environ |= {environ_key(header): text for header, text in hold_mark(version, self._terms.sender).items()}
+        return self._store.write(environ, name, content, order)
+
+    def _initial_lock(self) -> VersionLock:
+        """Returns the version's lock. The bucket's default retention applies if the source has never set one."""
+        version, retention = self.version, self.version.retention.value
+        default = DefaultRetention.load(self.request.info.sysmeta.get(BUCKET_LOCK, ""))
+        if self._environ.get(SITE_PEER):
+            default = None  # Both sites have the same default, so a version without a retention is older than it.
+        if (
+            default is not None
+            and retention is None
+            and not (version.retention.changed.is_set() or version.is_reference)
+        ):
+            retention = default.starting_at(version.time.seconds)
+        return VersionLock(retention, version.hold.value)
+
+    def change(self, write: Callable[[], WriteResult]) -> None:
+        """Executes a write with its event, and releases the parts of what it has replaced."""
+
+        def execute() -> SubResponse:
+            try:
+                result = write()
+                check_applied(result)
+            except OperationRefused as refused:
+                return self.request.respond(refused.response)
+            return SubResponse("200 OK", result.response.header_list, ())
+
+        self.note(self._rules.change(self.request, execute))
+
+    def note(self, response: SubResponse) -> None:
+        """Records that a change has been applied, or raises its refusal."""
+        body = response.read(1 << 16)
+        if not response.is_success:
+            raise OperationRefused(Response(response.status, response.headers, body))
+        self.outcome = MergeOutcome.APPLIED
+
+    # Deleting
+
+    def delete_version(self, version_id: str, facts: Environ) -> SubResponse:
+        """Deletes a version as a client would, with its event, the removal check and the release of its parts."""
+        request = self.request
+        delete = internal_environ(self._environ, "DELETE", path_of(request.path), f"{VERSION_PARAMETER}={version_id}")
+        return self._rules.delete(request._replace(environ=delete | self.bypass() | facts, version_id=version_id))
+
+    def remove(self, name: ClientPath, found: NameState, at: Timestamp) -> None:
+        """Deletes the version with an id, or makes sure that it is never stored."""
+        if found.is_there:
+            self.note(self.delete_version(at.normal, {LIFTED_HOLD: self.admit_removal(name, found)}))
+        elif not found.changed.is_set() and not (self.version.is_withdrawn and self._denial(REPLICATE_DELETE)):
+            self.leave_tombstone(name, at)
+
+    def leave_tombstone(self, name: ClientPath, after: Timestamp, condition: BeforeCommit | None = None) -> None:
+        self.admit(VersionEffect.REMOVE, None)
+        check_applied(
+            self._store.delete(self._environ, name, Replicating(self.version.time, after), condition=condition)
+        )
+        self.outcome = MergeOutcome.APPLIED
+
+    # Attributes
+
+    def merge_attributes(self, name: ClientPath, found: NameState, *, may_lock: bool = True) -> bool:
+        """Returns False, and changes nothing, if the lock has to change and `may_lock` forbids that."""
+        version = self.version
+        own = described(version.key, version.id, _replicated_headers(name, found))
+        if content_rank(own) != content_rank(version) or own.kind is not VersionKind.OBJECT:
+            return True
+        now = partial(self._environ[keys.INFO].replica_time, self._environ, *name[1:3], stored_name(name.obj or ""))
+        wanted = merged(own, version, lambda each: each.objection(now, bypasses=self._may_bypass()) is not None)
+        if wanted == own and own.last_change.ticks <= found.changed.ticks:
+            return True
+        self.admit(VersionEffect.CHANGE, state_of(wanted), self.state(name, found))
+        if not may_lock and (wanted.retention.value, wanted.hold.value) != (own.retention.value, own.hold.value):
+            return False
+        is_rewritten = (wanted.headers, wanted.metadata, wanted.native) != (own.headers, own.metadata, own.native)
+        if is_rewritten and (why := lock_of(found.headers).objection(now)) is not None:
+            raise LockRefused("AccessDenied", f"The metadata cannot be changed. {why}")
+        self._post(name, found, own, wanted)
+        return True
+
+    def _post(self, name: ClientPath, found: NameState, own: ObjectVersion, wanted: ObjectVersion) -> None:
+        stamp = Timestamp(max(wanted.last_change.ticks, found.changed.ticks + 1))
+        headers = attribute_headers(wanted, found.headers) | {READ_AT: timestamp_in(found.headers, WRITTEN).normal}
+        if wanted.headers.get("content-type") != own.headers["content-type"]:
+            headers["content-type"] = wsgi_of(wanted.headers.get("content-type", ""))
+        if wanted.hold != own.hold:
+            headers |= hold_mark(wanted, self._terms.sender)
+        if self.request.info.has_entries:
+            headers[OPEN_EXPIRED] = "true"  # Only the current object expires.
+        if _has_own_expiry(name) and DELETE_AT in found.headers:
+            # The proxy refuses an expiry time that precedes the timestamp of the request.
+            headers[DELETE_AT] = str(max(int(found.headers[DELETE_AT]), int(stamp.seconds) + 1))
+        facts = {
+            keys.CONDITION: self.unchanged(name, found),
+            MERGED_LOCK: VersionLock(wanted.retention.value, wanted.hold.value),
+        }
+        check_applied(self._store.post(self._environ, name, headers, Exactly(stamp), facts))
+        self.outcome = MergeOutcome.APPLIED
+
+
+@dataclass(frozen=True, slots=True)
+class ReplicaMarker:
+    """The delete marker that `version` describes. With `is_null`, it has the mark of Swift's format for the id null."""
+
+    version: ObjectVersion
+    is_null: bool = False
+    is_repeatable = True
+
+    def request(self, environ: Environ, name: ClientPath) -> Environ:
+        written = {key: environ[key] for key in map(environ_key, (NULL_WRITTEN, SENDER)) if key in environ}
+        mark = {environ_key(REPLICA): replica_mark(self.version)}
+        return DeleteMarker(self.is_null).request(environ, name) | mark | written
+
+
+def check_applied(result: WriteResult) -> None:
+    """Raises OperationRefused for any other result. After a race, the repeated merge compares again."""
+    if isinstance(result, Refused):
+        raise result.as_error()
+    if not isinstance(result, Applied):
+        raise StoreUnavailable("The replica was not stored, because of a concurrent write or a lack of servers.")
+
+
+def _has_own_expiry(name: ClientPath) -> bool:
+    """Returns whether a name is an entry with an id. Its expiry time is not replicated, like that of a link."""
+    return entry_id(name.obj or "") is not None
+
+
+def _replicated_headers(name: ClientPath, found: NameState) -> dict[str, str]:
+    return without_expiry(found.headers) if _has_own_expiry(name) else found.headers
