@@ -141,9 +141,9 @@ class ObjectStore:
         self, environ: Environ, name: ClientPath, *, is_newest: bool = True, if_expired: bool = False
     ) -> NameState:
         """Raises StoreUnavailable. Without `is_newest`, any replica may respond unless the policy is strong."""
-        more = {"x_newest": "true"} if is_newest else {}
-        more |= {OPEN_EXPIRED: "true"} if if_expired else {}
-        response = call(self.app, internal_environ(environ, "HEAD", path_of(name), "symlink=get", **more))
+        newest = {"x_newest": "true"} if is_newest else {}
+        newest |= {OPEN_EXPIRED: "true"} if if_expired else {}
+        response = call(self.app, internal_environ(environ, "HEAD", path_of(name), "symlink=get", **newest))
         response.discard()
         return _state_of(response)
 
