@@ -21,6 +21,7 @@ from objstore.object_layer.order import Committing, Correcting, timestamp_for
 from objstore.object_layer.request import info_of, version_of
 from objstore.object_layer.subrequests import path_of
 from objstore.object_layer.versions.key import KeyVersions
+from objstore.object_layer.versions.replicated import keep_null_deletion
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
 remove_old, remove_new = remove_entries, remove_linked
@@ -46,6 +47,8 @@ def swap(writer: FormWriter, key: ClientPath, rows: list[Row]) -> None:
     name, latest = entry_path(key, None), next(in_order(rows))
     if _stays(writer, key, latest) or VERSION_LINK in (own := writer.head(name)).headers:
         return
+    if not own.is_there:
+        keep_null_deletion(KeyVersions(writer.store, writer.environ, key), own.changed)
     at, found = Timestamp.parse(latest.position), writer.head(_name_of(key, latest))
     if not latest.is_shown or writer.has_expired(found):
         writer.remove(name, at)

@@ -5,6 +5,7 @@ The functions raise OperationRefused. See doc/decisions/0063-following-buckets.m
 
 from __future__ import annotations
 
+from objstore.consistency.object_forms import in_generation
 from objstore.core.errors import DomainError
 from objstore.core.replicas import NULL_DELETION, deletion_time, is_expiry, is_own_deletion
 from objstore.core.row_etag import split
@@ -13,7 +14,7 @@ from objstore.core.version_names import NULL_PARAMETER, WRITTEN_PARAMETER, is_pl
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.unsent_deletions import BUCKET_REPLICATION, UnsentDeletions
 from objstore.object_layer.errors import StoreUnavailable
-from objstore.object_layer.order import REPLICA_BACKDATE_S, Expiring
+from objstore.object_layer.order import REPLICA_BACKDATE_S, Exactly, Expiring, Order, Replicating, timestamp_for
 from objstore.object_layer.request import version_of
 from objstore.object_layer.store import Applied, is_gone
 from objstore.object_layer.versions.key import CurrentObject, KeyVersions
@@ -55,6 +56,27 @@ def note_unversioned_past(key: KeyVersions, current: CurrentObject) -> None:
             _leave_tombstone(key, NULL_DELETION, max(time, last), is_expired=True)
     else:
         key.note_null_deletion(time)
+
+
+def keep_null_deletion(key: KeyVersions, tombstone: Timestamp) -> None:
+    """Records the deletion of a null entry in Swift's format, before a conversion overwrites its tombstone and its row.
+
+    The record has a generation, like the other forms of a conversion, so it does not count as a new change.
+    """
+    if not (is_own_deletion(tombstone) and key.is_replicated()):
+        return
+    name, time, clock = version_of(key.path, NULL_DELETION), deletion_time(tombstone), key.store.clock
+    last = key.store.head(key.environ, name).changed
+    if deletion_time(last) < time:
+        order: Order = (
+            Expiring(max(time, last), REPLICA_BACKDATE_S, clock, True)
+            if is_expiry(tombstone)
+            else Replicating(time, last)
+        )
+        stamp = timestamp_for(order, clock, is_deletion=True)
+        assert stamp is not None
+        if not is_gone(key.store.delete(key.environ, name, Exactly(in_generation(stamp, 2)))):
+            raise StoreUnavailable("The deletion could not be recorded for replication.")
 
 
 def _reclaimed_tombstone(key: KeyVersions) -> Timestamp:
