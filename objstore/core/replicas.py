@@ -7,6 +7,7 @@ time is then kept beside it: in a header of an object, and in the offset of a to
 
 from __future__ import annotations
 
+from objstore.core.format_conversion import CONVERTED_OFFSET
 from objstore.core.timestamp import TICKS_PER_SECOND, ZERO, Timestamp
 
 REPLICA = "x-object-sysmeta-objstore-replica"
@@ -62,6 +63,11 @@ def is_rollback(tombstone: Timestamp) -> bool:
 
 def is_replacement(tombstone: Timestamp) -> bool:
     return tombstone.offset % _OWN_OFFSETS == REPLACED_OFFSET
+
+
+def is_converted(tombstone: Timestamp) -> bool:
+    """Returns whether a tombstone only records that its version has got the other format."""
+    return tombstone.offset % _OWN_OFFSETS == CONVERTED_OFFSET
 
 
 def is_expiry(tombstone: Timestamp) -> bool:

@@ -169,7 +169,7 @@ class BucketItems:
     def _takes_entries(self, info: ContainerInfo, new_policy_index: int | None) -> bool:
         """Returns whether a bucket's versions have the native format at this site, or are to get it."""
         if info.has_versions:
-            return info.has_entries
+            return info.has_entries and not info.sysmeta.get("versions-container")  # A conversion may need both.
         indexes: Sequence[int | None] = [info.policy_index if info.exists else new_policy_index]
         if info.move is not None and info.is_moving:
             indexes = info.move.policies
@@ -192,7 +192,8 @@ class BucketItems:
 
     def _purge(self, container: str, before_s: float) -> bool:
         purge, infos = partial(self._purge_object, before_s), self._store.proxy.infos
-        has_entries = _checked(green.in_hub(partial(infos.container_now, {}, *container.split("/")))).has_entries
+        info = _checked(green.in_hub(partial(infos.container_now, {}, *container.split("/"))))
+        has_entries = info.has_entries or info.conversion is not None
         pages, is_empty = self._store.client.pages(f"/v1/{container}", is_of_versions=has_entries), True
         while page := green.in_hub(lambda: next(pages, None)):
             for start in range(0, len(page.rows), 100):

@@ -13,7 +13,6 @@ from typing import NamedTuple
 from objstore.core.bucket_replication.rules import Destination, ReplicationRule, ReplicationRules
 from objstore.core.bucket_replication.status import BucketComparison
 from objstore.core.entries import entry_name
-from objstore.core.replicas import NULL_DELETION
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL, version_name, versions_container
 
@@ -118,12 +117,12 @@ class Nomination(NamedTuple):
     is_new: bool = True
 
     def stored_in(self, bucket: str, *, has_entries: bool = False) -> tuple[str, str]:
-        """Returns the container and the name of the version's row. `has_entries` is the bucket's current format."""
+        """Returns the container and the name of the version's row. `has_entries` is the key's current format."""
         if self.version_id == NULL:
             return bucket, self.key
         at = Timestamp.parse(self.version_id)
         if has_entries:
-            return bucket, self.key if at == NULL_DELETION else entry_name(self.key, at)
+            return bucket, entry_name(self.key, at)
         return versions_container(bucket), version_name(self.key, at)
 
 

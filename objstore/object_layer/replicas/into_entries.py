@@ -10,6 +10,7 @@ from __future__ import annotations
 import logging
 from contextlib import closing
 from dataclasses import dataclass
+from random import randrange
 
 from objstore.authz.admission import VersionEffect
 from objstore.authz.object_lock import LIFTED_HOLD
@@ -18,7 +19,7 @@ from objstore.copying.version import VersionKind
 from objstore.core.entries import HIDDEN, SHOWN_HIDDEN
 from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath
-from objstore.core.replicas import METADATA_CHANGED
+from objstore.core.replicas import JITTER_OFFSETS, METADATA_CHANGED
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL, NULL_WRITTEN, is_deleted
 from objstore.http.wsgi import environ as keys
@@ -29,7 +30,7 @@ from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.order import REPLICA_BACKDATE_S, Correcting, Exactly, Replicating
 from objstore.object_layer.parts import PartCleanup, uploaded_object
 from objstore.object_layer.replicas.null_entry import null_deletion_of, null_time_of
-from objstore.object_layer.replicas.steps import MergeSteps, ReplicaMarker, check_applied
+from objstore.object_layer.replicas.steps import MergeSteps, ReplicaMarker, check_applied, is_used
 from objstore.object_layer.replicas.terms import state_of
 from objstore.object_layer.request import is_enabled
 from objstore.object_layer.store import Applied, NameState, ObjectStore, WriteResult
@@ -137,7 +138,7 @@ class EntryMerge:
         assert at is not None
         name = self._key.name_of(at)
         found = self._steps.head(name)
-        if found.changed.is_set() and not (found.is_there and found.changed.ticks < null.changed.ticks):
+        if is_used(found) and not (found.is_there and found.changed.ticks < null.changed.ticks):
             return found.is_there
         opened = self._store.open(self._environ, self._null)
         with closing(opened.response):
@@ -150,7 +151,8 @@ class EntryMerge:
             if SHOWN_HIDDEN in opened.headers and not is_deleted(opened.headers["content-type"]):
                 headers[HIDDEN] = "true"
             copy = _WithFacts(ExactCopy(opened.response, headers=headers), {KEEPS_CONTENT: True})
-            check_applied(self._store.write(self._environ, name, copy, Exactly(null.changed)))
+            stamp = Timestamp(max(null.changed.ticks, found.changed.ticks + 1), randrange(2, JITTER_OFFSETS))
+            check_applied(self._store.write(self._environ, name, copy, Exactly(stamp)))
         return True
 
     # Permanent deletions

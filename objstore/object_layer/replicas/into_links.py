@@ -16,7 +16,7 @@ from objstore.object_layer.contents import ClientUpload, StoredVersion, mark_nul
 from objstore.object_layer.order import Replicating
 from objstore.object_layer.replicas.current import settle_link, version_plain
 from objstore.object_layer.replicas.headers import described
-from objstore.object_layer.replicas.steps import MergeOutcome, MergeSteps, ReplicaMarker
+from objstore.object_layer.replicas.steps import MergeOutcome, MergeSteps, ReplicaMarker, is_used
 from objstore.object_layer.request import is_enabled, version_of
 from objstore.object_layer.store import Applied, NameState, ObjectStore, WriteResult
 from objstore.object_layer.versions import promotion
@@ -102,9 +102,9 @@ class LinkMerge:
     def remove(self, at: Timestamp) -> None:
         steps, key, name = self._steps, self._key, version_of(self._key.path, at)
         found = steps.head(name)
-        if not found.changed.is_set() and version_plain(key, key.current(), at):
+        if not is_used(found) and version_plain(key, key.current(), at):
             found = steps.head(name)
-        if not found.changed.is_set() and (null := next((row for row in key.listed() if row.written == at), None)):
+        if not is_used(found) and (null := next((row for row in key.listed() if row.written == at), None)):
             if null.at != at:  # This cluster has kept the null version under the time of its last POST.
                 self.remove(null.at)
             found = steps.head(name)

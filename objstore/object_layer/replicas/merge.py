@@ -154,7 +154,8 @@ class ReplicaMerge:
             steps.merge_attributes(name, found)
         elif steps.wants_body(steps.state(name, found)):
             # The object becomes the null entry if the bucket gets versioning in the native format.
-            order = replace(order, keeps_position=environ[keys.INFO].keeps_entries(info.policy_index))
+            if found.changed.ticks > version.time.ticks and environ[keys.INFO].keeps_entries(info.policy_index):
+                order = replace(order, keeps_position=True)
             steps.add(name, lambda: steps.write(name, _Upload(condition), order))
 
 

@@ -1,7 +1,7 @@
 """A bucket of this cluster as the Source of a copy.
 
 It reads by quorum through the object store, so it causes no events and follows no symlinks. Each call looks the
-bucket up again, so it follows a conversion to the other format of versions.
+bucket up again, so it reads a key in the format that it has then.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing, contextmanager
 from functools import lru_cache
+from typing import Protocol, TypeVar
 
 from objstore.copying.stores import SourceUnavailable, WriteUnfinished
 from objstore.copying.version import ObjectVersion, VersionKind
@@ -38,6 +39,8 @@ SOURCE_FILTERS = ("versioned_writes", "symlink")
 """The filters that the pipeline of a LocalSource needs, besides those that decrypt."""
 _COMMIT_WAITS_S = (0.02, 0.1, 0.4)
 _COMMIT_S_MAX = COMMIT_WATCH_S
+_FORMAT_ATTEMPTS = 3
+_Found = TypeVar("_Found")
 
 
 @lru_cache(maxsize=65536)
@@ -55,21 +58,27 @@ class LocalSource:
         self._with_bodies = with_bodies
 
     def versions(self, key: str) -> list[ObjectVersion]:
-        with self._reader(key, with_bodies=False) as reader:
-            return _finder(reader).all()
+        return self._found(key, lambda finder: finder.all(), with_bodies=False)
 
     def version(self, key: str, version_id: str) -> ObjectVersion | None:
-        with self._reader(key, with_bodies=self._with_bodies) as reader:
-            at, finder = parse_id(version_id), _finder(reader)
+        def find(finder: _Finder) -> ObjectVersion | None:
+            at = parse_id(version_id)
             if at == NULL_DELETION:
-                found = finder.null_removal()
-            else:
-                found = finder.null() if at is None else finder.committed(at)
-            if found is not None and found.kind is VersionKind.REMOVAL:
-                # A conversion deletes the old forms of versions that still exist.
-                if info_of(reader.request.environ, reader.request.path).has_entries != reader.request.info.has_entries:
-                    raise SourceUnavailable("the bucket has changed its format during the read")
-            return found
+                return finder.null_removal()
+            return finder.null() if at is None else finder.committed(at)
+
+        return self._found(key, find, with_bodies=self._with_bodies)
+
+    def _found(self, key: str, find: Callable[[_Finder], _Found], *, with_bodies: bool) -> _Found:
+        """Calls find() in the key's current format, and again if a conversion has reached the key meanwhile."""
+        for _ in range(_FORMAT_ATTEMPTS):
+            with self._reader(key, with_bodies=with_bodies) as reader:
+                environ, path, began, *_ = reader.request
+                found = find(_EntryFinder(reader) if began.has_entries else _LinkFinder(reader))
+                info = info_of(environ, path)
+                if info.has_entries == began.has_entries and not (info.conversion and info.conversion.holds(key)):
+                    return found
+        raise SourceUnavailable("the key is being converted to another format")
 
     @contextmanager
     def open(self, version: ObjectVersion, span: range | None = None) -> Iterator[Iterable[bytes]]:
@@ -98,18 +107,32 @@ class LocalSource:
             found.append((objects.store, request))
             return request.respond(Response(HTTPStatus.NO_CONTENT))
 
+        def admit_key(objects: ObjectService, request: ObjectRequest) -> SubResponse:
+            return objects.in_format(admit, request._replace(path=request.path._replace(obj=key)))
+
         try:
-            self._client.request("HEAD", self._path, facts={keys.OBJECT_CALL: admit}).discard()
+            self._client.request("HEAD", self._path, facts={keys.OBJECT_CALL: admit_key}).discard()
             if not (found and found[0][1].info.exists):
                 raise SourceUnavailable("the bucket could not be read")
-            store, request = found[0]
-            yield StoredReader(store, request._replace(path=request.path._replace(obj=key)), with_bodies=with_bodies)
+            yield StoredReader(*found[0], with_bodies=with_bodies)
         except (DomainError, OSError, EOFError) as error:
             raise SourceUnavailable(f"the object could not be read: {error}") from None
 
 
-def _finder(reader: StoredReader) -> _EntryFinder | _LinkFinder:
-    return _EntryFinder(reader) if reader.request.info.has_entries else _LinkFinder(reader)
+class _Finder(Protocol):
+    """Finds the versions of one key in one format."""
+
+    def all(self) -> list[ObjectVersion]:
+        """Returns the objects and delete markers, from the oldest."""
+
+    def null(self) -> ObjectVersion | None:
+        """Returns the unversioned object or the null version, or else the evidence of its deletion."""
+
+    def null_removal(self) -> ObjectVersion | None:
+        """Returns the last removal of a null version."""
+
+    def committed(self, at: Timestamp) -> ObjectVersion | None:
+        """Returns the version with an id, or its removal."""
 
 
 class _EntryFinder:
@@ -124,7 +147,6 @@ class _EntryFinder:
         return sorted(versions.values(), key=lambda each: each.time)
 
     def null(self) -> ObjectVersion | None:
-        """Returns the null version, or else its removal."""
         name = self._key.name_of(None)
         state = self._reader.read(name)
         if null_time_of(state) is not None:
@@ -169,7 +191,6 @@ class _LinkFinder:
         return list({each.id: each for each in sorted(versions, key=lambda each: each.time)}.values())
 
     def null(self) -> ObjectVersion | None:
-        """Returns the unversioned object or the null version, or else the evidence of its deletion."""
         state = self._reader.read(self._key.path)
         if state.is_there and not is_true(state.headers.get(VERSIONS_SYMLINK)):
             return self._reader.described(self._key.path, NULL, state)

@@ -17,7 +17,7 @@ from objstore.core.entries import entry_id, stored_name
 from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath, wsgi_of
 from objstore.core.object_lock import BUCKET_LOCK, LOCK_KEY, OFF, DefaultRetention, LockRefused, VersionLock, lock_of
-from objstore.core.replicas import REPLICA, SENDER, SITE_PEER
+from objstore.core.replicas import REPLICA, SENDER, SITE_PEER, is_converted
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL_MARK, NULL_WRITTEN
 from objstore.http.status import HTTPStatus
@@ -287,6 +287,11 @@ def check_applied(result: WriteResult) -> None:
         raise result.as_error()
     if not isinstance(result, Applied):
         raise StoreUnavailable("The replica was not stored, because of a concurrent write or a lack of servers.")
+
+
+def is_used(found: NameState) -> bool:
+    """Returns whether a name has a version or its deletion. A conversion may have given the version another name."""
+    return found.changed.is_set() and not is_converted(found.changed)
 
 
 def _has_own_expiry(name: ClientPath) -> bool:

@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.joint_quorum import replica_slots_of
+from objstore.core.format_conversion import CONVERSION
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import title
 from objstore.core.info import ContainerInfo
@@ -70,8 +71,12 @@ class FeedPage:
 
 
 def databases_of(account: str, bucket: str, info: ContainerInfo) -> list[str]:
-    """Returns the databases of a bucket as account/container. Their replies name any shards."""
-    hidden = [versions_container(bucket)] if info.sysmeta.get("versions-container") else []
+    """Returns the databases of a bucket as account/container. Their replies name any shards.
+
+    A conversion deletes the hidden container, whose database may still have the rows of deletions that were not sent.
+    """
+    has_hidden = info.sysmeta.get("versions-container") or CONVERSION in info.sysmeta
+    hidden = [versions_container(bucket)] if has_hidden else []
     return [f"{account}/{name}" for name in (bucket, *hidden)]
 
 

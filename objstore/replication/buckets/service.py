@@ -60,7 +60,6 @@ class BucketState(NamedTuple):
     rules: ReplicationRules | None
     databases: list[str]
     has_versions: bool
-    has_entries: bool
 
 
 def replication_of(environ: Environ) -> BucketReplication:
@@ -220,7 +219,7 @@ class BucketReplication:
             rules = stored_replication(info.sysmeta) if info.exists else None
         except ValueError as error:
             raise ReplicationUnavailable(f"The replication rules cannot be read: {error}.") from None
-        return BucketState(rules, databases_of(account, bucket, info), info.has_versions, info.has_entries)
+        return BucketState(rules, databases_of(account, bucket, info), info.has_versions)
 
     def endpoint_of(self, target: str, age_s_max: float) -> str:
         """Returns the endpoint of a target, or "" if there is no such target."""
@@ -286,7 +285,7 @@ class BucketReplication:
         if entries := [each for each in backlog if each.nomination[:2] == (key, version_id)]:
             return FAILED if any(each.reason for each in entries) else PENDING
         (progress,) = snapshot.parts(rules, 1 << lane_of(key))
-        has_entries = self.bucket_state(flow.account, flow.bucket).has_entries
+        has_entries = self.info_of(flow.account, flow.bucket).for_key(key).has_entries
         container, name = Nomination(key, version_id).stored_in(flow.bucket, has_entries=has_entries)
         passed = (
             row.row_id > row_id_of(flow.floor[reply.id]) if reply.id in flow.floor else None

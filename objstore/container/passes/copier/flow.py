@@ -121,10 +121,10 @@ class FlowCopier:
         if progress is None or not (rules.enabled and flow.endpoint):
             return self._pause_s()
         page = self.replication.feed.page(self.databases, progress.cursors, progress.lanes, PAGE_ROWS)
-        # A rule, a database or a format that the bucket has got meanwhile may concern these rows.
+        # A rule, a database or versioning that was added meanwhile may concern these rows.
         if self.replication.bucket_state(flow.account, flow.bucket) != bucket:
             return 0.0
-        nominations = nominations_of(page.rows, rules, has_versions=bucket.has_versions, has_entries=bucket.has_entries)
+        nominations = nominations_of(page.rows, rules, has_versions=bucket.has_versions)
         self.deliver(rules, list(nominations), progress.point_s)
         # Only the end counts: a row that is overwritten before it is read moves there.
         point_s = min(now_s, page.now_s) if page.is_complete else progress.point_s

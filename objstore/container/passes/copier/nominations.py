@@ -13,29 +13,26 @@ from objstore.core.bucket_replication.progress import Nomination
 from objstore.core.bucket_replication.rules import BucketChange, ChangeKind, ReplicationRules
 from objstore.core.encryption import SSE_KMS
 from objstore.core.entries import entry_id, key_of
-from objstore.core.replicas import NULL_DELETION, deletion_time, is_expiry, is_own_deletion, is_rollback
+from objstore.core.replicas import NULL_DELETION, deletion_time, is_converted, is_expiry, is_own_deletion, is_rollback
 from objstore.core.timestamp import ZERO, Timestamp, decode
 from objstore.core.version_names import EXPIRED_PARAMETER, NULL, parse_version_name
 from objstore.wire.row_feed import FeedRow
 
 
-def nominations_of(
-    rows: Iterable[FeedRow], rules: ReplicationRules, *, has_versions: bool, has_entries: bool = False
-) -> Iterator[Nomination]:
+def nominations_of(rows: Iterable[FeedRow], rules: ReplicationRules, *, has_versions: bool) -> Iterator[Nomination]:
     """Yields the nominations of the rows that a rule may want. Only a site gets what lifecycle rules have done.
 
-    A conversion leaves rows with the names of the format that the bucket does not have. The deletion of such a name
-    says nothing about its version, which is therefore only read.
+    The names of both formats count, whichever the bucket has. The tombstone that a conversion leaves under an old name
+    is no deletion, so its version is only read.
     """
     is_site = is_for_site(rules)
     for row in rows:
-        of_entry = entry_id(row.name)
-        key, version_id = parse_version_name(row.name) or (key_of(row.name), of_entry or NULL)
+        key, version_id = parse_version_name(row.name) or (key_of(row.name), entry_id(row.name) or NULL)
         written, _, changed = decode(row.created_at)
         is_expired = is_expiry(written) if row.is_deleted else EXPIRED_PARAMETER in row.content_type
         if not rules.for_key(key) or (is_expired and not is_site):
             continue
-        if row.is_deleted and version_id != NULL and has_entries != (of_entry is not None):
+        if row.is_deleted and is_converted(written):
             yield Nomination(key, version_id, 0, ZERO.internal, ZERO.internal, is_new=False)
             continue
         # The removal of a link has an offset. Its cause has a row among the versions.
@@ -97,7 +94,8 @@ def wanted_form(
 def _change_time_s(version: ObjectVersion, nomination: Nomination) -> float:
     """Returns the time that is compared with the age of a rule. Infinity means that the rule has seen the change."""
     if not nomination.is_new:
-        return version.time.seconds
+        # The row of a move or a conversion may have replaced that of a change.
+        return (version.last_change if nomination.changed else version.time).seconds
     if nomination.changed and not version.is_replica:
         written, changed = Timestamp.parse(nomination.written), Timestamp.parse(nomination.changed)
         if changed.ticks > max(written, version.last_change).ticks:

@@ -31,8 +31,8 @@ from objstore.core.bucket_replication.progress import Nomination, ReplicationFlo
 from objstore.core.bucket_replication.rules import ReplicationRules
 from objstore.core.bucket_replication.targets import OBJSTORE, ReplicationTarget
 from objstore.core.entries import null_name
-from objstore.core.replicas import is_replacement
-from objstore.core.timestamp import Timestamp
+from objstore.core.replicas import is_converted, is_replacement
+from objstore.core.timestamp import ZERO, Timestamp
 from objstore.core.version_names import NULL
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import INFO, Environ
@@ -184,11 +184,11 @@ class FlowSender:
         try:
             version = source.version(nomination.key, nomination.version_id)
             if is_behind_row(version, nomination):
-                bucket = replication_of(self._context.environ).bucket_state(flow.account, flow.bucket)
-                stored = self._last_change(nomination, has_entries=bucket.has_entries)
+                stored = self._last_change(nomination)
                 if stored.ticks >= Timestamp.parse(nomination.changed).ticks:
                     version = source.version(nomination.key, nomination.version_id)
                 elif nomination.is_deleted and not stored.is_set():
+                    bucket = replication_of(self._context.environ).bucket_state(flow.account, flow.bucket)
                     version = deletion_of(nomination, has_versions=bucket.has_versions)
                 else:
                     return UNSEEN
@@ -207,15 +207,17 @@ class FlowSender:
             ExportCheck(flow, self._context.environ, self._context.auth).exported(version, rules, wanted_by) or PRESENT
         )
 
-    def _last_change(self, nomination: Nomination, *, has_entries: bool) -> Timestamp:
-        """Returns the timestamp of the last write or deletion under the row's name, or ZERO."""
+    def _last_change(self, nomination: Nomination) -> Timestamp:
+        """Returns the timestamp of the version's last write or deletion in its key's current format, or ZERO."""
         environ, flow = self._context.environ, self._flow
+        has_entries = environ[INFO].container(environ, flow.account, flow.bucket).for_key(nomination.key).has_entries
         container, name = nomination.stored_in(flow.bucket, has_entries=has_entries)
         name = null_name(name) if has_entries and name == nomination.key else name
         found = environ[INFO].stored_object(environ, flow.account, container, name)
         if not is_success(found.status) and found.status != HTTPStatus.NOT_FOUND:
             raise SourceUnavailable(f"too few object servers have responded (status {found.status})")
-        return timestamp_in(found.headers, CHANGED)
+        changed = timestamp_in(found.headers, CHANGED)
+        return ZERO if is_converted(changed) else changed
 
 
 def _results(target: Target, changes: Sequence[ObjectVersion], source: Source) -> list[ChangeResult]:
