@@ -12,6 +12,7 @@ import pytest
 from objstore.copying.peer import PeerTarget
 from objstore.copying.stores import SourceUnavailable, TargetFacts
 from objstore.copying.version import ObjectVersion, VersionKind
+from objstore.core.entries import entry_name, null_name
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
 from objstore.core.version_names import version_name, versions_container
 from objstore.http.wsgi.response import page
@@ -19,7 +20,16 @@ from objstore.http.wsgi.subrequest import call
 from objstore.object_layer.store import InDoubt
 from objstore.object_layer.versions.key import KeyVersions
 from objstore.wire.object_read import CHANGED
-from tests.support.replicas import OWNER, ReplicaBucket, site_with_own_secrets, texts
+from tests.support.replicas import (
+    FORMAT_PAIRS,
+    OWNER,
+    ReplicaBucket,
+    formats_of,
+    nodes_by_format,
+    only_swift_format,
+    site_with_own_secrets,
+    texts,
+)
 
 SECRET = bytes(range(32))
 CUSTOMER = {
@@ -32,8 +42,22 @@ MONTH_S = 30 * 86400
 
 
 @pytest.fixture(scope="module")
-def sites(nodes):
-    return [site_with_own_secrets(nodes.proxy(), min_segment_size="1") for _ in range(2)]
+def all_sites(tmp_path_factory):
+    with nodes_by_format(tmp_path_factory) as found:
+        yield {
+            stored_format: [site_with_own_secrets(nodes.proxy(), min_segment_size="1") for _ in range(2)]
+            for stored_format, nodes in found.items()
+        }
+
+
+@pytest.fixture(params=FORMAT_PAIRS)
+def formats(request):
+    return request.param
+
+
+@pytest.fixture
+def sites(all_sites, formats):
+    return [all_sites[stored_format][side] for side, stored_format in enumerate(formats_of(formats))]
 
 
 @pytest.fixture
@@ -59,9 +83,10 @@ def shifted(version, seconds=0, ticks=0):
 def stored_state(bucket):
     """Returns the timestamps of the key `k` and of its versions, which every write changes."""
     root = "/v1/AUTH_main/"
-    names = [f"{bucket.name}/k"] + [
-        f"{versions_container(bucket.name)}/{version_name('k', each.time)}" for each in bucket.source.versions("k")
-    ]
+    names = [f"{bucket.name}/{null_name('k')}"]
+    for each in bucket.source.versions("k"):
+        names.append(f"{versions_container(bucket.name)}/{version_name('k', each.time)}")
+        names.append(f"{bucket.name}/{entry_name('k', each.time)}")
     headers = {"x-backend-allow-reserved-names": "true"}
     return [bucket.site.system.head(root + name, headers, query="symlink=get").headers.get(CHANGED) for name in names]
 
@@ -292,6 +317,7 @@ def test_a_local_write_follows_a_replica_from_a_clock_that_is_ahead(pair, mode):
 
 
 @pytest.mark.long
+@only_swift_format
 def test_the_version_of_a_refused_write_is_hidden_and_then_withdrawn(pair, monkeypatch):
     a, b = pair()
     first, link, seen = a.put(b"1"), KeyVersions.link, []
@@ -316,6 +342,7 @@ def test_the_version_of_a_refused_write_is_hidden_and_then_withdrawn(pair, monke
 
 
 @pytest.mark.long
+@only_swift_format
 def test_the_source_gives_up_on_a_failed_write_whose_id_is_ahead_of_its_clock(pair, monkeypatch):
     a, b = pair()
     b.take(a, shifted(a.put(), 600))

@@ -132,6 +132,14 @@ def test_a_damaged_token_is_refused(damage):
         channel.SiteToken.parse(damage(token.text()))
 
 
+def test_both_formats_of_versions_are_one_setting_that_release_0_4_can_apply():
+    hidden = {"versions-container": "%00versions%00a%20b"}
+    native = dict.fromkeys(["objstore-entries", "objstore-hidden-versions", "objstore-conversion-heartbeat"], "true")
+    for sysmeta in (hidden, native, hidden | native):
+        found = followed_headers(ContainerInfo(204, sysmeta=sysmeta), "a b")
+        assert found == {"x-container-sysmeta-versions-container": "%00versions%00a%20b"}
+
+
 def test_unknown_settings_follow_and_the_state_of_one_cluster_does_not():
     sysmeta = dict.fromkeys(["objstore-later", "objstore-keep-0a39", "objstore-replication-1", "objstore-site"], "x")
     info = ContainerInfo(204, read_acl=".r:*", sync_to="//realm/a/b/c", sysmeta=sysmeta)

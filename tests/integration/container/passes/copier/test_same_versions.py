@@ -25,7 +25,7 @@ from tests.integration.s3.test_replicas import CUSTOMER, shown
 from tests.support.copier import ACCOUNT, CopierWorld
 from tests.support.lifecycle import expire, noncurrent, rule, tag
 from tests.support.object_filters import fails
-from tests.support.replicas import ReplicaBucket, site_with_own_secrets
+from tests.support.replicas import ReplicaBucket, formats_of, only_swift_format
 from tests.support.storage_nodes import FILES, StorageNodes, eventually
 
 
@@ -78,16 +78,16 @@ def _bodies(get):
     return [each.body if each.status == 200 else None for each in answers]
 
 
-@pytest.fixture(scope="module")
-def site(tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("there"), nodes=3) as nodes:
-        yield site_with_own_secrets(nodes.proxy(), min_segment_size="1")
+@pytest.fixture
+def site(sites):
+    return sites[4]
 
 
 @pytest.fixture
-def pair(own_nodes, site, monkeypatch):
+def pair(sources, sites, formats, monkeypatch):
     monkeypatch.setattr("objstore.object_layer.replicas.source._COMMIT_WAITS_S", ())
-    return Pair(own_nodes, site)
+    here, there = formats_of(formats)
+    return Pair(sources[here], sites[there])
 
 
 @pytest.fixture
@@ -129,6 +129,7 @@ def outlast_the_copier(world, wait):
 # Slow writes
 
 
+@only_swift_format
 def test_an_upload_that_began_long_ago_is_awaited(pair, monkeypatch):
     pair.enable_versioning()
     pair.replicate()
@@ -147,6 +148,7 @@ def test_an_upload_that_began_long_ago_is_awaited(pair, monkeypatch):
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("write", ["put", "overtaken put", "delete", "restore"])
+@only_swift_format
 def test_a_write_arrives_although_the_copier_has_ceased_to_wait_for_it(pair, wait, write):
     pair.enable_versioning()
     pair.replicate()
@@ -211,6 +213,7 @@ def test_a_slow_write_to_a_replicated_bucket_keeps_its_attributes(site, wait, ki
         assert written() == (True, *fast[1:])
 
 
+@only_swift_format
 def test_a_slow_write_of_a_symlink_succeeds(pair, wait):
     pair.enable_versioning()
     pair.replicate()
@@ -221,6 +224,7 @@ def test_a_slow_write_of_a_symlink_succeeds(pair, wait):
     assert pair.world.s3.swift.head(pair.path, query=query).headers["x-symlink-target"] == "other/name"
 
 
+@only_swift_format
 def test_a_slow_write_is_not_acknowledged_unless_the_copier_will_learn_of_it(pair, wait):
     pair.enable_versioning()
     pair.replicate()
@@ -230,6 +234,7 @@ def test_a_slow_write_is_not_acknowledged_unless_the_copier_will_learn_of_it(pai
     pair.put(b"fast")
 
 
+@only_swift_format
 def test_a_verification_does_not_miss_a_version_whose_write_has_failed(pair, monkeypatch):
     pair.enable_versioning()
     pair.replicate()
@@ -317,6 +322,7 @@ def test_the_deletion_of_a_link_removes_no_null_version(pair):
 @pytest.mark.parametrize("is_tagged", [False, True])
 @pytest.mark.parametrize("api", ["s3", "swift"])
 @pytest.mark.parametrize("removal", ["expire", "delete by id"])
+@only_swift_format
 def test_an_object_from_before_versioning_is_removed_at_both_sites(pair, is_tagged, api, removal):
     pair.put(b"plain")
     if is_tagged:
@@ -334,6 +340,7 @@ def test_an_object_from_before_versioning_is_removed_at_both_sites(pair, is_tagg
     assert pair.settled() == [b"new"]
 
 
+@only_swift_format
 def test_the_expiry_of_a_null_version_stays_local_unless_the_destination_is_a_site(pair):
     pair.put(b"plain")
     pair.tag()
@@ -349,6 +356,7 @@ def test_the_expiry_of_a_null_version_stays_local_unless_the_destination_is_a_si
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("is_tagged_here", [False, True])
+@only_swift_format
 def test_a_null_version_is_removed_where_it_was_tagged_and_replaced(pair, is_tagged_here):
     """After a failover, the site that removes the version is not the one that has written it."""
     pair.put(b"plain")
@@ -378,6 +386,7 @@ def test_swifts_deletion_of_only_the_link_hides_the_object_at_both_sites(pair, s
 
 
 @pytest.mark.parametrize("successor, left", [("put", b"new"), ("delete", None), ("put and remove", b"older")])
+@only_swift_format
 def test_a_replaced_null_version_is_not_removed_before_its_successor_has_arrived(pair, monkeypatch, successor, left):
     pair.put(b"replaced")
     pair.enable_versioning()
@@ -400,6 +409,7 @@ def test_a_replaced_null_version_is_not_removed_before_its_successor_has_arrived
 
 
 @pytest.mark.parametrize("change", ["post", "rewrite"])
+@only_swift_format
 def test_a_replaced_null_version_is_removed_although_it_has_changed_after_its_successor(pair, monkeypatch, change):
     pair.put(b"replaced")
     pair.enable_versioning()
@@ -424,6 +434,7 @@ def test_a_replaced_null_version_is_removed_although_it_has_changed_after_its_su
     assert pair.settled() == [b"new", b"older"]
 
 
+@only_swift_format
 def test_a_restore_that_could_not_be_replicated_is_refused(pair):
     pair.enable_versioning()
     pair.replicate()
