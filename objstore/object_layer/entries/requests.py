@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import closing
+from functools import partial
 from http import HTTPStatus
 
 from objstore.authz.check import denial, side_effect_denial
@@ -16,6 +17,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL, VERSION_ID, is_deleted, parse_id, with_id
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import ENTRY_TERMS, EntryTerms, Environ
+from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse, call
@@ -23,16 +25,17 @@ from objstore.object_layer.contents import ExactCopy
 from objstore.object_layer.entries import restore, sharing
 from objstore.object_layer.entries.key import SHOWN_ID, KeyEntries, position_of
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
-from objstore.object_layer.order import Exactly
+from objstore.object_layer.order import Exactly, Replicating
 from objstore.object_layer.request import ObjectRequest, is_enabled, null_version_deletion, redirected_to, without_id
-from objstore.object_layer.store import ObjectStore, Written, check_before_commit
-from objstore.object_layer.versions.key import with_version
+from objstore.object_layer.store import ObjectStore, Written, check_before_commit, is_gone
+from objstore.object_layer.versions.key import contended, with_version, written_time
 from objstore.wire.entries import CURRENT_ID, REMOVED_MARKER
 from objstore.wire.object_read import CHANGED, OPEN_EXPIRED
 
 _WITHOUT_CONTENT = (HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED, HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE)
 _OPENS_EXPIRED = {environ_key(OPEN_EXPIRED): "true"}
 """Only the current object expires, so a change of any other entry must find it."""
+_NULL_ATTEMPTS = 10
 _LEAVES_KEY_ABSENT = {ENTRY_TERMS: EntryTerms(leaves_key_absent=True)}
 
 
@@ -163,7 +166,9 @@ def _remove(key: KeyEntries, request: ObjectRequest, at: Timestamp | None) -> Su
     # A destination gets only the version's removal, and makes the previous one current. So must its source.
     is_promoting = request.is_s3 or REPLICATION in request.info.sysmeta
     terms = _OPENS_EXPIRED if is_promoting else _OPENS_EXPIRED | _LEAVES_KEY_ABSENT
-    if at is None:
+    if at is None and REPLICATION in request.info.sysmeta and "HTTP_X_TIMESTAMP" not in request.environ:
+        response = _remove_replicated_null(key, request, _of_null(key, request) | terms)
+    elif at is None:
         response = key.store.forward(_of_null(key, request) | terms)
     else:
         response = key.store.forward(sharing.with_guard(key, request.info, at, _of_entry(key, at) | terms))
@@ -178,6 +183,37 @@ def _remove(key: KeyEntries, request: ObjectRequest, at: Timestamp | None) -> Su
     if not response.is_success:
         return response
     return with_version(response, request.version_id, is_marker=REMOVED_MARKER in response.headers)
+
+
+def _remove_replicated_null(key: KeyEntries, request: ObjectRequest, removal: Environ) -> SubResponse:
+    """Leaves a tombstone with the time of the removed version. Another cluster keeps any null version that is later."""
+    for _ in range(_NULL_ATTEMPTS):
+        null = key.store.head(key.environ, key.name_of(None), if_expired=True)
+        if not null.is_there:
+            return request.respond(denial(Request(removal)) or page(HTTPStatus.NOT_FOUND))
+        unchanged = partial(_unless_changed, key, null.changed, removal.get(keys.CONDITION))
+        attempt, written = removal | {keys.CONDITION: unchanged}, written_time(null.headers)
+        key.store.apply_order(attempt, Replicating(written, null.changed))
+        response = key.store.forward(attempt)
+        if response.is_success and not key.stored(written).changed.is_set():
+            # A destination that has had versioning for longer knows the version by its time.
+            if not is_gone(
+                key.store.delete(key.environ, key.name_of(written), Exactly(key.store.first_time_after(written)))
+            ):
+                raise StoreUnavailable("The deletion could not be recorded for replication.")
+        if response.status != HTTPStatus.CONFLICT:
+            return response
+        response.discard()
+    raise contended()
+
+
+def _unless_changed(key: KeyEntries, changed: Timestamp, others: BeforeCommit | None) -> Response | None:
+    try:
+        if key.store.head(key.environ, key.name_of(None), if_expired=True).changed != changed:
+            return page(HTTPStatus.CONFLICT)
+    except OperationRefused as refused:
+        return refused.response
+    return None if others is None else others()
 
 
 def _for_swift(response: SubResponse, request: ObjectRequest, current_id: str) -> SubResponse:

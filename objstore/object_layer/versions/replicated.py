@@ -61,7 +61,8 @@ def note_unversioned_past(key: KeyVersions, current: CurrentObject) -> None:
 def keep_null_deletion(key: KeyVersions, tombstone: Timestamp) -> None:
     """Records the deletion of a null entry in Swift's format, before a conversion overwrites its tombstone and its row.
 
-    The record has a generation, like the other forms of a conversion, so it does not count as a new change.
+    Like the other forms of a conversion, the record has a generation, so rules compare its time with their age. A
+    postponed tombstone has the time of a version instead, and was written for replication, so it counts as new.
     """
     if not (is_own_deletion(tombstone) and key.is_replicated()):
         return
@@ -75,7 +76,8 @@ def keep_null_deletion(key: KeyVersions, tombstone: Timestamp) -> None:
         )
         stamp = timestamp_for(order, clock, is_deletion=True)
         assert stamp is not None
-        if not is_gone(key.store.delete(key.environ, name, Exactly(in_generation(stamp, 2)))):
+        stamp = stamp if time.ticks < tombstone.ticks else in_generation(stamp, 2)
+        if not is_gone(key.store.delete(key.environ, name, Exactly(stamp))):
             raise StoreUnavailable("The deletion could not be recorded for replication.")
 
 
