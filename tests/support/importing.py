@@ -17,6 +17,7 @@ from tests.s3.client import Client, quoted
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster, objstore
 from tests.support.quiet_daemons import quiet_daemons
+from tests.support.storage_nodes import STORED_FORMAT
 
 KEY = "secret-of-the-test-0123456789"
 OLD, NEW, READER = "old:user", "new:user", "new:reader"
@@ -30,12 +31,13 @@ HOLD = "<LegalHold><Status>{}</Status></LegalHold>"
 _SHOWN = ("content-type", "content-encoding", "cache-control", "last-modified", "x-amz-server-side-encryption")
 
 
-def import_cluster(directory, **options):
+def import_cluster(directory, stored_format=STORED_FORMAT, **options):
     """Returns a cluster with the accounts `old` and `new`."""
     cluster = Cluster(directory, **{"nodes": 1, "replicas": 1, **options})
     cluster.add_user(OLD, KEY, ".admin")
     cluster.add_user(NEW, KEY, ".admin")
     cluster.add_user(READER, KEY)
+    cluster.configure_cluster("objstore", "stored_format", stored_format)
     quiet_daemons(cluster)
     return cluster
 

@@ -26,7 +26,7 @@ def sites(tmp_path_factory):
         yield {each: site_with_own_secrets(nodes.proxy(), min_segment_size="1") for each, nodes in found.items()}
 
 
-@pytest.fixture(params=[4, 5], ids=["swift", "native"])
+@pytest.fixture(scope="module", params=[4, 5], ids=["swift", "native"])
 def site(sites, request):
     return sites[request.param]
 

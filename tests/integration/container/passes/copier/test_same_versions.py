@@ -308,6 +308,26 @@ def test_an_overwrite_arrives_although_versioning_was_enabled_before_it_was_sent
     assert pair.settled() == [b"new", b"plain"]
 
 
+def test_the_removal_of_the_null_version_does_not_cover_a_later_one_of_the_destination(pair):
+    pair.put(b"removed")
+    pair.replicate()
+    pair.there.put(b"its own")
+    pair.enable_versioning()
+    pair.world.delete("k", versionId="null")
+    pair.world.copy()
+    assert pair.there.content() == b"its own"
+
+
+@pytest.mark.long
+def test_the_removal_of_the_null_version_arrives_where_it_has_an_id(pair):
+    pair.there.set_versioning("Enabled")
+    pair.put(b"removed")
+    pair.replicate()
+    pair.world.set_versioning(pair.world.name, "Enabled")
+    pair.world.delete("k", versionId="null")
+    assert pair.settled() == []
+
+
 def test_the_deletion_of_a_link_removes_no_null_version(pair):
     pair.put(b"plain")
     pair.replicate()
