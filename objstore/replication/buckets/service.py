@@ -54,7 +54,7 @@ _OTHER_TARGET = "The target has been removed, or has just got another endpoint."
 _NOT_REGISTERED = "The rules were stored without being registered. Set them again."
 
 
-class BucketState(NamedTuple):
+class FollowedBucket(NamedTuple):
     """The settings that decide what a bucket's rows mean. `rules` is None if it has none or is gone."""
 
     rules: ReplicationRules | None
@@ -208,10 +208,10 @@ class BucketReplication:
         return written if is_deleted else ZERO
 
     def read_bucket(self, account: str, bucket: str) -> tuple[ReplicationRules | None, list[str]]:
-        """Returns the rules and the databases of bucket_state()."""
-        return self.bucket_state(account, bucket)[:2]
+        """Returns the rules and the databases of followed_bucket()."""
+        return self.followed_bucket(account, bucket)[:2]
 
-    def bucket_state(self, account: str, bucket: str) -> BucketState:
+    def followed_bucket(self, account: str, bucket: str) -> FollowedBucket:
         info = self.info_of(account, bucket)
         if is_unavailable(info):
             raise ReplicationUnavailable(f"Too few container servers of the bucket are available ({info.status}).")
@@ -219,7 +219,7 @@ class BucketReplication:
             rules = stored_replication(info.sysmeta) if info.exists else None
         except ValueError as error:
             raise ReplicationUnavailable(f"The replication rules cannot be read: {error}.") from None
-        return BucketState(rules, databases_of(account, bucket, info), info.has_versions)
+        return FollowedBucket(rules, databases_of(account, bucket, info), info.has_versions)
 
     def endpoint_of(self, target: str, age_s_max: float) -> str:
         """Returns the endpoint of a target, or "" if there is no such target."""

@@ -115,14 +115,14 @@ class FlowCopier:
 
     def _round(self) -> float:
         flow, started_s, now_s = self.flow, self._clock.monotonic(), self._clock.now().seconds
-        bucket = self.replication.bucket_state(flow.account, flow.bucket)
+        bucket = self.replication.followed_bucket(flow.account, flow.bucket)
         self.rules, self.databases = flow.rules_in(bucket.rules), bucket.databases
         progress, rules = self._adopt(self.rules), self.rules
         if progress is None or not (rules.enabled and flow.endpoint):
             return self._pause_s()
         page = self.replication.feed.page(self.databases, progress.cursors, progress.lanes, PAGE_ROWS)
         # A rule, a database or versioning that was added meanwhile may concern these rows.
-        if self.replication.bucket_state(flow.account, flow.bucket) != bucket:
+        if self.replication.followed_bucket(flow.account, flow.bucket) != bucket:
             return 0.0
         nominations = nominations_of(page.rows, rules, has_versions=bucket.has_versions)
         self.deliver(rules, list(nominations), progress.point_s)

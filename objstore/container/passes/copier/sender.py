@@ -188,7 +188,7 @@ class FlowSender:
                 if stored.ticks >= Timestamp.parse(nomination.changed).ticks:
                     version = source.version(nomination.key, nomination.version_id)
                 elif nomination.is_deleted and not stored.is_set():
-                    bucket = replication_of(self._context.environ).bucket_state(flow.account, flow.bucket)
+                    bucket = replication_of(self._context.environ).followed_bucket(flow.account, flow.bucket)
                     version = deletion_of(nomination, has_versions=bucket.has_versions)
                 else:
                     return UNSEEN
