@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from urllib.parse import unquote
 
 from objstore.authz.request_parser import visible_container
+from objstore.core.entries import entry_id, key_of
 from objstore.core.errors import DomainError
 from objstore.core.info import ContainerInfo
 from objstore.core.names import RESERVED
@@ -20,7 +21,9 @@ from objstore.core.snapshots import (
 )
 from objstore.core.version_names import (
     LINK_TARGET,
+    NULL,
     NULL_WRITTEN,
+    VERSION_ID,
     VERSION_LINK,
     parse_version_name,
 )
@@ -31,6 +34,7 @@ from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import WRITTEN
 
 _STATUSES = {"NoSuchBucket": HTTPStatus.NOT_FOUND}
+_SHOWN_ID = VERSION_ID.lower()
 
 
 class PinsUnavailable(DomainError):
@@ -47,11 +51,18 @@ def snapshot_objection(
     """
     account, container, key = names
     bucket, states = visible_container(container), {state_of(headers)}
+    if NULL_WRITTEN in headers:
+        states.add(plain_state(headers[NULL_WRITTEN]))
     if bucket != container:
         key, version_id = parse_version_name(key) or (key, "")
         states = {version_id, plain_state(headers.get(NULL_WRITTEN, version_id))}
+    elif info.has_entries:
+        # A conversion may have turned a pinned version into the null entry, or the reverse.
+        at = entry_id(key) or headers.get(NULL_WRITTEN) or timestamp_in(headers, WRITTEN).normal
+        key, states = key_of(key), {at, plain_state(at), *(() if entry_id(key) else states)}
     # A key is pinned before it changes, so the pins are read last.
-    current = state_of(stored_headers(environ, account, bucket, key))
+    shown = stored_headers(environ, account, bucket, key)
+    current = shown[_SHOWN_ID] if info.has_entries and shown.get(_SHOWN_ID, NULL) != NULL else state_of(shown)
     pins = KeyPins.load(
         stored_headers(environ, account, snapshots_container(bucket), RESERVED + key).get("content-type", "")
     )
