@@ -342,7 +342,6 @@ def test_the_deletion_of_a_link_removes_no_null_version(pair):
 @pytest.mark.parametrize("is_tagged", [False, True])
 @pytest.mark.parametrize("api", ["s3", "swift"])
 @pytest.mark.parametrize("removal", ["expire", "delete by id"])
-@only_swift_format
 def test_an_object_from_before_versioning_is_removed_at_both_sites(pair, is_tagged, api, removal):
     pair.put(b"plain")
     if is_tagged:
@@ -360,7 +359,6 @@ def test_an_object_from_before_versioning_is_removed_at_both_sites(pair, is_tagg
     assert pair.settled() == [b"new"]
 
 
-@only_swift_format
 def test_the_expiry_of_a_null_version_stays_local_unless_the_destination_is_a_site(pair):
     pair.put(b"plain")
     pair.tag()
@@ -376,7 +374,6 @@ def test_the_expiry_of_a_null_version_stays_local_unless_the_destination_is_a_si
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("is_tagged_here", [False, True])
-@only_swift_format
 def test_a_null_version_is_removed_where_it_was_tagged_and_replaced(pair, is_tagged_here):
     """After a failover, the site that removes the version is not the one that has written it."""
     pair.put(b"plain")
