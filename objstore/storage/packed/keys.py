@@ -38,7 +38,17 @@ class DriveKey:
     written: Rows that take precedence over the view, because an open transaction has changed them.
     """
 
-    __slots__ = ("_view", "_null_key", "_null_ticks", "_suffixes", "_written", "_null", "directories")
+    __slots__ = (
+        "_view",
+        "_null_key",
+        "_null_ticks",
+        "_suffixes",
+        "_written",
+        "_null",
+        "_ticket",
+        "_top",
+        "directories",
+    )
 
     def __init__(
         self, view: LogView | None, null_key: bytes, suffixes: Sequence[str], written: Mapping[bytes, bytes] = {}
@@ -50,11 +60,14 @@ class DriveKey:
         self._null: LiveSet | None = None
         self.directories = self.list_directories()
         """The hashes that have a directory."""
+        self._ticket = None if view is None else view.ticket()
+        self._top = ([], None) if view is None else self._rows_down(0, WHOLE_KEY_TICKS, _FIRST_ROWS)
+        """The first rows of the key's range, which are usually all that is needed, and the key below which more are."""
 
     def list_directories(self) -> set[bytes]:
         prefix = self._null_key.hex()[:_PREFIX_DIGITS]
-        names = (name for suffix in self._suffixes for name in file_names(suffix) if name.startswith(prefix))
-        return set(filter(self._is_own, map(bytes.fromhex, filter(is_hash, names))))
+        names = [name for suffix in self._suffixes for name in file_names(suffix) if name.startswith(prefix)]
+        return set(filter(self._is_own, map(bytes.fromhex, filter(is_hash, names)))) if names else set()
 
     @property
     def null(self) -> LiveSet:
@@ -76,12 +89,12 @@ class DriveKey:
         return ((entry_ticks(key), self._live(key, row)) for key, row in rows)
 
     def removed_run(self, floor: int) -> tuple[int, int]:
-        if self._view is None:
+        if self._view is None or self._ticket is None or self._top[1] is None:
             return WHOLE_KEY_TICKS, 0
         others = (self.directories | self._written.keys()) - {self._null_key}
         lowest = max([floor, *map(entry_ticks, others)]) + 1
         first = entry_digest(self._null_key, lowest)
-        known, ticket = self._view.removed_run(first)
+        known = self._view.removed_run(first)
         low, high, total = known or (lowest, lowest - 1, 0)
         end, top, above, count = self._run(high + 1, WHOLE_KEY_TICKS - 1)
         if end is not None and known is not None:
@@ -91,7 +104,7 @@ class DriveKey:
             above += further
         low, total = lowest if end is None else end + 1, total + above
         if known is not None or count >= _LONG_RUN:
-            self._view.note_removed_run(first, ticket, (low, max(top, high), total))
+            self._view.note_removed_run(first, self._ticket, (low, max(top, high), total))
         return low, total
 
     def _run(self, low: int, high: int) -> tuple[int | None, int, int, int]:
@@ -109,19 +122,28 @@ class DriveKey:
 
     def _records(self, low: int, high: int) -> Iterator[tuple[bytes, bytes]]:
         """Yields the keys and rows of the ids in a range, which includes its ends, from the greatest."""
-        view, null_key, size = self._view, self._null_key, _FIRST_ROWS
-        while view is not None and low <= high:
-            rows, rest = view.rows_down(entry_digest(null_key, low), entry_digest(null_key, high), size)
-            yield from (pair for pair in rows if pair[0] != null_key and self._is_own(pair[0]))
-            if rest is None:
+        (rows, rest), size = self._top, _FIRST_ROWS
+        while True:
+            for pair in rows:
+                if pair[0] != self._null_key and low <= entry_ticks(pair[0]) <= high and self._is_own(pair[0]):
+                    yield pair
+            if rest is None or (high := min(high, entry_ticks(rest) - 1)) < low:
                 return
-            high, size = entry_ticks(rest) - 1, min(8 * size, _MORE_ROWS)
+            rows, rest = self._rows_down(low, high, size)
+            size = min(8 * size, _MORE_ROWS)
+
+    def _rows_down(self, low: int, high: int, count: int) -> tuple[list[tuple[bytes, bytes]], bytes | None]:
+        assert self._view is not None
+        return self._view.rows_down(entry_digest(self._null_key, low), entry_digest(self._null_key, high), count)
 
     def _is_own(self, key: bytes) -> bool:
         return key[:8] == self._null_key[:8] and entry_digest(key, self._null_ticks) == self._null_key
 
     def _row(self, key: bytes) -> bytes:
-        return self._written.get(key) or (b"" if self._view is None else self._view.row(key))
+        rows, rest = self._top
+        if self._view is None or rest is None or key >= rest:
+            return self._written.get(key) or next((row for each, row in rows if each == key), b"")
+        return self._written.get(key) or self._view.row(key)
 
     def _live(self, key: bytes, row: bytes) -> LiveSet:
         if key not in self.directories:

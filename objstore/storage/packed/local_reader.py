@@ -161,7 +161,7 @@ class PackedReader:
             return None
         if view is not self._seen():
             self._seen, self._doubted = weakref.ref(view), view.head
-            self.generation += 1
+            self.generation, self.has_directories = self.generation + 1, False
         if self._doubted is not None:
             self._check_head(view)
             self._doubted = None

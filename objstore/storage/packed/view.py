@@ -178,8 +178,12 @@ class LogView:
         rest = max(ends, default=None)
         return sorted((pair for pair in stored.items() if pair[1] and pair[0] >= (rest or b"")), reverse=True), rest
 
-    def removed_run(self, first: bytes) -> tuple[RemovedRun | None, tuple[LogTail, int]]:
-        """Returns the run that was noted for the entries from a key on, if it is valid, and a ticket to note one."""
+    def ticket(self) -> tuple[LogTail, int]:
+        """Returns the state of the log before the reads from which note_removed_run() gets a run."""
+        return (tail := self.tail), tail.end
+
+    def removed_run(self, first: bytes) -> RemovedRun | None:
+        """Returns the run that was noted for the entries from a key on, if it is valid."""
         with self.mutex:
             tail = self.tail
             position, run = tail.runs.pop(first, (0, None))
@@ -187,7 +191,7 @@ class LogView:
                 run = None
             if run is not None:
                 tail.runs[first] = tail.end, run
-            return run, (tail, tail.end)
+            return run
 
     def note_removed_run(self, first: bytes, ticket: tuple[LogTail, int], run: RemovedRun) -> None:
         with self.mutex:
