@@ -7,6 +7,7 @@ import ast
 import re
 import subprocess
 import sys
+from itertools import cycle
 from pathlib import Path
 
 import pytest
@@ -20,6 +21,7 @@ PATIENCE_S = 1800
 SEEDS = "3,23,63,93,130,172,185,207,208,221,278,813"
 """Together they have every feature."""
 MORE_SEEDS = [f"{first}..{first + 19}" for first in range(1, 201, 20)]
+NATIVE_SEEDS = "3,23,63,93,130,172"
 PROCESS_SEEDS = (14,)
 FOUND_BY = {
     "slow write dropped": ("slow versions one-way", "55,83,105"),
@@ -75,6 +77,18 @@ def test_a_few_seeds_that_have_every_operation_and_every_invisible_change_pass()
 @pytest.mark.parametrize("seeds", MORE_SEEDS)
 def test_more_seeds_pass(seeds):
     records.count("seeds", passed_count(passes("--seeds", seeds, "--shrink", 0)))
+
+
+def test_a_few_seeds_pass_on_the_native_format_and_across_conversions():
+    output = passes("--native", 0, 1, "--seeds", NATIVE_SEEDS, "--counts", "--shrink", 0)
+    records.count("seeds", passed_count(output))
+    assert "count converted:" in output
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("seeds", "sites"), zip(MORE_SEEDS, cycle([(0, 1), (0, 1), (0,), (1,)])))
+def test_more_seeds_pass_on_the_native_format(seeds, sites):
+    records.count("seeds", passed_count(passes("--native", *sites, "--seeds", seeds, "--shrink", 0)))
 
 
 @pytest.mark.long

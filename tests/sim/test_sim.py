@@ -286,8 +286,9 @@ def test_clients_hear_of_it_when_a_write_comes_twice(mutation):
     assert_heard("race", mutation, RACE_CAUGHT_BY[mutation])
 
 
-def test_s3_clients_with_wrong_clocks_see_no_impossible_version_in_one_run():
-    told = passes("--mix", "versions", "--engine", "packed", "--seeds", "1..1", "--faults", "none")
+@pytest.mark.parametrize("engine", ["packed", "native"])
+def test_s3_clients_with_wrong_clocks_see_no_impossible_version_in_one_run(engine):
+    told = passes("--mix", "versions", "--engine", engine, "--seeds", "1..1", "--faults", "none")
     assert re.search(r"^runs that hold +1$", told, re.MULTILINE), told
 
 
@@ -299,6 +300,9 @@ def test_s3_clients_with_wrong_clocks_see_no_impossible_version_in_one_run():
         ("busy", "--engine packed"),
         ("2", "--engine files"),
         ("interrupted", "--scheme 2+2"),
+        ("cut-off", "--engine native"),
+        ("2", "--engine native"),
+        ("interrupted", "--scheme 2+2 --engine native"),
     ],
 )
 def test_s3_clients_with_wrong_clocks_see_no_impossible_version(faults, options):
@@ -307,7 +311,8 @@ def test_s3_clients_with_wrong_clocks_see_no_impossible_version(faults, options)
 
 @pytest.mark.long
 @pytest.mark.parametrize(
-    ("faults", "options"), [("none", "--engine packed"), ("3", "--engine packed"), ("interrupted", "--scheme 2+2")]
+    ("faults", "options"),
+    [("none", "--engine packed"), ("3", "--engine packed"), ("interrupted", "--scheme 2+2"), ("3", "--engine native")],
 )
 def test_snapshots_have_the_right_versions_and_never_change(faults, options):
     seeds_pass(1, 2, "--mix", "snapshots", "--faults", faults, *options.split())
@@ -323,6 +328,12 @@ def test_mutations_of_snapshots_are_noticed(mutation):
 @pytest.mark.parametrize("mutation", VERSIONS_CAUGHT_BY)
 def test_mutations_of_versioning_are_noticed(mutation):
     assert_heard("versions", mutation, VERSIONS_CAUGHT_BY[mutation], "--engine", "packed")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("mutation", ["entries trust clocks", "keys unpromised"])
+def test_mutations_of_entries_are_noticed(mutation):
+    assert_heard("versions", mutation, "none", "--engine", "native")
 
 
 @pytest.mark.long

@@ -8,6 +8,7 @@ from objstore.http.wsgi.environ import CONDITION
 from objstore.object_layer import store
 from objstore.object_layer.versions import commit, promotion
 from objstore.object_layer.versions.key import CurrentObject, KeyVersions
+from objstore.storage import keys
 
 
 def _version_ids_trust_clocks() -> None:
@@ -37,9 +38,21 @@ def _links_unchecked() -> None:
     promotion.after_removal = lambda *arguments, **options: None
 
 
+def _entries_trust_clocks() -> None:
+    """A drive accepts the id of a new entry although the key has a later one."""
+    keys.check_addition = lambda *arguments: None
+
+
+def _keys_unpromised() -> None:
+    """A drive promises a key to a conditional write although the key has changed since that was evaluated."""
+    keys.check_promise = lambda *arguments: None
+
+
 MUTATIONS: dict[str, Callable[[], None]] = {
     "version ids trust clocks": _version_ids_trust_clocks,
     "refused versions stay": _refused_versions_stay,
     "overtaken writes stand": _overtaken_writes_stand,
     "links unchecked": _links_unchecked,
+    "entries trust clocks": _entries_trust_clocks,
+    "keys unpromised": _keys_unpromised,
 }

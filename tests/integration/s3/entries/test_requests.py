@@ -137,3 +137,12 @@ def test_a_restore_that_meets_the_removal_of_its_source_leaves_no_version_withou
     restore(bucket, holder)
     assert not pending
     assert {bucket.read("k", each[1]) for each in bucket.versions()} - {LARGE} == {b"newer"}
+
+
+def test_the_current_version_is_found_below_a_long_run_of_removed_ones(bucket):
+    chance, kept = random.Random(1), [bucket.put("k", b"x") for _ in range(45)]
+    while kept:
+        if chance.random() < 0.1:
+            kept.append(bucket.put("k", b"x"))
+        bucket.delete("k", kept.pop(chance.choice((-1, -1, -1, len(kept) // 2))))
+        assert bucket("HEAD", "k").headers.get("x-amz-version-id") == (kept[-1] if kept else None)
