@@ -86,7 +86,7 @@ def test_a_few_seeds_pass_on_the_native_format_and_across_conversions():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("seeds", "sites"), zip(MORE_SEEDS, cycle([(0, 1), (0, 1), (0,), (1,)])))
+@pytest.mark.parametrize(("seeds", "sites"), [*zip(MORE_SEEDS, cycle([(0, 1), (0, 1), (0,), (1,)]))])
 def test_more_seeds_pass_on_the_native_format(seeds, sites):
     records.count("seeds", passed_count(passes("--native", *sites, "--seeds", seeds, "--shrink", 0)))
 
