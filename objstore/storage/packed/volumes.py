@@ -24,7 +24,10 @@ from objstore.storage.packed.records import CHECKED_FROM, ERASED, HEADER, HEADER
 MANIFEST = "manifest"
 VERSION = 1
 ENTRIES_MARK = "00000000-0000000000000000.v2"
-"""An empty file in a log that has had entries. Release 0.4 would quarantine those, and refuses the log by this name."""
+"""An empty file in a log that has had entries. Release 0.4 would quarantine those, and refuses the log by this name.
+
+The manifest lists it too, because a proxy that reads a local drive does not list the directory.
+"""
 GAP = 0
 """The kind that a scan reports for bytes in which no record begins."""
 
@@ -89,15 +92,19 @@ def read_manifest(fs: Fs, directory: str) -> dict[int, Volume] | None:
 
 def write_manifest(fs: Fs, directory: str, volumes: Iterable[Volume]) -> None:
     """Durably replaces the manifest. This also makes the directory entries of new volumes durable."""
-    lines = "".join(f"{volume.name} {volume.size}\n" for volume in sorted(volumes)).encode()
+    mark = f"{ENTRIES_MARK} 0\n" if os.access(f"{directory}/{ENTRIES_MARK}", os.F_OK) else ""
+    lines = (mark + "".join(f"{volume.name} {volume.size}\n" for volume in sorted(volumes))).encode()
     fs.replace_file(f"{directory}/{MANIFEST}", lines + b"crc32 %08x\n" % crc32(lines))
 
 
 def note_entries(fs: Fs, directory: str) -> None:
-    """Durably creates ENTRIES_MARK, unless it exists."""
+    """Durably creates and lists ENTRIES_MARK, unless that has been done. The caller holds the log's lock."""
     if not os.access(f"{directory}/{ENTRIES_MARK}", os.F_OK):
         os.close(fs.open_new(f"{directory}/{ENTRIES_MARK}", 0o644))
         fs.sync_directory(directory)
+    is_listed = (fs.content(f"{directory}/{MANIFEST}") or b"").startswith(ENTRIES_MARK.encode())
+    if not is_listed and (listed := read_manifest(fs, directory)) is not None:
+        write_manifest(fs, directory, listed.values())
 
 
 def present_volumes(directory: str) -> dict[int, Volume]:
