@@ -139,7 +139,7 @@ class OwnSettings(Settings):
         "4",
         number(4, 5),
         "The newest format in which servers store data. With 5, buckets on packed policies keep their versions in the "
-        "native format, which release 0.4 cannot read.",
+        "native format, which release 0.4 cannot read. Raise it with `objstore config set`, which checks all nodes.",
         advanced=True,
     )
     prefer: str = setting(

@@ -14,13 +14,14 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
 from objstore.admin import journal
-from objstore.admin.configuration import catalog
+from objstore.admin.configuration import catalog, format_rules
 from objstore.admin.configuration.catalog import NodeCatalog, SettingRefused
 from objstore.admin.configuration.credentials import ROOT_SECRET, CredentialLines, is_credential
 from objstore.admin.configuration.ini_edits import IniDraft
 from objstore.admin.configuration.node_files import LATEST_CHANGE, NodeFiles
 from objstore.admin.configuration.replica import Changes, NodeReply, locked_replica, self_correcting, send_to_others
 from objstore.admin.fan_out import query_other_nodes
+from objstore.admin.native_buckets import NativeBucketsRemain
 from objstore.admin.reloads import THIS_MACHINE
 from objstore.cluster.agent.client import connect, is_multi_node
 from objstore.cluster.agent.rpc import REQUEST_TIMEOUT_S
@@ -64,11 +65,17 @@ def change_settings(
     full = {name: value and value.strip() for text, value in values.items() for name in node.resolve(text)}
     for name, value in full.items():
         _check(name, value, is_remote=is_remote)
+    NodeFiles(directory).check(full)
+    format_rules.check_upgraded(directory, full)
+    if endangering := format_rules.endangering_change(directory, full):
+        format_rules.check_none_native(directory, endangering)
+    previous: dict[str, str | None] = {}
 
     def changes(config: ClusterConfig) -> Mapping[str, str | None]:
         if all(value is None and name not in config.entries for name, value in full.items()):
             raise SettingRefused(f"{', '.join(values)}: the cluster's configuration has no such value")
         NodeFiles(directory).check(full)
+        previous.update({name: config.value(name) for name in full})
         return full
 
     words = (
@@ -76,7 +83,14 @@ def change_settings(
         for name, value in full.items()
     )
     action = "unset" if all(value is None for value in full.values()) else "set"
-    return _store(directory, changes, full, author, action, *words)
+    result = _store(directory, changes, full, author, action, *words)
+    if endangering:
+        try:  # A bucket may have become native before the change reached every proxy.
+            format_rules.check_none_native(directory, endangering)
+        except NativeBucketsRemain:
+            _store(directory, lambda config: previous, previous, author, "take back", *previous)
+            raise
+    return result
 
 
 def add_key(directory: ClusterDirectory, key_id: str, author: str) -> dict[str, Any]:

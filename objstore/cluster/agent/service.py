@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TypeVar
 
-from objstore.cluster.agent.admission import DRIVES_MAX, NodeAdmission, applicant_of
+from objstore.cluster.agent.admission import DRIVES_MAX, NodeAdmission, applicant_of, readable_format_of
 from objstore.cluster.agent.distribution import Distribution
 from objstore.cluster.agent.key_rotation import KeyRotation
 from objstore.cluster.agent.rpc import (
@@ -226,13 +226,13 @@ class Agent:
     def join(self, body: bytes, address: str) -> bytes:
         """Exchanges a join token for the cluster's secrets. `address` is the caller's.
 
-        The body has the token's "id" and "secret", and in "node" the id that the caller will have.
+        The body has the token's "id" and "secret", the caller's "readable_format", and in "node" its future id.
         """
         fields = Fields.parse(body, "body")
         # During a key rotation the node receives both keys, so the rotation need not wait for it.
         is_with_one_key = not self._rotation.is_under_way
         shared, members = self._admission.secrets(
-            fields.hexadecimal("id", 4), fields.hexadecimal("secret", 16), address
+            fields.hexadecimal("id", 4), fields.hexadecimal("secret", 16), address, readable_format_of(fields)
         )
         if is_with_one_key and "node" in fields:
             self._admission.expect(fields.hexadecimal("node", 8))

@@ -36,6 +36,7 @@ AGREED: Mapping[str, tuple[str, tuple[str, ...]]] = {
     "active_root_secret_id": ("", ("keymaster",)),
     "reseller_prefix": ("AUTH", ("tempauth",)),
     "consistency": (OwnSettings.keys()["consistency"].metadata["default"], (OWN_SECTION,)),
+    "stored_format": (OwnSettings.keys()["stored_format"].metadata["default"], (OWN_SECTION,)),
 } | {key: (item.metadata["default"], (LIMITS_SECTION,)) for key, item in LimitSettings.keys().items()}
 """The default of each setting, and the components that read it. Users see the description in the first of them."""
 _ON_EVERY_NODE = {

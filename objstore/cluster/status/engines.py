@@ -10,6 +10,8 @@ from objstore.cluster.local.engine_settings import EngineStage
 from objstore.cluster.local.engine_state import current_reports
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
+from objstore.core.entries import ENTRIES_FORMAT
+from objstore.core.policy import PACKED_ENGINE
 from objstore.runtime.process import control
 
 
@@ -19,15 +21,17 @@ def engine_rows(directory: ClusterDirectory, supervisor: control.Message) -> lis
     The list is empty if swift.conf cannot be read, which status reports as a separate problem.
     """
     try:
-        policies = load_cluster(directory.etc).policies
+        cluster = load_cluster(directory.etc)
     except ConfigError:
         return []
+    policies = cluster.policies
     drives, _ = current_reports(directory, {policy.index: EngineStage.of(policy) for policy in policies}, supervisor)
     return [
         {
             "policy": policy.name,
             "engine": policy.engine,
             "convert_to": policy.convert_to,
+            "stored_format": cluster.stored_format,
             "drives": [each.to_json() for each in drives if each.policy == policy.index],
         }
         for policy in policies
@@ -47,6 +51,13 @@ def engine_lines(rows: Sequence[Mapping[str, Any]]) -> list[str]:
                 f"    {each['node']}/{each['drive']}: {each['problem']}" for each in row["drives"] if each["problem"]
             ]
             lines.append(f"    Complete it with: objstore engine DIR {row['convert_to']} --policy {row['policy']}")
+    # The rows from a console of an earlier release have no format.
+    packed = [row for row in rows if row["engine"] == PACKED_ENGINE and not row["convert_to"]]
+    if any(row.get("stored_format", ENTRIES_FORMAT) < ENTRIES_FORMAT for row in packed):
+        lines.append("Format:   that of release 0.4, which allows a rollback; versioning is faster in the new format")
+        lines.append(
+            f"  When all nodes are upgraded, confirm it: objstore config set DIR stored_format={ENTRIES_FORMAT}"
+        )
     return lines
 
 

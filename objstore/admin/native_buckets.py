@@ -1,0 +1,110 @@
+"""Finds the buckets of all accounts that keep versions in the native format (core/entries.py).
+
+No list of accounts exists, so the container servers are asked for all their databases, as in `objstore check`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import closing
+from typing import NamedTuple
+
+from objstore.admin.check.drives import CONTAINER_RING, ClusterDrives, RingDrive
+from objstore.admin.check.listings import ListingReader, ListingState
+from objstore.cluster.local.identity import identity_of
+from objstore.config.cluster import Cluster
+from objstore.core.entries import ENTRIES_FORMAT, HAS_ENTRIES, may_have_entries
+from objstore.core.errors import DomainError
+from objstore.core.format_conversion import SWIFT, running_conversion
+from objstore.http.client.peer_identity import calling_as
+from objstore.runtime import green
+from objstore.wire.check import CheckOperation, DatabaseDescription
+
+_DATABASES_AT_ONCE = 500
+_NAMED_AT_MOST = 10
+
+
+class NativeBucketsRemain(DomainError):
+    """A change needs all buckets in Swift's format, and some are native or cannot be examined."""
+
+
+class NativeBucket(NamedTuple):
+    """A bucket that has entries, or is being converted in either direction."""
+
+    account: str
+    name: str
+
+    def __str__(self) -> str:
+        text = f"{self.account}/{self.name}"
+        return text if text.isprintable() else repr(text)
+
+
+def native_buckets(
+    cluster: Cluster, policies: Collection[int] | None = None, *, has_had_entries: bool = False
+) -> list[NativeBucket]:
+    """Returns the native buckets that are in some policies, or are being moved to or from them. None means all.
+
+    Raises RingFileError, and NativeBucketsRemain if the drives that do not respond could hide one. Those drives are
+    ignored while the cluster has an earlier stored_format, as with servers of release 0.4, unless `has_had_entries`.
+    """
+    must_be_complete = has_had_entries or cluster.stored_format >= ENTRIES_FORMAT
+
+    def search() -> list[ListingState]:
+        with calling_as(identity_of(cluster)):
+            drives = ClusterDrives(cluster, {}, {})
+            with closing(drives.client):
+                found = list(_native_listings(drives))
+        if must_be_complete and _lacks_majority(drives):
+            label, reason = min(drives.silent.items())
+            raise NativeBucketsRemain(
+                f"cannot determine which buckets have the native format of versions, because too few drives respond "
+                f"({label}: {reason}); start or repair them, and repeat the command"
+            )
+        return found
+
+    chosen = (each for each in green.in_hub(search) if policies is None or {*each.policies} & {*policies})
+    return [NativeBucket(*each.path.split("/", 1)) for each in chosen]
+
+
+def refuse_native(buckets: Sequence[NativeBucket], change: str) -> None:
+    """Raises NativeBucketsRemain, with the names and the next step, unless there are no buckets."""
+    if not buckets:
+        return
+    more = f" and {len(buckets) - _NAMED_AT_MOST} more" if len(buckets) > _NAMED_AT_MOST else ""
+    command = f"objstore bucket convert BUCKET --account ACCOUNT --to {SWIFT}"
+    raise NativeBucketsRemain(
+        f"{change} is not possible while buckets have the native format of versions: "
+        f"{', '.join(map(str, buckets[:_NAMED_AT_MOST]))}{more}; convert each of them first with: {command}"
+    )
+
+
+def _native_listings(drives: ClusterDrives) -> Iterator[ListingState]:
+    """Any replica makes a bucket a candidate. The merged metadata of all replicas decides."""
+    every, candidates = drives.of_ring(CONTAINER_RING), set[str]()
+
+    def read(drive: RingDrive) -> None:
+        cursor: list[object] | None = [] if drives.call(drive, CheckOperation.PING) else None
+        while cursor is not None:
+            page = drives.call(drive, CheckOperation.DATABASES, first=cursor, limit=_DATABASES_AT_ONCE)
+            rows, cursor = page or ((), None)
+            replicas = map(DatabaseDescription._make, rows)
+            candidates.update(each.path for each in replicas if _is_native(ListingState(each.path, {drive: each})))
+
+    drives.each(every, read)
+    paths = sorted(candidates)
+    for start in range(0, len(paths), _DATABASES_AT_ONCE):
+        yield from filter(_is_native, ListingReader(drives).states(paths[start : start + _DATABASES_AT_ONCE]).values())
+
+
+def _is_native(listing: ListingState) -> bool:
+    account, _, name = listing.path.partition("/")
+    is_bucket = listing.is_live and may_have_entries(account, name)
+    return is_bucket and (HAS_ENTRIES in listing.sysmeta or running_conversion(listing.sysmeta) is not None)
+
+
+def _lacks_majority(drives: ClusterDrives) -> bool:
+    """Returns whether all replicas that have acknowledged a change of some bucket may be on silent drives."""
+    ring = drives.ring(CONTAINER_RING)
+    silent = {drive.id for drive in drives.of_ring(CONTAINER_RING) if drive.label in drives.silent}
+    placed = map(ring.primaries, range(1 << ring.part_power) if silent else ())
+    return any(2 * sum(each.device.id in silent for each in primaries) > len(primaries) for primaries in placed)
