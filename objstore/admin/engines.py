@@ -7,17 +7,27 @@ command is interrupted, the cluster keeps working and the drives keep converting
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 
+from objstore.admin.native_buckets import NativeBucket, native_buckets, refuse_native
 from objstore.admin.reloads import ENGINES_PATH, POLL_S, ClusterEngines, ClusterMachines, MachineRequest
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.local.engine_settings import EngineStage, stages_to
+from objstore.cluster.local.engine_settings import LEAVING_PACKED, EngineStage, stages_to
 from objstore.cluster.local.engine_state import EngineChangeRefused, encode_stages, enter_stages
+from objstore.config.cluster import load_cluster
+from objstore.core.entries import ENTRIES_FORMAT
+from objstore.core.policy import FILE_ENGINE, PACKED_ENGINE
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.disk.fs import Fs
 
 POLL_MAX_S = 2.0
+
+BucketConversion = Callable[[Sequence[NativeBucket]], None]
+
+
+def _refuse(buckets: Sequence[NativeBucket]) -> None:
+    refuse_native(buckets, "leaving the packed engine")
 
 
 class EngineAdmin:
@@ -39,24 +49,27 @@ class EngineAdmin:
         on_progress: Callable[[ClusterEngines], None],
         *,
         waits: bool = True,
+        convert_buckets: BucketConversion = _refuse,
     ) -> bool:
         """Brings some policies to an engine on every machine. Returns False if the conversion is still running.
 
         on_stage: Is called before the machines enter a stage.
         on_progress: Is called repeatedly while objects are being converted.
         waits: Whether to wait until all objects are converted.
+        convert_buckets: Converts native buckets to Swift's format, before any machine loses the packed engine.
         """
         *converting, last = stages_to(target)
         # The loop repeats for a node that has joined meanwhile, with a copy of an earlier stage.
         while behind := self._behind(found := self._machines.settled(), policies, last):
             self._check_powers()
+            if target == FILE_ENGINE and self._leave_native_format(found, policies, on_stage, convert_buckets):
+                continue
             for position, stage in enumerate(converting):
+                # A machine that has the packed engine keeps it on the way back, because native buckets may remain.
+                later = converting[position + 1 :]
+                ahead = [*later, LEAVING_PACKED] if later else []
                 stages = {
-                    name: {
-                        index: stage
-                        for index in indexes
-                        if found.states[name].stages[index] not in converting[position + 1 :]
-                    }
+                    name: {index: stage for index in indexes if found.states[name].stages[index] not in ahead}
                     for name, indexes in behind.items()
                 }
                 self._enter(stage, {name: own for name, own in stages.items() if own}, on_stage)
@@ -67,6 +80,28 @@ class EngineAdmin:
                 last, {name: dict.fromkeys(own, last) for name, own in behind.items() if name in members}, on_stage
             )
         return True
+
+    def _leave_native_format(
+        self,
+        found: ClusterEngines,
+        policies: Collection[int],
+        on_stage: Callable[[EngineStage], None],
+        convert_buckets: BucketConversion,
+    ) -> bool:
+        """Takes one step towards policies without native buckets. Returns False if they have none and can get none."""
+        cluster = load_cluster(self._directory.etc)
+        accepting = {
+            name: {index: LEAVING_PACKED for index in policies if state.stages[index] == EngineStage(PACKED_ENGINE)}
+            for name, state in found.states.items()
+        }
+        if cluster.stored_format >= ENTRIES_FORMAT and any(accepting.values()):
+            self._enter(LEAVING_PACKED, {name: own for name, own in accepting.items() if own}, on_stage)
+            return True
+        packed = [i for i in policies if any(each.stages[i].engine == PACKED_ENGINE for each in found.states.values())]
+        if buckets := native_buckets(cluster, packed) if packed else []:
+            convert_buckets(buckets)
+            _refuse(native_buckets(cluster, packed))
+        return bool(buckets)
 
     def _check_powers(self) -> None:
         """Raises EngineChangeRefused while a partition power is being raised, which would renumber the converter's

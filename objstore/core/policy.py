@@ -115,6 +115,11 @@ class Policy:
         """Whether small writes travel in batches. Writes in Swift's layout cannot share a sync."""
         return self.engine in (PACKED_ENGINE, MEMORY_ENGINE)
 
+    @property
+    def accepts_entries(self) -> bool:
+        """Whether a bucket may get the native format of versions. During a conversion, other nodes may not serve it."""
+        return self.has_write_batches and not self.convert_to
+
     def directory(self, base: str) -> str:
         """Returns the name of this policy's directory: "objects" gives objects, objects-1, and so on."""
         return policy_directory(base, self.index)

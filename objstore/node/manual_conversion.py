@@ -11,17 +11,22 @@ import time
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
+from objstore.admin.native_buckets import native_buckets, refuse_native
 from objstore.cluster.local.conversion_report import DriveReport, remove_report
 from objstore.cluster.local.engine_settings import EngineStage, stages_to, write_stages
 from objstore.cluster.local.engine_state import EngineChangeRefused, stranded_policies
+from objstore.cluster.local.identity import drive_paths
 from objstore.cluster.local.servers import RECON_KEY, ServerFile, scan_server
 from objstore.config.cluster import FILE_NAME, load_cluster
 from objstore.config.inifile import DEFAULT
+from objstore.core.entries import ENTRIES_FORMAT
+from objstore.core.policy import PACKED_ENGINE
 from objstore.daemon.settings import RECON_DIRECTORY
 from objstore.node.converter import NodeConverter
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process.current import acting_as
 from objstore.runtime.process.table import ONCE, ProcessInfo, objstore_processes
+from objstore.storage.drive import DriveDirectories
 
 _SERVER_FILES = ("object-server.conf", "object-server.conf.d", "object-server/*.conf*", "*/object-server.conf")
 
@@ -31,7 +36,7 @@ def advance(
 ) -> EngineStage | None:
     """Takes some policies one stage towards an engine. Returns the stage, or None if they have the engine already.
 
-    Raises EngineChangeRefused, ConfigError or OSError.
+    Raises DomainError, ConfigError or OSError.
     """
     paths = sorted({path for pattern in _SERVER_FILES for path in etc.glob(pattern)})
     servers = [scan_server(path, "object-server", path.parent.name) for path in paths]
@@ -49,6 +54,9 @@ def advance(
             "server and daemon of this machine, wait until the old processes have ended, and repeat this command"
         )
     moving = [index for index in steps if steps[index] == step]
+    _check_formats(
+        etc, servers, [index for index in moving if current[index].engine == PACKED_ENGINE != stages[step].engine]
+    )
     for server in servers:
         if stages[step].convert_to:
             remove_report(_cache_of(server))
@@ -56,6 +64,23 @@ def advance(
             _convert(etc, server, moving, on_progress)
     write_stages(etc, dict.fromkeys(moving, stages[step]), Fs())
     return stages[step]
+
+
+def _check_formats(etc: Path, servers: Sequence[ServerFile], leaving: Collection[int]) -> None:
+    """Refuses while a policy that leaves the packed engine has native buckets, or while buckets can become native.
+
+    The machines are converted one at a time, so a proxy's own stage says nothing about the other machines.
+    """
+    cluster = load_cluster(etc)
+    if leaving:
+        drives = [DriveDirectories(str(drive)) for server in servers for drive in drive_paths(server)]
+        is_marked = any(each.has_had_entries(index) for each in drives for index in leaving)
+        refuse_native(native_buckets(cluster, leaving, has_had_entries=is_marked), "leaving the packed engine")
+    if cluster.stored_format >= ENTRIES_FORMAT:
+        raise EngineChangeRefused(
+            f"a bucket could get the native format of versions during the conversion; set stored_format = 4 in "
+            f"{FILE_NAME} on every machine and reload the servers, and raise it again when all machines are converted"
+        )
 
 
 def _outdated_processes(etc: Path) -> list[ProcessInfo]:

@@ -207,9 +207,11 @@ class InfoCache:
 
     def keeps_entries(self, policy_index: int | None) -> bool:
         services = self._services
-        index = services.cluster.policies.default.index if policy_index is None else policy_index
-        if services.cluster.stored_format < ENTRIES_FORMAT or index not in services.batched_policies:
+        policies = services.cluster.policies
+        policy = policies.default if policy_index is None else policies.by_index(policy_index)
+        if services.cluster.stored_format < ENTRIES_FORMAT or policy is None or not policy.accepts_entries:
             return False
+        index = policy.index
         return self.is_strong and services.object_place(index, "account", "container", "object").settings.is_strong
 
     def storage_classes(self) -> Mapping[str, Policy]:

@@ -48,6 +48,10 @@ class DriveDirectories(NamedTuple):
         directory = self.packed(policy_index)
         return os.access(directory, os.F_OK) and any(path.stat().st_size for path in Path(directory).glob("*-*.v*"))
 
+    def has_had_entries(self, policy_index: int) -> bool:
+        """Returns whether the log of a policy has ENTRIES_MARK (packed/volumes.py). Raises OSError."""
+        return any(Path(self.packed(policy_index)).glob("*-*.v2"))
+
     def sync_state(self, policy_index: int) -> str:
         """Returns the file that consistency/sync_state.py keeps. While it is empty, no partition is in sync."""
         return f"{self.path}/{SYNC_STATES}/{policy_directory('objects', policy_index)}"

@@ -238,6 +238,7 @@ def test_separate_services_are_converted_step_by_step(tmp_path):
         client, etc = Client(cluster, "a", 30), cluster.directory.etc
         assert "objstore up runs these servers" in objstore("engine", "--conf", etc, "packed")[2]
         cluster.stop()
+        cluster.configure_cluster("objstore", "stored_format", 4)
         unit = Unit("object", cluster.directory.server_conf("n1", "object"), tmp_path)
         try:
             assert unit.heard() == "READY=1"

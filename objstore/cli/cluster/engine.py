@@ -12,12 +12,14 @@ from typing import Any
 
 from objstore.admin import journal
 from objstore.admin.engines import EngineAdmin
+from objstore.admin.native_buckets import NativeBucket
 from objstore.admin.reloads import ClusterEngines
 from objstore.cli.cluster.arguments import add_directory_or_conf, existing_directory, settle_directory_or_conf
+from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.conversion_report import DriveReport
-from objstore.cluster.local.engine_settings import EngineStage
+from objstore.cluster.local.engine_settings import LEAVING_PACKED, EngineStage
 from objstore.cluster.local.engine_state import EngineState
 from objstore.cluster.status.engines import progress_text
 from objstore.config.cluster import ENGINE_MODULES, load_cluster
@@ -36,8 +38,9 @@ example:
   objstore engine ~/cluster files --policy gold      convert one policy back
   objstore engine --conf /etc/swift packed           take the next step on a machine whose servers are separate services
 
-The nodes keep converting if this command is interrupted. Repeat it to complete the conversion, or name the other engine
-to reverse it.
+Before a policy goes to files, the command converts its native buckets to Swift's format of versions. After that, the
+nodes keep converting if the command is interrupted. Repeat it to complete the conversion, or name the other engine to
+reverse it.
 Exit codes: 0 success; 1 refused or failed; 3 a conversion is unfinished; 78 no cluster in DIR.
 """
 UNFINISHED = 3
@@ -61,7 +64,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     try:
         return _run_on_cluster(arguments, terminal) if arguments.conf is None else _run_on_conf(arguments, terminal)
     except DomainError as error:
-        raise CommandError(str(error), code=FAILED) from None
+        raise CommandError(printable(str(error)), code=FAILED) from None
     except OSError as error:
         raise CommandError(f"{error.filename}: {error.strerror}", code=FAILED) from None
 
@@ -77,10 +80,20 @@ def _run_on_cluster(arguments: argparse.Namespace, terminal: Terminal) -> int:
             journal.note(directory, journal.current_author(terminal.environ), "engine", arguments.engine, *names)
         progress.say(f"reloading the nodes, so that {_effect(stage)}")
 
+    def on_bucket(bucket: NativeBucket) -> None:
+        progress.say(f"converting the versions of {bucket} to Swift's format")
+
+    def convert_buckets(buckets: Sequence[NativeBucket]) -> None:
+        # This import is deferred, because it loads the proxy and its filters.
+        from objstore.node.swift_format import convert_to_swift
+
+        convert_to_swift(directory.etc, buckets, on_bucket)
+
     if arguments.engine:
         on_progress = (lambda found: None) if arguments.no_wait else progress.show
         indexes = [policy.index for policy in policies]
-        admin.convert(indexes, arguments.engine, on_stage, on_progress, waits=not arguments.no_wait)
+        waits = not arguments.no_wait
+        admin.convert(indexes, arguments.engine, on_stage, on_progress, waits=waits, convert_buckets=convert_buckets)
     return _print([str(directory.root)], policies, admin.read(), terminal, as_json=arguments.json)
 
 
@@ -162,6 +175,8 @@ def _print(
 def _effect(stage: EngineStage) -> str:
     if not stage.convert_to:
         return "the conversion ends"
+    if stage == LEAVING_PACKED:
+        return "no further bucket gets the native format of versions"
     if not stage.moves_objects:
         return "every process can read packed objects"
     return f"they write {'packed objects' if stage.engine == stage.convert_to else 'files'} and convert the others"

@@ -1,7 +1,11 @@
 """The storage engines in a node's swift.conf, and the stages in which `objstore engine` changes them.
 
-    files  ->  unpacking, convert_to packed  ->  packed, convert_to packed  ->  packed
-    packed ->  unpacking, convert_to files                                  ->  files
+    files  ->  unpacking, convert_to packed  ->  packed, convert_to packed   ->  packed
+    packed -> (packed, convert_to files)     ->  unpacking, convert_to files ->  files
+
+Only the packed engine serves buckets with the native format of versions, and no bucket gets that format while
+convert_to is set. Those buckets are converted to Swift's format in the stage in parentheses, which a cluster skips
+unless it has stored_format = 5.
 
 The processes of two neighbouring stages can share a drive, but a process with the file engine cannot read what one with
 the packed engine writes. All processes of a node must therefore have reached a stage before the node enters the next.
@@ -57,6 +61,10 @@ class EngineStage:
         return f"converting to {self.convert_to}" if self.convert_to else self.engine
 
 
+LEAVING_PACKED = EngineStage(PACKED_ENGINE, FILE_ENGINE)
+"""The stage in which native buckets still work, but no further bucket becomes native."""
+
+
 def stages_to(target: str) -> tuple[EngineStage, ...]:
     """Returns the stages that lead to an engine, from any other stage."""
     packing = (EngineStage(PACKED_ENGINE, target),) if target == PACKED_ENGINE else ()
@@ -65,6 +73,8 @@ def stages_to(target: str) -> tuple[EngineStage, ...]:
 
 def may_follow(current: EngineStage, following: EngineStage) -> bool:
     """Returns whether a node may go from one stage to another. A conversion can be reversed at any time."""
+    if following == LEAVING_PACKED or (current == LEAVING_PACKED and following.convert_to == following.engine):
+        return current.engine == following.engine == PACKED_ENGINE
     target = following.convert_to or following.engine
     stages = stages_to(target)
     if target not in OFFERED_ENGINES or following not in stages:

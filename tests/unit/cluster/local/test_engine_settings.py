@@ -4,7 +4,7 @@ from itertools import pairwise
 
 import pytest
 
-from objstore.cluster.local.engine_settings import EngineStage, may_follow, stages_to, with_stages
+from objstore.cluster.local.engine_settings import LEAVING_PACKED, EngineStage, may_follow, stages_to, with_stages
 from objstore.config.cluster import load_cluster
 
 HASH = "[swift-hash]\nswift_hash_path_suffix = s\xe9cret\n"
@@ -12,7 +12,7 @@ TWO = (
     f"{HASH}\n[storage-policy:0]\nname = gold\ndefault = yes\n\n# Cheaper.\n[storage-policy:10]\nname = tin\n"
     "aliases = a,\n  b\n\n[objstore]\nconsistency = strong\n"
 )
-STAGES = sorted({*stages_to("packed"), *stages_to("files")}, key=repr)
+STAGES = sorted({*stages_to("packed"), *stages_to("files"), LEAVING_PACKED}, key=repr)
 
 
 def stages_in(tmp_path, text):
@@ -53,6 +53,18 @@ def test_each_engine_can_be_reached_from_any_stage(start, target):
 def test_the_file_engine_and_the_packed_engine_never_follow_each_other():
     pairs = {(one.engine, other.engine) for one in STAGES for other in STAGES if may_follow(one, other)}
     assert not pairs & {("files", "packed"), ("packed", "files")}
+
+
+def test_native_buckets_keep_the_packed_engine_until_they_are_converted_and_on_the_way_back():
+    assert {each.engine for each in STAGES if may_follow(each, LEAVING_PACKED)} == {"packed"}
+    assert may_follow(LEAVING_PACKED, EngineStage("packed", "packed"))
+    assert not may_follow(LEAVING_PACKED, EngineStage("packed")) and not LEAVING_PACKED.moves_objects
+
+
+@pytest.mark.parametrize("stage", STAGES, ids=repr)
+def test_buckets_become_native_only_with_the_packed_engine_and_no_conversion(tmp_path, stage):
+    stages_in(tmp_path, with_stages(TWO, {0: stage}))
+    assert load_cluster(tmp_path).policies.default.accepts_entries == (stage == EngineStage("packed"))
 
 
 @pytest.mark.parametrize("stage", [EngineStage("memory"), EngineStage("unpacking"), EngineStage("files", "packed")])
