@@ -142,6 +142,12 @@ def test_the_confirmation_needs_all_nodes_and_then_excludes_the_earlier_release(
         until(lambda: confirm(first)[0] == 0, "the confirmation is stored", poll_s=1)
         assert [load_cluster(each.directory.etc).stored_format for each in machines.all] == [5, 5]
 
+        assert first.request("PUT", "/c", None, {"X-Versions-Enabled": "true"})[0] == 201
+        assert first.request("PUT", "/c/o", b"native")[0] == 201
+        code, output, error = objstore("engine", second.directory.root, "files")
+        assert code == 0 and "the versions of AUTH_admin/c" in output, error
+        assert first.request("GET", "/c/o")[::2] == (200, b"native")
+
         token = first.join_token()
         with pytest.raises(AssertionError, match="upgrade objstore on that node"):
             machines.add(program=earlier, token=token, is_started=False)
