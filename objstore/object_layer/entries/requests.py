@@ -10,7 +10,7 @@ from objstore.authz.check import denial, side_effect_denial
 from objstore.authz.object_lock import LOCK_CHANGE
 from objstore.authz.request_parser import sets_expiry
 from objstore.core.bucket_replication.rules import REPLICATION
-from objstore.core.entries import LATEST_MARKER
+from objstore.core.entries import HIDDEN, LATEST_MARKER, SHOWN_HIDDEN
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import environ_key
 from objstore.core.timestamp import Timestamp
@@ -103,7 +103,9 @@ def _keep_noncurrent_null(key: KeyEntries) -> None:
     null = key.store.open(key.environ, key.name_of(None))
     with closing(null.response):
         if null.is_there and not is_deleted(null.headers.get("content-type", "")):
-            at, copy = position_of(null), ExactCopy(null.response, expires=False)
+            # If the PUT fails after this, the copy is the latest entry in place of the null entry.
+            kept = {HIDDEN: null.headers[SHOWN_HIDDEN]} if SHOWN_HIDDEN in null.headers else {}
+            at, copy = position_of(null), ExactCopy(null.response, expires=False, headers=kept)
             if not isinstance(key.store.write(key.environ, key.name_of(at), copy, Exactly(at)), Written):
                 if key.stored(at).changed < at:  # Otherwise a concurrent request has stored the copy.
                     raise StoreUnavailable("The previous object could not be kept as a version.")

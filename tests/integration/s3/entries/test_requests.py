@@ -9,6 +9,8 @@ import pytest
 from objstore.core.entries import BODY_OF, SHARERS
 from objstore.core.http.headers import environ_key
 from objstore.core.policy import ErasureScheme
+from objstore.http.wsgi.environ import BEFORE_COMMIT
+from objstore.http.wsgi.response import Response
 from tests.support import both_apis
 from tests.support.entries import VersionedBucket
 from tests.support.s3_site import S3Site
@@ -146,3 +148,21 @@ def test_the_current_version_is_found_below_a_long_run_of_removed_ones(bucket):
             kept.append(bucket.put("k", b"x"))
         bucket.delete("k", kept.pop(chance.choice((-1, -1, -1, len(kept) // 2))))
         assert bucket("HEAD", "k").headers.get("x-amz-version-id") == (kept[-1] if kept else None)
+
+
+def test_a_failed_put_of_the_swift_api_does_not_bring_back_the_null_version_that_it_would_keep(nodes):
+    def inside(app):
+        def filtered(environ, start_response):
+            if "HTTP_X_FAILS" in environ:
+                keep = environ[BEFORE_COMMIT]
+                environ[BEFORE_COMMIT] = lambda: keep() or Response(503)
+            return app(environ, start_response)
+
+        return filtered
+
+    bucket = VersionedBucket(S3Site(nodes.proxy(), inside=inside))
+    bucket.put("k", b"old")
+    version = bucket.set_versioning().put("k", b"new")
+    assert bucket.set_versioning("Suspended").swift("DELETE", "k", f"version-id={version}").status == 204
+    assert bucket.swift("PUT", "k", headers={"x-fails": "yes"}, body=b"x").status == 503
+    assert (bucket.read("k"), bucket.objects()) == (404, [])
