@@ -13,6 +13,7 @@ from objstore.admin.check.drives import CONTAINER_RING, ClusterDrives, RingDrive
 from objstore.admin.check.listings import ListingReader, ListingState
 from objstore.cluster.local.identity import identity_of
 from objstore.config.cluster import Cluster
+from objstore.consistency.quorum import majority
 from objstore.core.entries import ENTRIES_FORMAT, HAS_ENTRIES, may_have_entries
 from objstore.core.errors import DomainError
 from objstore.core.format_conversion import SWIFT, running_conversion
@@ -107,4 +108,4 @@ def _lacks_majority(drives: ClusterDrives) -> bool:
     ring = drives.ring(CONTAINER_RING)
     silent = {drive.id for drive in drives.of_ring(CONTAINER_RING) if drive.label in drives.silent}
     placed = map(ring.primaries, range(1 << ring.part_power) if silent else ())
-    return any(2 * sum(each.device.id in silent for each in primaries) > len(primaries) for primaries in placed)
+    return any(sum(each.device.id in silent for each in own) >= majority(len(own)) for own in placed)

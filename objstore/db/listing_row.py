@@ -15,10 +15,15 @@ from functools import lru_cache
 from typing import Any
 
 from objstore.core.entries import null_position
-from objstore.core.timestamp import InvalidTimestamp, decode
+from objstore.core.timestamp import InvalidTimestamp, Timestamp, decode
 from objstore.db.merge import BYTES, ObjectRow, parameters_of, split_bytes
 
-DATA_TIME = "replace(datetime(CAST(created_at AS INTEGER), 'unixepoch'), ' ', 'T') || substr(created_at, 11, 6) || '0'"
+_STORED_TIME = (
+    "replace(datetime(CAST(created_at AS INTEGER), 'unixepoch'), ' ', 'T') || substr(created_at, 11, 6) || '0'"
+)
+_IS_POSTPONED = f"substr(created_at, 17, 1) = '_' AND created_at || '+' GLOB '*_*[89a-f]{'[0-9a-f]' * 7}[-+@]*'"
+DATA_TIME = f"CASE WHEN {_IS_POSTPONED} THEN original_time(created_at) ELSE {_STORED_TIME} END"
+"""The time of an object's PUT. The offset has it if the object was stored later (core/replicas.py)."""
 _VALUES = {
     "bytes": f"CASE WHEN instr(content_type, '{BYTES}') THEN listed_size(content_type, size) ELSE size END",
     "hash": "etag",
@@ -27,7 +32,7 @@ _VALUES = {
     "last_modified": (
         "CASE WHEN length(created_at) = 16 OR substr(created_at, 17, 1) = '@' "
         "OR (substr(created_at, 17, 1) = '_' AND created_at NOT GLOB '*[-+]*') THEN "
-        f"{DATA_TIME} ELSE listed_time(created_at) END"
+        f"{_STORED_TIME} ELSE listed_time(created_at) END"
     ),
 }
 """The JSON keys in Swift's order, with the SQL expression over the `object` table that gives each value."""
@@ -57,12 +62,18 @@ def item_of(row: ObjectRow, *, has_write_time: bool = False) -> dict[str, Any]:
         "hash": row.etag,
         "name": row.name,
         "content_type": _listed_type(row.content_type) if ";" in row.content_type else row.content_type,
-        "last_modified": decode(row.created_at)[0].isoformat if has_write_time else _listed_time(row.created_at),
+        "last_modified": (_original_time if has_write_time else _listed_time)(row.created_at),
     }
 
 
 def add_functions(connection: sqlite3.Connection) -> None:
-    for function, arguments in ((_listed_size, 2), (_listed_type, 1), (_listed_time, 1), (_null_ticks, 1)):
+    for function, arguments in (
+        (_listed_size, 2),
+        (_listed_type, 1),
+        (_listed_time, 1),
+        (_null_ticks, 1),
+        (_original_time, 1),
+    ):
         connection.create_function(function.__name__.strip("_"), arguments, function, deterministic=True)
 
 
@@ -87,6 +98,10 @@ def _listed_type(content_type: str) -> str:
 def _listed_time(created_at: str) -> str:
     """Returns the metadata timestamp, which is the newest of a row's three, in ISO format."""
     return decode(created_at)[2].isoformat
+
+
+def _original_time(created_at: str) -> str:
+    return Timestamp(_null_ticks(created_at)).isoformat
 
 
 def _null_ticks(created_at: str) -> int:

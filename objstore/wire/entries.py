@@ -9,6 +9,7 @@ A GET, HEAD or TIMES of the name `key\0` gets the response for the drive's lates
 A GET with the following header gets a page of the drive's entries instead, as JSON:
 
     > X-Backend-Objstore-Entries-Below: 1795232190.00000      the page has the greatest ids below this one
+    < X-Backend-Objstore-Entries-Below: 1795232190.00000      the body is that page, and not a client's object
 
 A PROMISE of that name is given for the key. Its request repeats the head that the proxy has read:
 

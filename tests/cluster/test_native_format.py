@@ -24,7 +24,9 @@ VERSIONED = {"X-Versions-Enabled": "true"}
 
 @pytest.fixture
 def cluster(tmp_path):
-    cluster = Cluster(tmp_path / "c", nodes=3, policies=("gold:3", "tin:3:files"), combines_daemons=True)
+    cluster = Cluster(
+        tmp_path / "c", nodes=3, policies=("gold:3", "tin:3:files"), reads_drives=True, combines_daemons=True
+    )
     cluster.add_user(features.USER, features.KEY, ".admin")
     cluster.configure("filter:s3api", "min_segment_size", 1)
     with cluster:

@@ -120,7 +120,8 @@ def alias_of(path: str, headers: Mapping[str, str], timestamp: str) -> str | Non
         written = version.version_id if version.bucket == container else headers.get(NULL_WRITTEN)
         return version_path(account, version.bucket, version.key, written) if written else None
     is_plain = VERSION_LINK not in headers and RESERVED not in container
-    return version_path(account, container, name, Timestamp.parse(timestamp).normal) if is_plain else None
+    written = headers.get(NULL_WRITTEN) or Timestamp.parse(timestamp).normal
+    return version_path(account, container, name, written) if is_plain else None
 
 
 def pinned_version(account: str, bucket: str, key: str, state: str) -> str | None:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import shlex
 import time
 from collections.abc import Callable, Mapping
 from http import HTTPStatus
@@ -48,6 +49,9 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         say: Callable[[str], None] = (lambda line: None) if arguments.json else terminal.say
         report = convert(account, arguments.bucket, arguments.to or "", say)
         terminal.say(json.dumps(report) if arguments.json else _state_line(arguments.bucket, report))
+        if report["converting_to"]:
+            command = f"objstore bucket convert {shlex.quote(arguments.bucket)} --to {report['converting_to']}"
+            say(printable(f"unless another command is doing that, continue with: {command}"))
         return OK
 
     return with_account(arguments, terminal, execute)
@@ -63,6 +67,7 @@ def convert(account: Account, bucket: str, wanted: str, say: Callable[[str], Non
             failure_count += 1
             if error.status != HTTPStatus.SERVICE_UNAVAILABLE or failure_count == _FAILURES_MAX:
                 raise
+            say(printable(f"{error}; trying again"))
             account.session.pause(failure_count)
             continue
         if not (wanted and report["converting_to"]):

@@ -23,7 +23,7 @@ def page_response(context: ObjectContext, whole_key: ObjectAddress, below: str) 
     except InvalidTimestamp as error:
         raise BadRequest(f"{ENTRIES_BELOW}: {error}") from None
     sync_headers, page = context.threads.read_short(null.device, context.read_vouched, null, read)
-    headers = {"content-type": "application/json", **sync_headers, **context.primaries(null)}
+    headers = {"content-type": "application/json", ENTRIES_BELOW: below, **sync_headers, **context.primaries(null)}
     return Response(HTTPStatus.OK, headers, page.encode())
 
 

@@ -63,19 +63,20 @@ class FormWriter(NamedTuple):
     def head(self, name: ClientPath) -> NameState:
         return self.store.head(self.environ, name, if_expired=True)
 
-    def copy(self, form: NewForm) -> None:
-        """Stores a form and reads it back. A source that is gone has no copy."""
+    def copy(self, form: NewForm) -> bool:
+        """Stores a form and reads it back. Returns False if its source is gone."""
         store, environ, before = self.store, self.environ, self.head(form.target)
         source = store.open(environ, form.source, if_expired=True)
         with closing(source.response):
             if not source.is_there:
-                return
+                return False
             if _CIPHERTEXT in source.headers:
                 raise _failure(form.source, "is encrypted, and the proxy cannot decrypt it")
             stamp = _stamp(form, source, before)
             content = _Form(form, source.response, stamp)
             self.check(form.target, store.write(environ, form.target, content, Exactly(stamp)))
         self.verify(form.source, form.target, source.headers["etag"].strip('"'))
+        return True
 
     def verify(self, source: ClientPath, target: ClientPath, etag: str = "") -> None:
         """Reads a copy. Its source is read too unless the copy's MD5 is `etag`, which that of ciphertext is not."""

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import json
+import logging
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from functools import partial
 from http import HTTPStatus
 from urllib.parse import unquote, urlencode
@@ -47,6 +47,7 @@ STALLED_S = 4 * HEARTBEAT_S
 MEDIA_TYPE = "application/vnd.objstore.conversion+json"
 _POLL_S = 0.05
 _ATTEMPTS = 5
+_log = logging.getLogger("objstore.conversion")
 
 Execute = Callable[[ObjectRequest], SubResponse]
 
@@ -65,7 +66,7 @@ def convert(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     converter = BucketConverter(store, request.environ, request.path)
     if wanted != STATE:
         converter.start(is_to_native=wanted == NATIVE)
-        _wait(store, request, lambda running: running.phase is not ConversionPhase.OPEN)
+        _wait(store, request, lambda running: running.phase is not ConversionPhase.OPEN, shows_failure=True)
         converter.advance()
     info = converter.info()
     running = info.conversion
@@ -179,8 +180,17 @@ def _joined(store: ObjectStore, request: ObjectRequest, execute: Execute) -> Sub
     return call(partial(send_listing, response, rows[:count]), environ)
 
 
-def _wait(store: ObjectStore, request: ObjectRequest, is_held: Callable[[FormatConversion], bool]) -> ObjectRequest:
-    """Returns the request with the bucket's settings once the window is out of its way."""
+def _wait(
+    store: ObjectStore,
+    request: ObjectRequest,
+    is_held: Callable[[FormatConversion], bool],
+    *,
+    shows_failure: bool = False,
+) -> ObjectRequest:
+    """Returns the request with the bucket's settings once the window is out of its way.
+
+    shows_failure: The client may learn why the window cannot be ended, which can name any key.
+    """
     converter = BucketConverter(store, request.environ, request.path)
     info, seen = converter.info(), None
     began_s = changed_s = green.monotonic()
@@ -191,8 +201,12 @@ def _wait(store: ObjectStore, request: ObjectRequest, is_held: Callable[[FormatC
         if now_s - began_s > WAIT_S:
             raise _contended()
         if now_s - changed_s > STALLED_S:
-            with suppress(OperationRefused):
+            try:
                 converter.advance(has_time=False)
+            except OperationRefused as error:
+                _log.warning("bucket=%r: the conversion cannot continue: %s", request.path.container, error)
+                if shows_failure:
+                    raise
             changed_s = green.monotonic()
         else:
             green.sleep(_POLL_S)

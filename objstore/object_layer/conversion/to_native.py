@@ -94,6 +94,7 @@ def swap(writer: FormWriter, key: ClientPath, rows: list[Row]) -> None:
         if is_hidden and not old.null.is_marker:
             writer.set_flag(key, HIDES_VERSIONS)
         headers = {HIDDEN: "true"} if is_hidden else expiry_of(old.own) if old.linked == old.null.at else {}
-        writer.copy(NewForm(version_of(key, old.null.at), name, None, headers))
-    elif old.linked is not None:
+        if writer.copy(NewForm(version_of(key, old.null.at), name, None, headers)):
+            return
+    if old.linked is not None:
         writer.remove(name)

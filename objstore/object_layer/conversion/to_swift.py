@@ -35,22 +35,24 @@ def old_rows(window: KeyWindow) -> Iterator[KeyRows]:
 def copy(writer: FormWriter, key: ClientPath, rows: list[Row]) -> None:
     entries = list(in_order(rows))
     ids = {each.position for each in entries if not each.is_null}
-    forms = [
-        NewForm(_name_of(key, each), version_of(key, at), at, is_marked_null=each.is_null)
-        for each in entries[_stays(writer, key, entries[0]) :]
-        if not (each.is_null and each.position in ids)
-        for at in [Timestamp.parse(each.position)]
-    ]
+    copied = entries[_stays(writer, key, entries[0]) :]
+    forms = [_form_of(key, each) for each in copied if not (each.is_null and each.position in ids)]
     bounded_map(CONCURRENCY, writer.copy, forms)
 
 
 def swap(writer: FormWriter, key: ClientPath, rows: list[Row]) -> None:
-    name, (latest, *older) = entry_path(key, None), islice(in_order(rows), 2)
-    if _stays(writer, key, latest) or VERSION_LINK in (own := writer.head(name)).headers:
+    name = entry_path(key, None)
+    if _stays(writer, key, next(in_order(rows))) or VERSION_LINK in (own := writer.head(name)).headers:
         return
+    stored = list(islice((each for each in in_order(rows) if writer.head(_name_of(key, each)).is_there), 2))
+    if not stored or _stays(writer, key, stored[0]):
+        return
+    latest, *older = stored
     if not own.is_there:
         keep_null_deletion(KeyVersions(writer.store, writer.environ, key), own.changed)
     at, found = Timestamp.parse(latest.position), writer.head(_name_of(key, latest))
+    if not writer.head(version_of(key, at)).is_there:  # A write that was refused with 503 has arrived after the copy.
+        writer.copy(_form_of(key, latest))
     if not latest.is_shown or writer.has_expired(found):
         if latest.is_null and older and older[0].is_shown:
             writer.hide(_name_of(key, older[0]))  # Readers would see it until the window is read in Swift's format.
@@ -58,7 +60,7 @@ def swap(writer: FormWriter, key: ClientPath, rows: list[Row]) -> None:
         return
     version = KeyVersions(writer.store, writer.environ, key).stored(at)
     if version is None:
-        raise StoreUnavailable(f"The current version of {key.obj!r} is missing. Run objstore check.")
+        raise StoreUnavailable(f"The current version of {key.obj!r} was removed during its conversion.")
     order = Committing(at) if own.changed.ticks < at.ticks else Correcting(own.changed)
     stamp = timestamp_for(order, writer.store.clock, is_deletion=False)
     assert stamp is not None
@@ -77,6 +79,11 @@ def _stays(writer: FormWriter, key: ClientPath, latest: ListedEntry) -> bool:
         return True
     headers = writer.head(entry_path(key, None)).headers
     return LOCK not in headers and NULL_WRITTEN not in headers
+
+
+def _form_of(key: ClientPath, entry: ListedEntry) -> NewForm:
+    at = Timestamp.parse(entry.position)
+    return NewForm(_name_of(key, entry), version_of(key, at), at, is_marked_null=entry.is_null)
 
 
 def _name_of(key: ClientPath, entry: ListedEntry) -> ClientPath:

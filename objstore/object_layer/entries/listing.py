@@ -15,6 +15,7 @@ from objstore.core.errors import BadRequest
 from objstore.core.http.headers import environ_key, is_true
 from objstore.core.listing import OF_VERSIONS, POSITION, VERSION_ID_KEY, Selection
 from objstore.core.names import RESERVED
+from objstore.core.row_etag import joined, split
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import RESTORED_PARAMETER
 from objstore.core.version_names import NULL, parse_id, with_id
@@ -39,9 +40,9 @@ _Rank = tuple[str, bool]
 def of_objects(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     """Lists the current objects. For the Swift API, the row of a version has the path with its id."""
     container = None if request.is_s3 else "/{}/{}/{}/".format(*request.path[:3])
-    mark = RESTORED_PARAMETER if request.is_s3 else VERSION_ID_KEY
+    marks = (RESTORED_PARAMETER.encode(), b"symlink_etag") if request.is_s3 else (VERSION_ID_KEY.encode(),)
     show = partial(_show_current, container)
-    return call(partial(rewrite_listing, store.app, mark=mark.encode(), change=show), request.environ)
+    return call(partial(rewrite_listing, store.app, mark=marks, change=show), request.environ)
 
 
 def of_both_formats(store: ObjectStore, request: ObjectRequest) -> SubResponse:
@@ -57,8 +58,9 @@ def of_both_formats(store: ObjectStore, request: ObjectRequest) -> SubResponse:
 
 def _show_current(container: str | None, row: Row) -> None:
     pop_parameters(row, VERSION_PARAMETERS)
+    if VERSION_ID_KEY in row and "symlink_etag" in row:  # As in Swift's format, a static link has its target's ETag.
+        row["hash"] = joined(row.pop("symlink_etag"), split(row["hash"])[1])
     if container is not None and (version_id := row.pop(VERSION_ID_KEY, None)) is not None:
-        row.pop("symlink_etag", None)
         row.pop("symlink_bytes", None)
         row |= {"symlink_path": with_id(container + row["name"], version_id), "version_symlink": True}
 

@@ -66,7 +66,7 @@ from objstore.storage.engines import local_readers_for
 from objstore.storage.replicas import DamagedObject, NameMismatch
 from objstore.storage.resolve import LiveSet, versions_of
 from objstore.wire.consistency.times import TIMES
-from objstore.wire.entries import KEY_HEAD, is_agreed_head
+from objstore.wire.entries import ENTRIES_BELOW, KEY_HEAD, is_agreed_head
 from objstore.wire.fragments import OBJECT_RANGE, PREFERENCES
 from objstore.wire.identity import cluster_id
 from objstore.wire.object_read import CHANGED, DURABLE, WRITTEN, add_timestamps, not_found_headers
@@ -75,9 +75,10 @@ from objstore.wire.request import POLICY_INDEX
 BODY_BYTES_AT_MOST = 1 << 16
 _SERVER = "object-server"
 _READS = frozenset({"GET", "HEAD", TIMES})
-_CONDITIONS = frozenset(
-    {"if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "if-range", "range", PREFERENCES}
-)
+_CONDITIONS = frozenset({
+    "if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "if-range", "range", PREFERENCES,
+    ENTRIES_BELOW,
+})  # fmt: skip
 _DELETE_AT = "x-delete-at"
 _OBJECT_RANGE = title(OBJECT_RANGE)
 

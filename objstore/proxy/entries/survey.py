@@ -164,8 +164,12 @@ class KeySurvey:
                 for exchange in filter(calls.check_response, calls.wait(deadline_s)):
                     assert exchange.head is not None
                     member, page = exchange.node.index or 0, None
-                    if (body := exchange.read_body(settings.node_timeout, _PAGE_BYTES_MAX)) is not None:
+                    is_page = exchange.head.headers.get(ENTRIES_BELOW) == below.normal
+                    if (body := exchange.read_body(settings.node_timeout, _PAGE_BYTES_MAX)) is not None and is_page:
                         page = EntryPage.decode(body)
+                    if page is None:
+                        why = "path=%r status=%d: a server has not returned a page of the key's entries"
+                        self._services.logger.warning(why, self.place.path, exchange.head.status)
                     if page is not None and member not in self._failed:
                         pages[member], self.greatest = page, max(self.greatest, page.greatest)
                         in_sync.record(exchange.node, exchange.head.headers)

@@ -114,18 +114,21 @@ class EntryAddition:
         except EntriesUnavailable:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
 
-    def execute(self, write: Callable[[WriteAttempt], ReplicatedWrite]) -> Sent | Response:
-        """Calls write() until an attempt stands. It stores the entry whose id is the attempt's timestamp."""
+    def execute(self, write: Callable[[WriteAttempt], ReplicatedWrite], check: BeforeCommit) -> Sent | Response:
+        """Calls write() until an attempt stands. It stores the entry whose id is the attempt's timestamp.
+
+        check: May refuse a retry, because the bucket's settings can change while the write waits for others.
+        """
         try:
-            return self._execute(write)
+            return self._execute(write, check)
         except EntriesUnavailable:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
 
-    def _execute(self, write: Callable[[WriteAttempt], ReplicatedWrite]) -> Sent | Response:
+    def _execute(self, write: Callable[[WriteAttempt], ReplicatedWrite], check: BeforeCommit) -> Sent | Response:
         give_up_s = green.monotonic() + CONTENTION_TIMEOUT_S
         for retry_count in count():
             started_s = green.monotonic()
-            attempt = self._next_attempt(retry_count)
+            attempt = (check() if retry_count else None) or self._next_attempt(retry_count)
             if isinstance(attempt, Response):
                 return attempt
             if attempt is not None:
@@ -134,9 +137,10 @@ class EntryAddition:
                     return outcome
             if green.monotonic() > give_up_s:
                 break
-            if retry_count % 2:
+            pause_count, is_paused = divmod(retry_count, 2)
+            if is_paused:
                 # The attempt after a pause may have an outdated id, so the next one follows it at once.
-                green.sleep(backoff_s(retry_count // 2, green.monotonic() - started_s))
+                green.sleep(backoff_s(pause_count, green.monotonic() - started_s))
         raise EntriesUnavailable
 
     def _next_attempt(self, retry_count: int) -> WriteAttempt | Response | None:

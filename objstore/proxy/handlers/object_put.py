@@ -176,7 +176,7 @@ class ObjectPuts:
             return changes.writer(own).put(partial(changes.plan, own), headers, body, etag, attempt.order)
 
         if isinstance(conditional, EntryAddition):
-            written: WriteOutcome = conditional.execute(store)
+            written: WriteOutcome = conditional.execute(store, partial(self._last_check, change))
         else:
             written = changes.execute(change, conditional, store)
         if isinstance(written, Sent):

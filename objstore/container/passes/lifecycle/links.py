@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from objstore.container.passes.lifecycle.candidate import CandidateKept, Headers, StoredBucket
 from objstore.container.passes.lifecycle.listing import linked_version, listed_versions
+from objstore.core.entries import null_position
 from objstore.core.lifecycle.plan import DueRemoval, ListedCurrent, ListedVersion
 from objstore.core.lifecycle.rules import LifecycleRule
 from objstore.core.names import RESERVED
@@ -59,7 +60,7 @@ class LinkedCandidate(NamedTuple):
         if not entry:
             return None
         version_id = linked_version(entry.get(LINK_TARGET, ""), self.stored.bucket, self.due.key)
-        written, changed = (timestamp_in(entry, name).ticks for name in (WRITTEN, CHANGED))
+        written, changed = null_position(timestamp_in(entry, WRITTEN)).ticks, timestamp_in(entry, CHANGED).ticks
         # The container servers of Swift and of earlier releases list the time of the last POST.
         is_listed = self.due.current is not None and self.due.current.changed == changed
         return ListedCurrent(changed if is_listed else written, 0, version_id)

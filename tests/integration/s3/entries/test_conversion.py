@@ -7,8 +7,9 @@ from urllib.parse import urlencode
 import eventlet
 import pytest
 
-from objstore.core.format_conversion import CONVERTS
+from objstore.core.format_conversion import CONVERTS, FormatConversion
 from objstore.object_layer.conversion import requests, steps
+from objstore.proxy.handlers import object_write
 from tests.support.encryption import encrypting
 from tests.support.entries import VersionedBucket
 from tests.support.object_lock import hold, lock_configuration, retained
@@ -105,7 +106,7 @@ def stored_names(bucket):
 
 def test_clients_see_the_same_after_every_window_in_both_directions(nodes):
     bucket = with_every_kind_of_version(S3Site(nodes.proxy(), inside=encrypting), is_native=False)
-    before, window_count = bucket.observed(), 0
+    before, listed_times, window_count = bucket.observed(), bucket("GET").texts("LastModified"), 0
     for wanted in ("native", "swift", "native"):
         while json.loads(bucket.convert_window(wanted).body)["converting_to"]:
             window_count += 1
@@ -114,6 +115,7 @@ def test_clients_see_the_same_after_every_window_in_both_directions(nodes):
             if window_count % 4 == 2:
                 assert bucket.observed() == before
         assert bucket.observed() == before
+        assert bucket("GET").texts("LastModified") == listed_times, wanted
         names, hidden_status = stored_names(bucket)
         assert (any("\0" in name for name in names), hidden_status == 404) == (wanted == "native",) * 2
     assert window_count > 9
@@ -262,3 +264,25 @@ def test_a_conversion_is_refused_with_its_reason(s3):
     for answer in (bucket.convert_window("swift"), bucket.swift("DELETE")):
         assert (answer.status, b"being converted" in answer.body) == (409, True)
     assert VersionedBucket(s3).convert("native")["format"] is None
+
+
+@DIRECTIONS
+@pytest.mark.parametrize("method", ["PUT", "DELETE"])
+def test_a_write_that_arrives_after_its_key_was_copied_does_not_stop_the_conversion(s3, monkeypatch, wanted, method):
+    bucket = with_few_versions(s3, is_native=wanted == "swift")
+    end_window, kept = steps.BucketConverter._end_window, {each[:2] for each in bucket.versions()}
+
+    def after_late_write(converter, record):
+        """The write has passed every check long before."""
+        with monkeypatch.context() as patch:
+            patch.setattr(object_write, "conversion_refusal", lambda *_: None)
+            patch.setattr(FormatConversion, "holds", lambda *_: False)
+            assert bucket(method, "a").status < 300
+        monkeypatch.setattr(steps.BucketConverter, "_end_window", end_window)
+        end_window(converter, record)
+
+    monkeypatch.setattr(steps.BucketConverter, "_end_window", after_late_write)
+    assert bucket.convert(wanted)["format"] == wanted
+    assert bucket.read("a") in (b"a1", b"" if method == "PUT" else 404)
+    assert {each[:2] for each in bucket.versions()} >= kept
+    assert all(bucket.read(*each[:2]) in (b"a1", b"b1", b"from before", b"", 405) for each in bucket.versions())
