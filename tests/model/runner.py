@@ -85,6 +85,8 @@ class Runner:
             self.log.append(str(next_step))
             getattr(self.driver, name)(at.site, **arguments)
             self.counts[name] += 1
+            if name == "skew" and self._marks:
+                self._outwait_clocks()  # A slow clock would date the next writes before a mark (doc/s3-undo.md).
         elif hasattr(self, f"_do_{name}"):
             self.log.append(f"# {next_step}")
             getattr(self, f"_do_{name}")(at, **arguments)
