@@ -12,7 +12,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from objstore.core.part_power import partition_at
-from objstore.object_layer.store import ObjectStore
+from objstore.object_access.store import ObjectStore
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from objstore.storage.drive import ReplicationSlots

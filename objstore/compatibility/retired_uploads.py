@@ -15,12 +15,12 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import OBJECT_CALL, Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.response import Response, plain
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer.errors import OperationRefused
+from objstore.object_access.errors import OperationRefused
+from objstore.object_access.request import ObjectRequest
+from objstore.object_access.store import check_before_commit
+from objstore.object_access.subrequests import redirected
 from objstore.object_layer.parts import PartCleanup
-from objstore.object_layer.request import ObjectRequest
 from objstore.object_layer.service import ObjectService
-from objstore.object_layer.store import check_before_commit
-from objstore.object_layer.subrequests import redirected
 from objstore.object_layer.uploads import UploadContainer
 from objstore.s3.call import S3Call
 from objstore.s3.operations.multipart.policy_values import continued_id

@@ -15,15 +15,15 @@ from objstore.core.version_names import CHOSEN_ID, backdated_timestamp
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse, call
+from objstore.object_access.contents import ExactCopy, StoredVersion, VersionLink
+from objstore.object_access.errors import OperationRefused
+from objstore.object_access.order import Committing, Exactly
+from objstore.object_access.request import ObjectRequest, version_of
+from objstore.object_access.store import ObjectStore, Overtaken, Refused
+from objstore.object_access.subrequests import internal_environ, path_of
 from objstore.object_layer import events, legacy, locks
-from objstore.object_layer.contents import ExactCopy, StoredVersion, VersionLink
-from objstore.object_layer.errors import OperationRefused
-from objstore.object_layer.order import Committing, Exactly
 from objstore.object_layer.parts import PartCleanup, UploadedObject, uploaded_object
-from objstore.object_layer.request import ObjectRequest, version_of
 from objstore.object_layer.service import Operation, responding
-from objstore.object_layer.store import ObjectStore, Overtaken, Refused
-from objstore.object_layer.subrequests import internal_environ, path_of
 from objstore.object_layer.versions import commit, deletions, reads, writes
 from objstore.object_layer.versions.key import CurrentObject, KeyVersions
 from objstore.object_layer.versions.original_time import imported_id

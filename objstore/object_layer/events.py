@@ -32,8 +32,8 @@ from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, response_for_error
 from objstore.http.wsgi.subrequest import SubResponse, call
-from objstore.object_layer.event_details import change_name, event_of, is_done, of_change, size_in
-from objstore.object_layer.request import ObjectRequest
+from objstore.object_access.event_details import change_name, event_of, is_done, of_change, size_in
+from objstore.object_access.request import ObjectRequest
 from objstore.runtime.clock import Clock
 from objstore.wire.event_queue import QueuedEvent
 

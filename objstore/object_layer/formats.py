@@ -15,13 +15,13 @@ from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access.request import ObjectRequest
+from objstore.object_access.store import ObjectStore
 from objstore.object_layer import listings
 from objstore.object_layer.entries import listing, requests
 from objstore.object_layer.entries.key import KeyEntries
-from objstore.object_layer.request import ObjectRequest
 from objstore.object_layer.snapshots.entry_reads import EntrySnapshotReader
 from objstore.object_layer.snapshots.reads import SnapshotReader
-from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.version_history import VersionHistory
 from objstore.object_layer.versions import deletions, reads, writes
 from objstore.object_layer.versions.key import KeyVersions

@@ -38,12 +38,12 @@ from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import TEXT, Response, page, plain, response_for_error
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer.contents import DeleteMarker, ExactCopy
-from objstore.object_layer.errors import OperationRefused, StoreUnavailable
-from objstore.object_layer.order import AsNewVersion
-from objstore.object_layer.quota_usage import remaining_quota
-from objstore.object_layer.request import ObjectRequest
-from objstore.object_layer.store import (
+from objstore.object_access.contents import DeleteMarker, ExactCopy
+from objstore.object_access.errors import OperationRefused, StoreUnavailable
+from objstore.object_access.order import AsNewVersion
+from objstore.object_access.quota_usage import remaining_quota
+from objstore.object_access.request import ObjectRequest
+from objstore.object_access.store import (
     InDoubt,
     NameState,
     ObjectStore,
@@ -53,7 +53,7 @@ from objstore.object_layer.store import (
     Written,
     check_before_commit,
 )
-from objstore.object_layer.subrequests import internal_environ, path_of
+from objstore.object_access.subrequests import internal_environ, path_of
 from objstore.wire.object_read import CHANGED
 
 STACK, HISTORY = "stack", "history"

@@ -22,11 +22,12 @@ from objstore.http.wsgi.environ import ACCEPTS_ROWS, Environ
 from objstore.http.wsgi.listing_rows import Row, is_json_listing, rows_of
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.subrequest import SubResponse, call
-from objstore.object_layer.listing_rows import pop_parameters, rewrite_listing, send_listing
-from objstore.object_layer.request import ObjectRequest
-from objstore.object_layer.store import ObjectStore
-from objstore.object_layer.subrequests import list_page
-from objstore.object_layer.versions.listing import VERSION_PARAMETERS, merged, show_current, version_of_row
+from objstore.object_access.links import version_of_row
+from objstore.object_access.listing_rows import VERSION_PARAMETERS, pop_parameters, rewrite_listing, send_listing
+from objstore.object_access.request import ObjectRequest
+from objstore.object_access.store import ObjectStore
+from objstore.object_access.subrequests import list_page
+from objstore.object_layer.versions.listing import merged, show_current
 
 _ID_CHARACTERS = frozenset("0123456789._abcdef")
 """The characters that occur in inverted timestamps."""

@@ -33,12 +33,12 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer.errors import OperationRefused
+from objstore.object_access.errors import OperationRefused, contended
+from objstore.object_access.request import ObjectRequest, at_version
+from objstore.object_access.store import ObjectStore
 from objstore.object_layer.formats import format_of
-from objstore.object_layer.request import ObjectRequest, at_version
-from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.versions import deletions
-from objstore.object_layer.versions.key import CurrentObject, KeyVersions, contended
+from objstore.object_layer.versions.key import CurrentObject, KeyVersions
 
 _NO_EXPIRY = "Objects in a container with object lock cannot expire. Remove X-Delete-At, and use a lifecycle rule."
 _S3_LOCK_PREFIX = environ_key("x-amz-object-lock-")

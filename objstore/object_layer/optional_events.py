@@ -18,9 +18,17 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, ExchangeOutcome, InfoService
 from objstore.http.wsgi.events import EVENTS, EventService
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer.event_details import change_name, event_of, is_done, of_change, of_read, size_in, with_client
-from objstore.object_layer.request import ObjectRequest
-from objstore.object_layer.subrequests import internal_environ, path_of
+from objstore.object_access.event_details import (
+    change_name,
+    event_of,
+    is_done,
+    of_change,
+    of_read,
+    size_in,
+    with_client,
+)
+from objstore.object_access.request import ObjectRequest
+from objstore.object_access.subrequests import internal_environ, path_of
 from objstore.runtime.clock import Clock
 
 _LONG_BODY_BYTES = 1 << 20

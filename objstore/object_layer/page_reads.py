@@ -6,8 +6,8 @@ from objstore.core.listing import WRITE_TIMES
 from objstore.core.names import ClientPath
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.listing_rows import Row
-from objstore.object_layer.store import ObjectStore
-from objstore.object_layer.subrequests import list_page, with_seal
+from objstore.object_access.store import ObjectStore
+from objstore.object_access.subrequests import list_page, with_seal
 
 _PAGE_COST = 10_000
 """The rows after which a page ends, however few of them it shows."""

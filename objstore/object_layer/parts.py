@@ -36,11 +36,11 @@ from objstore.core.version_names import legacy_prefix, version_name, versions_co
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import DeletionService, Environ
 from objstore.http.wsgi.listing_rows import Row
+from objstore.object_access.errors import StoreUnavailable
+from objstore.object_access.request import check_not_converted
+from objstore.object_access.store import ObjectStore, is_gone
 from objstore.object_layer.entries.key import KeyEntries
-from objstore.object_layer.errors import StoreUnavailable
 from objstore.object_layer.legacy import container_named, location_of
-from objstore.object_layer.request import check_not_converted
-from objstore.object_layer.store import ObjectStore, is_gone
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
 _CONCURRENCY = 8

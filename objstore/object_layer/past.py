@@ -28,14 +28,14 @@ from objstore.http.wsgi.listing_rows import Row, is_json_listing
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import SubResponse, call
+from objstore.object_access.errors import OperationRefused, contended
+from objstore.object_access.listing_rows import send_listing
+from objstore.object_access.request import ObjectRequest
+from objstore.object_access.store import ObjectStore
+from objstore.object_access.subrequests import with_version
 from objstore.object_layer.entries.history import EntryHistory
-from objstore.object_layer.errors import OperationRefused
-from objstore.object_layer.listing_rows import send_listing
 from objstore.object_layer.page_reads import PageReads
-from objstore.object_layer.request import ObjectRequest
-from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.versions.history import BucketHistory, HistoryEntry, KeyHistory, RowOfKey
-from objstore.object_layer.versions.key import contended, with_version
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import WRITTEN
 

@@ -11,11 +11,11 @@ from objstore.core.version_names import NULL
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access.request import ObjectRequest
+from objstore.object_access.store import ObjectStore
 from objstore.object_layer import past
 from objstore.object_layer.formats import format_of
 from objstore.object_layer.page_reads import PageReads
-from objstore.object_layer.request import ObjectRequest
-from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.versions.history import KeyHistory, RowOfKey
 
 

@@ -38,22 +38,21 @@ from objstore.http.wsgi.query import parameter
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer import events, legacy, locks, optional_events, past, restore_plans
-from objstore.object_layer.conditions import conditional
+from objstore.object_access.conditions import conditional
+from objstore.object_access.errors import OperationRefused, StoreUnavailable
+from objstore.object_access.order import Order
+from objstore.object_access.request import ObjectRequest, is_enabled, without_id
+from objstore.object_access.store import ObjectStore
+from objstore.object_access.subrequests import internal_environ, path_of, with_version
+from objstore.object_layer import events, legacy, locks, optional_events, past, restore_plans, restore_terms
 from objstore.object_layer.conversion import requests as conversion
 from objstore.object_layer.entries.listing import of_both_formats
-from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.formats import format_of, history_of
-from objstore.object_layer.order import Order
 from objstore.object_layer.parts import PartCleanup, UploadedObject, uploaded_object
 from objstore.object_layer.replicas.merge import IncomingReplica, ReplicaMerge
-from objstore.object_layer.request import ObjectRequest, is_enabled, without_id
 from objstore.object_layer.snapshots.reads import list_snapshot
-from objstore.object_layer.store import ObjectStore
-from objstore.object_layer.subrequests import internal_environ, path_of
 from objstore.object_layer.uploads import StoredUpload, UploadContainer
-from objstore.object_layer.versions import restore, restore_terms
-from objstore.object_layer.versions.key import with_version
+from objstore.object_layer.versions import restore
 from objstore.runtime.clock import Clock
 from objstore.wire.object_change import REPLACED_UPLOAD
 

@@ -15,12 +15,12 @@ from objstore.core.encryption import ENCRYPTION, ObjectEncryption
 from objstore.core.row_etag import joined, split
 from objstore.core.uploads import S3_ETAG, UPLOAD_ID, commit_marker_name, parts_prefix
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer.contents import ExactCopy
-from objstore.object_layer.errors import OperationRefused, StoreUnavailable
-from objstore.object_layer.links import OVERRIDE_ETAG
+from objstore.object_access.contents import ExactCopy
+from objstore.object_access.errors import OperationRefused, StoreUnavailable
+from objstore.object_access.links import OVERRIDE_ETAG
+from objstore.object_access.request import ObjectRequest
+from objstore.object_access.store import Applied, ObjectStore
 from objstore.object_layer.parts import PartCleanup
-from objstore.object_layer.request import ObjectRequest
-from objstore.object_layer.store import Applied, ObjectStore
 from objstore.object_layer.uploads import UploadContainer
 from objstore.runtime.concurrency.bounded_map import bounded_map
 

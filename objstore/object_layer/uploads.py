@@ -49,12 +49,12 @@ from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import plain, response_for_error
 from objstore.http.wsgi.subrequest import SubResponse, child_environ
-from objstore.object_layer.contents import EmptyRecord
-from objstore.object_layer.errors import OperationRefused, StoreUnavailable
+from objstore.object_access.contents import EmptyRecord
+from objstore.object_access.errors import OperationRefused, StoreUnavailable
+from objstore.object_access.request import ObjectRequest, info_of
+from objstore.object_access.store import Applied, Refused, Written, check_before_commit, is_gone
+from objstore.object_access.subrequests import SOURCE, internal_environ, path_of, redirected
 from objstore.object_layer.parts import PartCleanup, UploadedObject, uploaded_object
-from objstore.object_layer.request import ObjectRequest, info_of
-from objstore.object_layer.store import Applied, Refused, Written, check_before_commit, is_gone
-from objstore.object_layer.subrequests import SOURCE, internal_environ, path_of, redirected
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.request import POLICY_INDEX

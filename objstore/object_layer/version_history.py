@@ -8,7 +8,7 @@ from typing import NamedTuple, Protocol
 from objstore.core.names import ClientPath
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.core.version_names import NULL
-from objstore.object_layer.store import NameState
+from objstore.object_access.store import NameState
 
 
 class VersionRow(NamedTuple):

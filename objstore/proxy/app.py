@@ -52,8 +52,7 @@ from objstore.http.wsgi.replication_targets import REPLICATION_TARGETS
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page, response_for_error
 from objstore.http.wsgi.shard_maps import SHARD_MAPS
-from objstore.object_layer.snapshots.guard import SnapshotGuard
-from objstore.object_layer.store import ObjectStore
+from objstore.object_access.store import ObjectStore
 from objstore.peers.local.objects import LocalObjects
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
@@ -73,6 +72,7 @@ from objstore.proxy.handlers.cors import ClusterCorsRules, ContainerCorsRules
 from objstore.proxy.handlers.object_read import ObjectReads
 from objstore.proxy.handlers.object_write import ObjectWrites
 from objstore.proxy.handlers.replication_targets import TARGET_REQUESTS, respond_about_targets
+from objstore.proxy.handlers.snapshot_guard import SnapshotGuard
 from objstore.proxy.headers import ignore_owner_headers
 from objstore.proxy.identities.service import StoredIdentities
 from objstore.proxy.info_cache import InfoCache

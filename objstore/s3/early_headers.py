@@ -12,7 +12,7 @@ from objstore.authz.original_time import ORIGINAL_TIME_KEY
 from objstore.core.encryption import ENCRYPTION, ENCRYPTS_ALL, SSE_S3, default_encryption
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import CHOSEN_ID
-from objstore.object_layer.store import proposed_id
+from objstore.object_access.store import proposed_id
 from objstore.runtime.clock import SystemClock
 from objstore.s3 import encryption
 from objstore.s3.call import VERSION_ID, S3Call

@@ -23,8 +23,8 @@ from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, response_for_error
 from objstore.http.wsgi.subrequest import SubResponse, call_with_errors
+from objstore.object_access.request import ObjectRequest
 from objstore.object_layer.replicas.terms import SenderTerms
-from objstore.object_layer.request import ObjectRequest
 from objstore.object_layer.service import ObjectService
 from objstore.s3.call import S3Call
 from objstore.s3.protocol.errors import S3Error

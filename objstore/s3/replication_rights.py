@@ -23,7 +23,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, WSGIApp
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
-from objstore.object_layer.request import ObjectRequest
+from objstore.object_access.request import ObjectRequest
 from objstore.object_layer.service import ObjectService
 from objstore.replication.buckets.authors import RuleAuthor, stored_author
 from objstore.s3.call import SOURCE, S3Call

@@ -17,10 +17,10 @@ from objstore.core.timestamp import ZERO
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import S3_REQUEST
 from objstore.http.wsgi.response import Response
+from objstore.object_access.errors import OperationRefused
+from objstore.object_access.request import ObjectRequest
+from objstore.object_access.store import ObjectStore
 from objstore.object_layer.conversion.requests import in_snapshot
-from objstore.object_layer.errors import OperationRefused
-from objstore.object_layer.request import ObjectRequest
-from objstore.object_layer.store import ObjectStore
 from objstore.s3.actions import amend, s3_request
 from objstore.s3.call import S3Call, query_of_version
 from objstore.s3.operations.snapshots import in_object_layer

@@ -6,8 +6,9 @@ from collections.abc import Callable
 
 from objstore.container.passes.copier import nominations
 from objstore.core.replicas import is_follow_up
+from objstore.object_access import copies as restored_copy
 from objstore.object_layer.replicas import current, headers, source
-from objstore.object_layer.versions import commit, deletions, restored_copy
+from objstore.object_layer.versions import commit, deletions
 from objstore.object_layer.versions.key import KeyVersions
 
 

@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from objstore.container.passes.copier import flow
-from objstore.object_layer.order import Correcting
+from objstore.object_access.order import Correcting
 from objstore.object_layer.replicas import into_entries, into_links, steps
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from objstore.http.wsgi.environ import CONDITION
-from objstore.object_layer import store
+from objstore.object_access import store
 from objstore.object_layer.versions import commit, promotion
 from objstore.object_layer.versions.key import CurrentObject, KeyVersions
 from objstore.storage import keys

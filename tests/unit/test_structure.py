@@ -59,16 +59,17 @@ def test_imports_form_no_cycle(of_folders):
 
 
 WRITE_PATH = (
-    "object_layer/", "middleware/objects/", "middleware/encryption/", "s3/", "container/passes/lifecycle/",
+    "object_layer/", "object_access/", "middleware/objects/", "middleware/encryption/", "s3/",
+    "container/passes/lifecycle/",
     "account/passes/uploads", "proxy/handlers/object_put", "proxy/handlers/object_write",
     "proxy/handlers/object_change", "proxy/write/", "proxy/consistency/", "proxy/moves/", "proxy/policy_types/",
 )  # fmt: skip
 CLOCK_READERS = {
-    "object_layer/store": "the ids of versions and uploads",
-    "object_layer/order": "the timestamp of an order",
+    "object_access/store": "the ids of versions and uploads",
+    "object_access/order": "the timestamp of an order",
     "proxy/write/timestamps": "the timestamp of a write without an order",
     "object_layer/events": "the rows of event queues, which are not objects",
-    "object_layer/event_details": "the times in events",
+    "object_access/event_details": "the times in events",
     "object_layer/optional_events": "the times in events",
     "container/passes/lifecycle/clock": "it is a clock",
 }
@@ -88,16 +89,16 @@ def test_only_the_store_and_one_module_of_the_proxy_take_timestamps_from_a_clock
     reads = [(module, node) for module, node in found if node.attr == "now" and "clock" in ast.unparse(node).lower()]
     readers = {module for module, node in reads if node not in ages}
     readers |= {module for module, node in found if node.attr == "from_seconds"}
-    assert "object_layer/store" in readers
+    assert "object_access/store" in readers
     assert readers <= CLOCK_READERS.keys()
 
 
 def test_only_the_store_reads_the_status_of_a_result():
     assert {
         module
-        for module, node in attributes_in("object_layer/")
+        for module, node in attributes_in("object_layer/", "object_access/")
         if node.attr in ("status", "is_success") and getattr(node.value, "attr", "") == "response"
-    } == {"object_layer/store"}
+    } == {"object_access/store"}
 
 
 def test_no_query_has_a_numbered_placeholder():

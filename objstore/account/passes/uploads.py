@@ -37,7 +37,7 @@ from objstore.db.account.reaper_queries import containers_of, live_account
 from objstore.db.location import Location
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
-from objstore.object_layer.errors import StoreUnavailable
+from objstore.object_access.errors import StoreUnavailable
 from objstore.object_layer.service import uploads_for_daemon
 from objstore.object_layer.uploads import COMMIT_S_MAX, StoredUpload, UploadContainer
 from objstore.ring.model import Ring

@@ -33,8 +33,8 @@ from objstore.core.version_names import (
     version_name,
     versions_container,
 )
+from objstore.object_access.shared_bodies import BODY_OF
 from objstore.object_layer.legacy import container_named
-from objstore.object_layer.shared_bodies import BODY_OF
 
 HEADERS = (LINK_TARGET, VERSION_LINK, NULL_WRITTEN, BODY_OF)
 

@@ -106,7 +106,7 @@ S3_REQUEST = "objstore.s3_request"
 """The S3Request that this subrequest serves. It is absent for other APIs. If it is present, versioning follows S3's
 rules (object_layer/versions/__init__.py)."""
 ON_CONFLICT = "objstore.on_conflict"
-"""The ConflictRule of a write whose X-Timestamp the object store has chosen (object_layer/store.py)."""
+"""The ConflictRule of a write whose X-Timestamp the object store has chosen (object_access/store.py)."""
 ENTRY_TERMS = "objstore.entry_terms"
 """The EntryTerms of a PUT or DELETE in a bucket whose versions are entries. It is usually absent."""
 OPERATION = "objstore.operation"

@@ -59,7 +59,7 @@ from objstore.middleware.encryption.keyring import Keyring
 from objstore.middleware.encryption.listing import MARK, RowDecrypter
 from objstore.middleware.encryption.metadata import SEALED_METADATA, SEALED_METADATA_KEY, encryption_of_posted
 from objstore.middleware.encryption.selection import check_available, requested_encryption
-from objstore.object_layer.listing_rows import rewrite_listing
+from objstore.object_access.listing_rows import rewrite_listing
 
 _log = logging.getLogger("objstore.encryption")
 _WHY = "This object is encrypted and cannot be decrypted at the moment. See the server log for the reason."

@@ -10,7 +10,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, WSGIApp
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
 from objstore.middleware.encryption.headers import BODY_META, META_KEY
-from objstore.object_layer.links import SymlinkTarget
+from objstore.object_access.links import SymlinkTarget
 from objstore.wire.request import ALLOW_RESERVED
 
 SEALED_METADATA = "X-Object-Sysmeta-Objstore-Sealed-Metadata"

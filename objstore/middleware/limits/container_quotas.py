@@ -25,7 +25,7 @@ from objstore.http.wsgi.environ import INFO, QUOTAS, Environ, StartResponse, WSG
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page, response_for_error
 from objstore.middleware.limits.quota_body import limit_body_to_quota
-from objstore.object_layer.quota_usage import freed_by_upload, remaining_quota
+from objstore.object_access.quota_usage import freed_by_upload, remaining_quota
 
 _SET = {"HTTP_X_CONTAINER_META_QUOTA_BYTES": "bytes", "HTTP_X_CONTAINER_META_QUOTA_COUNT": "count"}
 

@@ -54,7 +54,7 @@ from objstore.middleware.objects.slo.headers import is_manifest
 from objstore.middleware.objects.slo.manifest import BrokenManifest, SloManifest
 from objstore.middleware.objects.slo.settings import DEPTH_MAX, STORED_BYTES_MAX
 from objstore.middleware.objects.symlink import requested_target
-from objstore.object_layer.request import is_enabled, null_version_deletion
+from objstore.object_access.request import is_enabled, null_version_deletion
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.runtime.concurrency.time_slice import TimeSlice
 

@@ -46,7 +46,7 @@ from objstore.http.wsgi.query import parameter
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, bad_request, page
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
-from objstore.object_layer.links import (
+from objstore.object_access.links import (
     SHOWN_HEADERS,
     SYS_ACCOUNT,
     SYS_BYTES,
@@ -63,8 +63,8 @@ from objstore.object_layer.links import (
     row_etags_of,
     store_link,
 )
-from objstore.object_layer.listing_rows import pop_parameters, rewrite_listing
-from objstore.object_layer.shared_bodies import read_joined
+from objstore.object_access.listing_rows import pop_parameters, rewrite_listing
+from objstore.object_access.shared_bodies import read_joined
 
 SOURCE = "SYM"
 _SYS_TITLE = LINK_TARGET.title()

@@ -20,15 +20,14 @@ from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL_MARK, NULL_PARAMETER, NULL_WRITTEN, VERSION_LINK
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer.contents import ExactCopy, WriteContent, mark_null
-from objstore.object_layer.errors import OperationRefused, StoreUnavailable
-from objstore.object_layer.links import OVERRIDE_ETAG
-from objstore.object_layer.order import Exactly
-from objstore.object_layer.request import info_of
-from objstore.object_layer.store import NameState, ObjectStore, WriteResult, Written, is_gone
-from objstore.object_layer.subrequests import internal_environ, path_of
-from objstore.object_layer.versions.key import written_time
-from objstore.object_layer.versions.restored_copy import RestoredCopy
+from objstore.object_access.contents import ExactCopy, WriteContent, mark_null
+from objstore.object_access.copies import RestoredCopy
+from objstore.object_access.errors import OperationRefused, StoreUnavailable
+from objstore.object_access.links import OVERRIDE_ETAG
+from objstore.object_access.order import Exactly
+from objstore.object_access.request import info_of
+from objstore.object_access.store import NameState, ObjectStore, WriteResult, Written, is_gone, written_time
+from objstore.object_access.subrequests import internal_environ, path_of
 from objstore.wire.object_read import OPEN_EXPIRED
 
 _ROW_KEY = environ_key(OVERRIDE_ETAG)

@@ -32,12 +32,12 @@ from objstore.http.wsgi.query import parameter
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse, call
+from objstore.object_access.errors import OperationRefused, StoreUnavailable
+from objstore.object_access.listing_rows import send_listing
+from objstore.object_access.request import ObjectRequest, info_of
+from objstore.object_access.store import ObjectStore
 from objstore.object_layer.conversion.steps import HEARTBEAT_S, BucketConverter
-from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.formats import format_of
-from objstore.object_layer.listing_rows import send_listing
-from objstore.object_layer.request import ObjectRequest, info_of
-from objstore.object_layer.store import ObjectStore
 from objstore.runtime import green
 
 WAIT_S = 25.0

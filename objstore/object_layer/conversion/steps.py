@@ -33,16 +33,16 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.free_space import USES_RESERVE_KEY
 from objstore.http.wsgi.response import plain
-from objstore.object_layer.contents import EmptyRecord
+from objstore.object_access.contents import EmptyRecord
+from objstore.object_access.errors import OperationRefused, StoreUnavailable
+from objstore.object_access.pins import pinned_for_conversion
+from objstore.object_access.request import info_of
+from objstore.object_access.store import ObjectStore
+from objstore.object_access.subrequests import internal_environ, path_of
 from objstore.object_layer.conversion import to_native, to_swift
 from objstore.object_layer.conversion.forms import FormWriter, post_sysmeta
 from objstore.object_layer.conversion.windows import CONCURRENCY, ConversionDirection, KeyRows, KeyWindow
-from objstore.object_layer.errors import OperationRefused, StoreUnavailable
-from objstore.object_layer.request import info_of
 from objstore.object_layer.snapshots.catalog import BucketSnapshots
-from objstore.object_layer.snapshots.pins import pinned_for_conversion
-from objstore.object_layer.store import ObjectStore
-from objstore.object_layer.subrequests import internal_environ, path_of
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire import container_info

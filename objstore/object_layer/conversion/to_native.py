@@ -10,14 +10,14 @@ from objstore.core.names import ClientPath
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import VERSION_LINK, is_deleted
 from objstore.http.wsgi.listing_rows import Row
+from objstore.object_access.links import SymlinkTarget, as_stored
+from objstore.object_access.request import info_of, version_of
+from objstore.object_access.store import NameState, written_time
 from objstore.object_layer.conversion.forms import FormWriter, NewForm, expiry_of
 from objstore.object_layer.conversion.windows import CONCURRENCY, KeyRows, KeyWindow, remove_entries, remove_linked
 from objstore.object_layer.entries.key import entry_path
-from objstore.object_layer.links import SymlinkTarget, as_stored
-from objstore.object_layer.request import info_of, version_of
-from objstore.object_layer.store import NameState
 from objstore.object_layer.version_history import VersionRow
-from objstore.object_layer.versions.key import version_rows, written_time
+from objstore.object_layer.versions.key import version_rows
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
 remove_old, remove_new = remove_linked, remove_entries

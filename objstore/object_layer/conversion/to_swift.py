@@ -13,14 +13,14 @@ from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL_WRITTEN, VERSION_LINK
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.listing_rows import Row
-from objstore.object_layer.contents import StoredVersion, VersionLink
+from objstore.object_access.contents import StoredVersion, VersionLink
+from objstore.object_access.errors import StoreUnavailable
+from objstore.object_access.order import Committing, Correcting, timestamp_for
+from objstore.object_access.request import info_of, version_of
+from objstore.object_access.subrequests import path_of
 from objstore.object_layer.conversion.forms import FormWriter, NewForm, expiry_of
 from objstore.object_layer.conversion.windows import CONCURRENCY, KeyRows, KeyWindow, remove_entries, remove_linked
 from objstore.object_layer.entries.key import entry_path
-from objstore.object_layer.errors import StoreUnavailable
-from objstore.object_layer.order import Committing, Correcting, timestamp_for
-from objstore.object_layer.request import info_of, version_of
-from objstore.object_layer.subrequests import path_of
 from objstore.object_layer.versions.key import KeyVersions
 from objstore.object_layer.versions.replicated import keep_null_deletion
 from objstore.runtime.concurrency.bounded_map import bounded_map

@@ -10,9 +10,8 @@ from objstore.core.timestamp import Timestamp
 from objstore.core.undo import RESTORED_PARAMETER
 from objstore.core.version_names import NULL
 from objstore.http.wsgi.listing_rows import Row
-from objstore.object_layer.listing_rows import pop_parameters
+from objstore.object_access.listing_rows import VERSION_PARAMETERS, pop_parameters
 from objstore.object_layer.versions.history import BucketHistory, HistoryEntry, KeyHistory
-from objstore.object_layer.versions.listing import VERSION_PARAMETERS
 
 
 class EntryHistory(BucketHistory):

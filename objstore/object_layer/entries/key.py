@@ -13,7 +13,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.core.undo import NO_VERSION
 from objstore.core.version_names import AFTER_IDS, NULL, VERSION_ID
 from objstore.http.wsgi.environ import Environ
-from objstore.object_layer.store import NameState, ObjectStore
+from objstore.object_access.store import NameState, ObjectStore
 from objstore.object_layer.version_history import VersionRow
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import WRITTEN

@@ -23,11 +23,11 @@ from objstore.http.wsgi.environ import ACCEPTS_ROWS
 from objstore.http.wsgi.listing_rows import Row, is_json_listing, rows_of
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.subrequest import SubResponse, call
-from objstore.object_layer.listing_rows import pop_parameters, rewrite_listing, send_listing
-from objstore.object_layer.request import ObjectRequest
-from objstore.object_layer.store import ObjectStore
-from objstore.object_layer.subrequests import list_page
-from objstore.object_layer.versions.listing import VERSION_PARAMETERS, show_current
+from objstore.object_access.listing_rows import VERSION_PARAMETERS, pop_parameters, rewrite_listing, send_listing
+from objstore.object_access.request import ObjectRequest
+from objstore.object_access.store import ObjectStore
+from objstore.object_access.subrequests import list_page
+from objstore.object_layer.versions.listing import show_current
 from objstore.wire.request import ALLOW_RESERVED, MAY_END_EARLY
 
 _RESERVED = {environ_key(ALLOW_RESERVED): "true"}

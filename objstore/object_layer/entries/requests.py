@@ -21,14 +21,14 @@ from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse, call
-from objstore.object_layer.contents import ExactCopy
+from objstore.object_access.contents import ExactCopy
+from objstore.object_access.errors import OperationRefused, StoreUnavailable, contended
+from objstore.object_access.order import Exactly, Replicating
+from objstore.object_access.request import ObjectRequest, is_enabled, null_version_deletion, redirected_to, without_id
+from objstore.object_access.store import ObjectStore, Written, check_before_commit, is_gone, written_time
+from objstore.object_access.subrequests import with_version
 from objstore.object_layer.entries import restore, sharing
 from objstore.object_layer.entries.key import SHOWN_ID, KeyEntries, position_of
-from objstore.object_layer.errors import OperationRefused, StoreUnavailable
-from objstore.object_layer.order import Exactly, Replicating
-from objstore.object_layer.request import ObjectRequest, is_enabled, null_version_deletion, redirected_to, without_id
-from objstore.object_layer.store import ObjectStore, Written, check_before_commit, is_gone
-from objstore.object_layer.versions.key import contended, with_version, written_time
 from objstore.wire.entries import CURRENT_ID, REMOVED_MARKER
 from objstore.wire.object_read import CHANGED, OPEN_EXPIRED
 

@@ -21,23 +21,22 @@ from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.query import parameter
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access.copies import RestoredVersion
+from objstore.object_access.errors import OperationRefused, StoreUnavailable, contended
+from objstore.object_access.order import Correcting
+from objstore.object_access.request import ObjectRequest, RestoreTerms, redirected_to
+from objstore.object_access.shared_bodies import SHOWN_BODY_OF
 from objstore.object_layer.entries import sharing
 from objstore.object_layer.entries.key import SHOWN_ID, KeyEntries
-from objstore.object_layer.errors import OperationRefused, StoreUnavailable
-from objstore.object_layer.order import Correcting
-from objstore.object_layer.request import ObjectRequest, RestoreTerms, redirected_to
-from objstore.object_layer.shared_bodies import SHOWN_BODY_OF
+from objstore.object_layer.restore_terms import check_quotas
 from objstore.object_layer.upload_copy import UploadCopy
-from objstore.object_layer.versions.key import contended
 from objstore.object_layer.versions.restore import (
     CHANGED_SINCE,
-    RestoredVersion,
     authorized_source,
     may_share_body,
     no_version,
     with_parts,
 )
-from objstore.object_layer.versions.restore_terms import check_quotas
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED
 

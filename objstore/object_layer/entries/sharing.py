@@ -1,4 +1,4 @@
-"""Keeps the body of a version for as long as later versions share it (object_layer/shared_bodies.py).
+"""Keeps the body of a version for as long as later versions share it (object_access/shared_bodies.py).
 
 Such a holder has the ids of these versions in its header SHARERS, so nothing lists the key's history:
 
@@ -21,11 +21,10 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.response import Response, page
+from objstore.object_access.errors import OperationRefused, contended
+from objstore.object_access.order import Correcting
+from objstore.object_access.store import Applied, NameState
 from objstore.object_layer.entries.key import KeyEntries
-from objstore.object_layer.errors import OperationRefused
-from objstore.object_layer.order import Correcting
-from objstore.object_layer.store import Applied, NameState
-from objstore.object_layer.versions.key import contended
 from objstore.object_layer.versions.sharing import store_own_body
 
 SHARERS_MAX = 100

@@ -7,12 +7,12 @@ versions until they agree, as after a promotion. The functions raise OperationRe
 from __future__ import annotations
 
 from objstore.core.timestamp import Timestamp
-from objstore.object_layer.contents import StoredVersion, VersionLink
-from objstore.object_layer.errors import StoreUnavailable
-from objstore.object_layer.order import REPLICA_BACKDATE_S, Committing, Correcting
-from objstore.object_layer.store import Applied, Overtaken, Refused
+from objstore.object_access.contents import StoredVersion, VersionLink
+from objstore.object_access.errors import StoreUnavailable, contended
+from objstore.object_access.order import REPLICA_BACKDATE_S, Committing, Correcting
+from objstore.object_access.store import Applied, Overtaken, Refused
 from objstore.object_layer.versions import promotion
-from objstore.object_layer.versions.key import CurrentObject, KeyVersions, contended
+from objstore.object_layer.versions.key import CurrentObject, KeyVersions
 from objstore.object_layer.versions.replicated import note_unversioned_past
 
 _ATTEMPTS = 10

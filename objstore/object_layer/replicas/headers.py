@@ -32,8 +32,8 @@ from objstore.core.timestamp import ZERO, InvalidTimestamp, Timestamp
 from objstore.core.undo import RESTORED_PARAMETER
 from objstore.core.uploads import S3_ETAG
 from objstore.core.version_names import NULL, is_deleted
-from objstore.object_layer.links import LINK_HEADERS, TARGET, TARGET_ACCOUNT, TARGET_BYTES, TARGET_ETAG
-from objstore.object_layer.versions.key import written_time
+from objstore.object_access.links import LINK_HEADERS, TARGET, TARGET_ACCOUNT, TARGET_BYTES, TARGET_ETAG
+from objstore.object_access.store import written_time
 from objstore.wire.container_update import ROW_ETAG
 from objstore.wire.object_read import CHANGED
 

@@ -24,18 +24,17 @@ from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL, NULL_WRITTEN, is_deleted
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
-from objstore.object_layer.contents import ClientUpload, ExactCopy, WriteContent
+from objstore.object_access.contents import ClientUpload, ExactCopy, WriteContent
+from objstore.object_access.errors import OperationRefused, StoreUnavailable, contended
+from objstore.object_access.order import REPLICA_BACKDATE_S, Correcting, Exactly, Replicating
+from objstore.object_access.request import is_enabled
+from objstore.object_access.store import Applied, NameState, ObjectStore, WriteResult
+from objstore.object_access.subrequests import internal_environ, path_of, with_version
 from objstore.object_layer.entries.key import KeyEntries
-from objstore.object_layer.errors import OperationRefused, StoreUnavailable
-from objstore.object_layer.order import REPLICA_BACKDATE_S, Correcting, Exactly, Replicating
 from objstore.object_layer.parts import PartCleanup, uploaded_object
 from objstore.object_layer.replicas.null_entry import null_deletion_of, null_time_of
 from objstore.object_layer.replicas.steps import MergeSteps, ReplicaMarker, check_applied, is_used
 from objstore.object_layer.replicas.terms import state_of
-from objstore.object_layer.request import is_enabled
-from objstore.object_layer.store import Applied, NameState, ObjectStore, WriteResult
-from objstore.object_layer.subrequests import internal_environ, path_of
-from objstore.object_layer.versions.key import contended, with_version
 
 _log = logging.getLogger("objstore.uploads")
 

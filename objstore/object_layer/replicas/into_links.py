@@ -12,15 +12,16 @@ from objstore.core.names import ClientPath
 from objstore.core.replicas import NULL_DELETION, deletion_time, is_follow_up
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL
-from objstore.object_layer.contents import ClientUpload, StoredVersion, mark_null
-from objstore.object_layer.order import Replicating
+from objstore.object_access.contents import ClientUpload, StoredVersion, mark_null
+from objstore.object_access.order import Replicating
+from objstore.object_access.request import is_enabled, version_of
+from objstore.object_access.store import Applied, NameState, ObjectStore, WriteResult
+from objstore.object_access.subrequests import with_version
 from objstore.object_layer.replicas.current import settle_link, version_plain
 from objstore.object_layer.replicas.headers import described
 from objstore.object_layer.replicas.steps import MergeOutcome, MergeSteps, ReplicaMarker, is_used
-from objstore.object_layer.request import is_enabled, version_of
-from objstore.object_layer.store import Applied, NameState, ObjectStore, WriteResult
 from objstore.object_layer.versions import promotion
-from objstore.object_layer.versions.key import KeyVersions, with_version
+from objstore.object_layer.versions.key import KeyVersions
 
 
 class LinkMerge:

@@ -40,8 +40,9 @@ from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.response import Response, response_for_error
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer.errors import OperationRefused
-from objstore.object_layer.order import Replicating
+from objstore.object_access.errors import OperationRefused
+from objstore.object_access.order import Replicating
+from objstore.object_access.request import ObjectRequest, is_enabled
 from objstore.object_layer.replicas.headers import described
 from objstore.object_layer.replicas.into_entries import EntryMerge
 from objstore.object_layer.replicas.into_links import LinkMerge
@@ -49,7 +50,6 @@ from objstore.object_layer.replicas.steps import BucketRules as BucketRules
 from objstore.object_layer.replicas.steps import MergeOutcome as MergeOutcome
 from objstore.object_layer.replicas.steps import MergeSteps
 from objstore.object_layer.replicas.terms import SenderTerms
-from objstore.object_layer.request import ObjectRequest, is_enabled
 
 MERGED = "x-backend-objstore-merged"
 """The response header with the value of the MergeOutcome."""

@@ -9,9 +9,8 @@ from __future__ import annotations
 from objstore.core.http.headers import is_true
 from objstore.core.replicas import deletion_time, is_own_deletion
 from objstore.core.timestamp import ZERO, Timestamp
-from objstore.object_layer.links import VERSIONS_SYMLINK
-from objstore.object_layer.store import NameState
-from objstore.object_layer.versions.key import written_time
+from objstore.object_access.links import VERSIONS_SYMLINK
+from objstore.object_access.store import NameState, written_time
 
 
 def null_time_of(found: NameState) -> Timestamp | None:

@@ -24,13 +24,13 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access.links import VERSIONS_SYMLINK
+from objstore.object_access.request import ObjectRequest, info_of, version_of
+from objstore.object_access.store import ObjectStore
 from objstore.object_layer.entries.key import KeyEntries
-from objstore.object_layer.links import VERSIONS_SYMLINK
 from objstore.object_layer.replicas.null_entry import null_deletion_of, null_time_of
 from objstore.object_layer.replicas.stored_reader import StoredReader
-from objstore.object_layer.request import ObjectRequest, info_of, version_of
 from objstore.object_layer.service import ObjectService
-from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.versions.key import CurrentObject, KeyVersions
 from objstore.object_layer.versions.replicated import COMMIT_WATCH_S
 from objstore.runtime import green

@@ -26,16 +26,16 @@ from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer.contents import DeleteMarker, WriteContent
-from objstore.object_layer.errors import OperationRefused, StoreUnavailable
-from objstore.object_layer.order import Exactly, Replicating
+from objstore.object_access.contents import DeleteMarker, WriteContent
+from objstore.object_access.errors import OperationRefused, StoreUnavailable
+from objstore.object_access.order import Exactly, Replicating
+from objstore.object_access.request import ObjectRequest
+from objstore.object_access.store import Applied, NameState, ObjectStore, Refused, WriteResult
+from objstore.object_access.subrequests import internal_environ, path_of
 from objstore.object_layer.replicas.attributes import content_rank, merged
 from objstore.object_layer.replicas.headers import DELETE_AT, attribute_headers, described, replica_mark, without_expiry
 from objstore.object_layer.replicas.holds import hold_mark
 from objstore.object_layer.replicas.terms import SenderTerms, state_of, stored_state
-from objstore.object_layer.request import ObjectRequest
-from objstore.object_layer.store import Applied, NameState, ObjectStore, Refused, WriteResult
-from objstore.object_layer.subrequests import internal_environ, path_of
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_change import READ_AT
 from objstore.wire.object_read import OPEN_EXPIRED, WRITTEN

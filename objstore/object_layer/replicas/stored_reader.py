@@ -29,10 +29,10 @@ from objstore.core.uploads import (
     parts_prefix,
 )
 from objstore.core.version_names import NULL
-from objstore.object_layer.links import EMPTY_ETAG
+from objstore.object_access.links import EMPTY_ETAG
+from objstore.object_access.request import ObjectRequest
+from objstore.object_access.store import NameState, ObjectStore
 from objstore.object_layer.replicas.headers import MANIFEST_FLAG, SLO_ETAG, described, without_expiry
-from objstore.object_layer.request import ObjectRequest
-from objstore.object_layer.store import NameState, ObjectStore
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
 _SMALL_BYTES = 1 << 16

@@ -32,12 +32,12 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import INFO, RESOLVES_IN_DOUBT, Environ
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer.contents import EmptyRecord
-from objstore.object_layer.errors import StoreUnavailable
-from objstore.object_layer.request import info_of, is_enabled
-from objstore.object_layer.snapshots.pins import OF_OBJECT, has_lost, stored_catalog, unless_changed
-from objstore.object_layer.store import Applied, ObjectStore
-from objstore.object_layer.subrequests import internal_environ, list_page, path_of
+from objstore.object_access.contents import EmptyRecord
+from objstore.object_access.errors import StoreUnavailable
+from objstore.object_access.pins import OF_OBJECT, has_lost, stored_catalog, unless_changed
+from objstore.object_access.request import info_of, is_enabled
+from objstore.object_access.store import Applied, ObjectStore
+from objstore.object_access.subrequests import internal_environ, list_page, path_of
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire import container_info

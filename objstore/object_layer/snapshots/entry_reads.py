@@ -15,10 +15,9 @@ from objstore.core.listing import OF_VERSIONS, POSITION
 from objstore.core.snapshots import ABSENT, UNDECIDED, KeyPins, is_plain_state, plain_state
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.listing_rows import Row
-from objstore.object_layer.listing_rows import pop_parameters
-from objstore.object_layer.snapshots.pins import latest_entries, read_pins, state_of_entry
+from objstore.object_access.listing_rows import VERSION_PARAMETERS, pop_parameters
+from objstore.object_access.pins import latest_entries, read_pins, state_of_entry
 from objstore.object_layer.snapshots.reads import NextKeys, SnapshotReader
-from objstore.object_layer.versions.listing import VERSION_PARAMETERS
 
 _ALL_ROWS = {OF_VERSIONS: "true"}
 

@@ -39,14 +39,13 @@ from objstore.http.wsgi.environ import ACCEPTS_ROWS
 from objstore.http.wsgi.listing_rows import Row, is_json_listing
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.subrequest import SubResponse, call
-from objstore.object_layer.listing_rows import pop_parameters, send_listing
+from objstore.object_access.listing_rows import VERSION_PARAMETERS, pop_parameters, send_listing
+from objstore.object_access.pins import current_row, pin, plain_states, read_pins, state_of_row
+from objstore.object_access.request import ObjectRequest
+from objstore.object_access.store import ObjectStore
 from objstore.object_layer.page_reads import PageReads
-from objstore.object_layer.request import ObjectRequest
-from objstore.object_layer.snapshots.pins import current_row, pin, plain_states, read_pins, state_of_row
-from objstore.object_layer.store import ObjectStore
 from objstore.object_layer.versions.history import HistoryPage
 from objstore.object_layer.versions.key import KeyVersions
-from objstore.object_layer.versions.listing import VERSION_PARAMETERS
 
 _PAGE_ROWS = 1024
 _FOLDER_PAGE_ROWS = 64

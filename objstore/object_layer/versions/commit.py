@@ -22,10 +22,10 @@ from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.response import plain
-from objstore.object_layer.errors import OperationRefused
-from objstore.object_layer.store import Applied, InDoubt, Overtaken, Refused, WriteResult, is_gone
+from objstore.object_access.errors import OperationRefused, contended
+from objstore.object_access.store import Applied, InDoubt, Overtaken, Refused, WriteResult, is_gone
 from objstore.object_layer.versions import promotion
-from objstore.object_layer.versions.key import IMPORTED_ID, CurrentObject, KeyVersions, contended
+from objstore.object_layer.versions.key import IMPORTED_ID, CurrentObject, KeyVersions
 from objstore.object_layer.versions.original_time import imported_id
 from objstore.object_layer.versions.replicated import note_unversioned_past, renominate_if_slow
 

@@ -16,14 +16,15 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer.errors import OperationRefused, StoreUnavailable, unavailable
-from objstore.object_layer.order import Committing, Exactly
-from objstore.object_layer.request import ObjectRequest, at_version, is_enabled, without_id
-from objstore.object_layer.store import Applied, InDoubt, ObjectStore, Refused, WriteResult, is_gone
-from objstore.object_layer.unversioned_writes import NOT_WRITTEN
+from objstore.object_access.errors import OperationRefused, StoreUnavailable, unavailable
+from objstore.object_access.order import Committing, Exactly
+from objstore.object_access.request import ObjectRequest, at_version, is_enabled, without_id
+from objstore.object_access.store import Applied, InDoubt, ObjectStore, Refused, WriteResult, is_gone
+from objstore.object_access.subrequests import with_version
+from objstore.object_access.unversioned_writes import NOT_WRITTEN
 from objstore.object_layer.versions import promotion
 from objstore.object_layer.versions.commit import commit, new_id
-from objstore.object_layer.versions.key import KeyVersions, with_version
+from objstore.object_layer.versions.key import KeyVersions
 from objstore.object_layer.versions.replicated import id_at_destinations, note_removal
 from objstore.object_layer.versions.restore import with_latest_condition
 from objstore.object_layer.versions.sharing import guard_of_removal

@@ -29,9 +29,9 @@ from objstore.core.version_names import (
     versions_container,
 )
 from objstore.http.wsgi.listing_rows import Row
-from objstore.object_layer.listing_rows import pop_parameters
+from objstore.object_access.links import version_of_row
+from objstore.object_access.listing_rows import VERSION_PARAMETERS, pop_parameters
 from objstore.object_layer.page_reads import PageReads
-from objstore.object_layer.versions.listing import VERSION_PARAMETERS, version_of_row
 
 _FEW_ROWS, _MANY_ROWS = 50, 1000
 """The size of a read grows from the first to the second while its rows are used."""

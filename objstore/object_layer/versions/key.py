@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from functools import partial
@@ -24,7 +24,6 @@ from objstore.core.version_names import (
     NULL,
     NULL_PARAMETER,
     NULL_WRITTEN,
-    VERSION_ID,
     is_deleted,
     is_plain_time,
     parse_id,
@@ -33,18 +32,18 @@ from objstore.core.version_names import (
 )
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import DELETE_MARKER, Environ
+from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import page
-from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer.contents import DeleteMarker, ExactCopy, StoredVersion, VersionLink, WriteContent
-from objstore.object_layer.errors import OperationRefused, StoreUnavailable
-from objstore.object_layer.links import TARGET_ETAG, VERSIONS_SYMLINK, SymlinkTarget, as_stored, row_etags_of
-from objstore.object_layer.order import Committing, Correcting, Exactly, Order, Replacing, Replicating
-from objstore.object_layer.request import info_of, version_of
-from objstore.object_layer.store import (
+from objstore.object_access.contents import DeleteMarker, ExactCopy, StoredVersion, VersionLink, WriteContent
+from objstore.object_access.copies import RestoredCopy
+from objstore.object_access.errors import OperationRefused, StoreUnavailable
+from objstore.object_access.links import TARGET_ETAG, VERSIONS_SYMLINK, SymlinkTarget, as_stored, row_etags_of
+from objstore.object_access.order import Committing, Correcting, Exactly, Order, Replacing, Replicating
+from objstore.object_access.request import info_of, version_of
+from objstore.object_access.store import (
     Applied,
     Conflicted,
     InDoubt,
@@ -55,9 +54,9 @@ from objstore.object_layer.store import (
     WriteResult,
     Written,
     is_gone,
+    written_time,
 )
 from objstore.object_layer.version_history import VersionRow
-from objstore.object_layer.versions.restored_copy import RestoredCopy
 from objstore.object_layer.versions.sharing import guard_of_removal
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import WRITTEN
@@ -129,7 +128,7 @@ class KeyVersions:
             written = written_time(found.headers) if found.is_there else ZERO
             return CurrentObject(found.is_there, None, found.changed, written=written)
         version, linked = Timestamp.parse(version_id), original_timestamp(timestamp_in(found.headers, WRITTEN))
-        # The link of an upload or of a promotion has an offset (object_layer/order.py).
+        # The link of an upload or of a promotion has an offset (object_access/order.py).
         restored = linked if linked > version and not linked.offset else ZERO
         return CurrentObject(True, version, found.changed, found.headers.get(TARGET_ETAG, ""), restored=restored)
 
@@ -330,25 +329,6 @@ def version_rows(rows: Iterable[Row]) -> Iterator[VersionRow]:
             yield VersionRow(at, null is not None, is_deleted(row.get("content_type", "")), written)
 
 
-def written_time(headers: Mapping[str, str]) -> Timestamp:
-    """Returns the original time of a stored object."""
-    return Timestamp(timestamp_in(headers, NULL_WRITTEN if NULL_WRITTEN in headers else WRITTEN).ticks)
-
-
 def is_null(row: Row) -> bool:
     """Returns whether a row belongs to the null version."""
     return NULL_PARAMETER in split(row.get("hash", ""))[1]
-
-
-def contended() -> OperationRefused:
-    return StoreUnavailable("Other requests are changing the object concurrently.")
-
-
-def with_version(response: SubResponse, version_id: str, *, is_marker: bool = False) -> SubResponse:
-    """Returns the response with this version id ('' for none), and with the delete marker flag that S3 reports."""
-    headers = [pair for pair in response.header_list if pair[0] != VERSION_ID]
-    if version_id:
-        headers.append((VERSION_ID, version_id))
-    if is_marker:
-        headers.append((DELETE_MARKER, "true"))
-    return SubResponse(response.status_line, headers, response.body)

@@ -15,44 +15,19 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from itertools import groupby
 from operator import itemgetter
 from typing import Any
-from urllib.parse import unquote
 
 from objstore.core.row_etag import joined, split
 from objstore.core.timestamp import Timestamp
-from objstore.core.undo import BODY_OF_PARAMETER, RESTORED_PARAMETER
 from objstore.core.version_names import (
     NULL,
     NULL_PARAMETER,
-    WRITTEN_PARAMETER,
-    inverted_id,
     is_deleted,
-    is_plain_time,
     parse_version_name,
-    quoted_versions,
-    versions_container,
     with_id,
 )
+from objstore.object_access.links import version_of_row
 
 Row = dict[str, Any]
-VERSION_PARAMETERS = (NULL_PARAMETER, WRITTEN_PARAMETER, RESTORED_PARAMETER, BODY_OF_PARAMETER)
-"""The parameters in the etag column of a version that clients do not see."""
-
-
-def version_of_row(row: Row, container: str) -> str | None:
-    """Returns the id of the version to which a container row (as the symlink filter returns it) links, or None."""
-    path = row.get("symlink_path", "")
-    if not path:
-        return None
-    # This runs for each row. Comparing the path in the form that versioning writes takes a third of the time.
-    root, is_own, inverted = path.partition(quoted_versions(container, row["name"]))
-    if is_own and root.count("/") == 2 and is_plain_time(inverted):
-        return inverted_id(inverted)
-    location = unquote(path, errors="surrogateescape")
-    parts = location.split("/", 4)
-    if len(parts) < 5 or parts[3] != versions_container(container):
-        return None
-    found = parse_version_name(parts[4])
-    return found[1] if found is not None and found[0] == row.get("name") else None
 
 
 def show_current(row: Row, version: str, account: str, container: str, *, has_own_time: bool = False) -> None:

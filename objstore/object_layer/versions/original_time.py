@@ -5,8 +5,8 @@ from __future__ import annotations
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import page
-from objstore.object_layer.errors import OperationRefused
-from objstore.object_layer.request import version_of
+from objstore.object_access.errors import OperationRefused
+from objstore.object_access.request import version_of
 from objstore.object_layer.versions.key import KeyVersions
 
 

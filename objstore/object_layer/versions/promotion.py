@@ -15,8 +15,9 @@ object that does not exist comes back if that is its newest version.
 from __future__ import annotations
 
 from objstore.core.timestamp import Timestamp
-from objstore.object_layer.contents import StoredVersion
-from objstore.object_layer.versions.key import CurrentObject, KeyVersions, contended
+from objstore.object_access.contents import StoredVersion
+from objstore.object_access.errors import contended
+from objstore.object_layer.versions.key import CurrentObject, KeyVersions
 
 _ATTEMPTS = 10
 """The maximum number of times that one request moves the link while other requests change the object."""

@@ -12,8 +12,8 @@ from objstore.core.version_names import NULL, NULL_MARK, VERSION_ID, is_deleted,
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import SubResponse, call
-from objstore.object_layer.errors import StoreUnavailable
-from objstore.object_layer.links import (
+from objstore.object_access.errors import StoreUnavailable, contended
+from objstore.object_access.links import (
     ALLOW_RESERVED,
     LOOP_EXTEND,
     VERSION_PATH,
@@ -21,10 +21,11 @@ from objstore.object_layer.links import (
     SymlinkTarget,
     as_stored,
 )
-from objstore.object_layer.request import ObjectRequest, at_version, version_of
-from objstore.object_layer.store import ObjectStore
+from objstore.object_access.request import ObjectRequest, at_version, version_of
+from objstore.object_access.store import ObjectStore
+from objstore.object_access.subrequests import with_version
 from objstore.object_layer.versions import promotion
-from objstore.object_layer.versions.key import KeyVersions, contended, with_version
+from objstore.object_layer.versions.key import KeyVersions
 
 _READ_ATTEMPTS = 5
 """How often a read follows the link while other requests remove the versions that it points to."""

@@ -13,10 +13,10 @@ from objstore.core.timestamp import ZERO, Timestamp
 from objstore.core.version_names import NULL_PARAMETER, WRITTEN_PARAMETER, is_plain_time
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.unsent_deletions import BUCKET_REPLICATION, UnsentDeletions
-from objstore.object_layer.errors import StoreUnavailable
-from objstore.object_layer.order import REPLICA_BACKDATE_S, Exactly, Expiring, Order, Replicating, timestamp_for
-from objstore.object_layer.request import version_of
-from objstore.object_layer.store import Applied, is_gone
+from objstore.object_access.errors import StoreUnavailable
+from objstore.object_access.order import REPLICA_BACKDATE_S, Exactly, Expiring, Order, Replicating, timestamp_for
+from objstore.object_access.request import version_of
+from objstore.object_access.store import Applied, is_gone
 from objstore.object_layer.versions.key import CurrentObject, KeyVersions
 
 COMMIT_WATCH_S = 120.0

@@ -11,19 +11,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from contextlib import closing
-from dataclasses import dataclass
 from functools import partial
 
-from objstore.authz.bucket_access import OBJECT_ACL_HEADERS
 from objstore.authz.check import side_effect_denial
-from objstore.core.encryption import ENCRYPTION_KEY
 from objstore.core.errors import BadRequest
-from objstore.core.http.headers import environ_key
-from objstore.core.names import ClientPath
 from objstore.core.object_lock import LOCK_KEY, check_lockable
-from objstore.core.row_etag import joined
 from objstore.core.timestamp import Timestamp
-from objstore.core.undo import BODY_OF_PARAMETER, IF_LATEST, MADE_PRIVATE
+from objstore.core.undo import IF_LATEST, MADE_PRIVATE
 from objstore.core.uploads import S3_ETAG, UPLOAD_ID, is_id
 from objstore.core.version_names import VERSION_ID, is_deleted, parse_id
 from objstore.http.status import HTTPStatus
@@ -33,23 +27,21 @@ from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.query import parameter
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, bad_request, page
-from objstore.http.wsgi.subrequest import BytesInput, SubResponse
-from objstore.object_layer.errors import OperationRefused, StoreUnavailable
-from objstore.object_layer.links import OVERRIDE_ETAG
-from objstore.object_layer.order import Committing
-from objstore.object_layer.request import ObjectRequest, RestoreTerms, is_enabled, version_of
-from objstore.object_layer.shared_bodies import BODY_OF, OF_BODY, SHOWN_BODY_OF
-from objstore.object_layer.store import Applied, InDoubt, ObjectStore, Refused, WriteResult
+from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access.copies import RestoredVersion
+from objstore.object_access.errors import OperationRefused, StoreUnavailable
+from objstore.object_access.order import Committing
+from objstore.object_access.request import ObjectRequest, RestoreTerms, is_enabled, version_of
+from objstore.object_access.shared_bodies import SHOWN_BODY_OF
+from objstore.object_access.store import Applied, InDoubt, ObjectStore, Refused, WriteResult
+from objstore.object_layer.restore_terms import check_quotas
 from objstore.object_layer.upload_copy import UploadCopy
 from objstore.object_layer.versions import sharing
 from objstore.object_layer.versions.commit import commit, new_id, roll_back
 from objstore.object_layer.versions.key import KeyVersions
-from objstore.object_layer.versions.restore_terms import check_quotas
-from objstore.object_layer.versions.restored_copy import RestoredCopy
 from objstore.wire.object_read import CHANGED
 
 _REFERENCES = ("x-static-large-object", "x-object-manifest")
-_ROW_KEY = environ_key(OVERRIDE_ETAG)
 CHANGED_SINCE = "The object has changed since the restore was planned."
 
 
@@ -192,33 +184,3 @@ def _store(
 
 def no_version() -> OperationRefused:
     return OperationRefused(page(HTTPStatus.NOT_FOUND, "The specified version does not exist."))
-
-
-@dataclass(frozen=True, slots=True)
-class RestoredVersion:
-    """The version `source` as a new one. It has the request's lock, and the body of `holder` if that is given."""
-
-    found: SubResponse
-    source: Timestamp
-    holder: Timestamp | None
-    terms: RestoreTerms
-
-    @property
-    def is_repeatable(self) -> bool:
-        return self.holder is not None
-
-    def request(self, environ: Environ, name: ClientPath) -> Environ:
-        put = RestoredCopy(self.found, self.source).request(environ, name)
-        for header in OBJECT_ACL_HEADERS if self.terms.is_private else ():
-            put.pop(environ_key(header), None)
-        if self.terms.encryption is not None:
-            put[ENCRYPTION_KEY] = self.terms.encryption.dump()
-        put |= {key: environ[key] for key in (LOCK_KEY, keys.BEFORE_COMMIT) if key in environ}
-        if self.holder is not None:
-            for key in ("HTTP_ETAG", *map(environ_key, OF_BODY)):
-                put.pop(key, None)
-            put[environ_key(BODY_OF)] = self.holder.normal
-            put[_ROW_KEY] = joined(put[_ROW_KEY], {BODY_OF_PARAMETER: self.holder.normal})
-            put[keys.CONTENT_TYPE_PARAMETERS] = f";swift_bytes={put['CONTENT_LENGTH']}"
-            put |= {"CONTENT_LENGTH": "0", "wsgi.input": BytesInput()}
-        return put

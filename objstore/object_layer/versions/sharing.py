@@ -1,4 +1,4 @@
-"""Keeps the body of a version for as long as newer versions share it (object_layer/shared_bodies.py).
+"""Keeps the body of a version for as long as newer versions share it (object_access/shared_bodies.py).
 
 Before such a holder is deleted, each version that shares its body gets a copy. A restore and a deletion cannot miss
 each other:
@@ -29,13 +29,13 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.response import Response
-from objstore.object_layer.contents import ExactCopy
-from objstore.object_layer.errors import OperationRefused, StoreUnavailable
-from objstore.object_layer.order import Exactly
-from objstore.object_layer.request import info_of
-from objstore.object_layer.shared_bodies import SHOWN_BODY_OF
-from objstore.object_layer.store import ObjectStore, Overtaken, Written
-from objstore.object_layer.subrequests import internal_environ, path_of
+from objstore.object_access.contents import ExactCopy
+from objstore.object_access.errors import OperationRefused, StoreUnavailable
+from objstore.object_access.order import Exactly
+from objstore.object_access.request import info_of
+from objstore.object_access.shared_bodies import SHOWN_BODY_OF
+from objstore.object_access.store import ObjectStore, Overtaken, Written
+from objstore.object_access.subrequests import internal_environ, path_of
 from objstore.wire.object_read import WRITTEN
 
 _ATTEMPTS = 5

@@ -30,11 +30,11 @@ from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer.contents import LINK_KEYS, ClientUpload, ExactCopy
-from objstore.object_layer.errors import OperationRefused, StoreUnavailable
-from objstore.object_layer.links import SymlinkTarget
-from objstore.object_layer.order import Committing
-from objstore.object_layer.request import (
+from objstore.object_access.contents import LINK_KEYS, ClientUpload, ExactCopy
+from objstore.object_access.errors import OperationRefused, StoreUnavailable
+from objstore.object_access.links import SymlinkTarget
+from objstore.object_access.order import Committing
+from objstore.object_access.request import (
     ObjectRequest,
     at_version,
     is_enabled,
@@ -42,7 +42,7 @@ from objstore.object_layer.request import (
     version_of,
     without_id,
 )
-from objstore.object_layer.store import (
+from objstore.object_access.store import (
     Applied,
     InDoubt,
     ObjectStore,
@@ -51,9 +51,9 @@ from objstore.object_layer.store import (
     Written,
     check_before_commit,
 )
-from objstore.object_layer.subrequests import redirected
+from objstore.object_access.subrequests import redirected, with_version
 from objstore.object_layer.versions.commit import commit, new_id
-from objstore.object_layer.versions.key import KeyVersions, with_version
+from objstore.object_layer.versions.key import KeyVersions
 from objstore.object_layer.versions.restore import add_again, authorized_source
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_change import READ_AT, READ_VERSION

@@ -28,7 +28,7 @@ from objstore.http.wsgi.free_space import is_part_of_deletion
 from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page
-from objstore.object_layer.unversioned_writes import NOT_WRITTEN
+from objstore.object_access.unversioned_writes import NOT_WRITTEN
 from objstore.proxy.consistency.conditional_write import TOO_LATE, WriteAttempt, is_conditional, may_be_stored
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.handlers.entry_additions import EntryAddition

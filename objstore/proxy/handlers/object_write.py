@@ -21,8 +21,7 @@ from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import CONDITION, CONTENT_TYPE_PARAMETERS, META_VALUE_LENGTH, NEVER_EXPIRES
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, bad_request, page
-from objstore.object_layer.snapshots.guard import SnapshotGuard
-from objstore.object_layer.unversioned_writes import versioning_refusal
+from objstore.object_access.unversioned_writes import versioning_refusal
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.conditional_write import WriteAttempt
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
@@ -34,6 +33,7 @@ from objstore.proxy.handlers.locked_writes import guard_post, is_post_guarded, p
 from objstore.proxy.handlers.object_acls import mark_container
 from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectChanges, key_promise_refusal
 from objstore.proxy.handlers.object_put import ObjectPuts
+from objstore.proxy.handlers.snapshot_guard import SnapshotGuard
 from objstore.proxy.handlers.stub_bodies import ClassBodies
 from objstore.proxy.handlers.stub_put import CLASS_KEY, ClassUploads
 from objstore.proxy.info_cache import InfoCache

@@ -19,7 +19,7 @@ from objstore.http.wsgi.environ import CONDITION, UPLOAD_FOOTERS
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page, response_for_error
 from objstore.http.wsgi.subrequest import BytesInput
-from objstore.object_layer.unversioned_writes import NOT_WRITTEN
+from objstore.object_access.unversioned_writes import NOT_WRITTEN
 from objstore.proxy.consistency.removal_check import read_stored
 from objstore.proxy.handlers.object_change import ObjectChange, ObjectChanges
 from objstore.proxy.handlers.object_put import ObjectPuts, upload_footers

@@ -40,9 +40,9 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.request_notes import NotedItem, notes_of
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import BytesInput, IteratorInput, SubResponse, call_with_errors
+from objstore.object_access.request import ObjectRequest
 from objstore.object_layer.replicas.headers import written_headers
 from objstore.object_layer.replicas.merge import MERGED, IncomingReplica
-from objstore.object_layer.request import ObjectRequest
 from objstore.object_layer.service import ObjectService
 from objstore.object_layer.uploads import StoredUpload, UploadedPart
 from objstore.runtime.concurrency.bounded_map import bounded_map

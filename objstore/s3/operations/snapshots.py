@@ -12,10 +12,10 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer.request import ObjectRequest
+from objstore.object_access.request import ObjectRequest
+from objstore.object_access.store import ObjectStore
 from objstore.object_layer.service import ObjectService, responding
 from objstore.object_layer.snapshots.catalog import BucketSnapshots
-from objstore.object_layer.store import ObjectStore
 from objstore.s3.access.settings import authorized_info
 from objstore.s3.call import S3Call
 from objstore.s3.protocol.documents import Content, document

@@ -21,7 +21,7 @@ from objstore.http.wsgi.events import EVENTS, EventQueueError, EventWatch, TooMa
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer.request import ObjectRequest
+from objstore.object_access.request import ObjectRequest
 from objstore.object_layer.service import ObjectService
 from objstore.runtime import green
 from objstore.s3.auth.authentication import AUTHENTICATION, Authentication

@@ -4,7 +4,7 @@ import pytest
 
 from objstore.core.http.headers import environ_key
 from objstore.core.replicas import REPLICA
-from objstore.object_layer.store import ObjectStore
+from objstore.object_access.store import ObjectStore
 from tests.support.replicas import OWNER, ReplicaBucket, site_with_own_secrets
 
 ROUTES = {

@@ -17,7 +17,7 @@ from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
 from objstore.core.version_names import version_name, versions_container
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import call
-from objstore.object_layer.store import InDoubt
+from objstore.object_access.store import InDoubt
 from objstore.object_layer.versions.key import KeyVersions
 from objstore.wire.object_read import CHANGED
 from tests.support.replicas import (

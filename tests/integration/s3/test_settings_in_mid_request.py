@@ -2,7 +2,7 @@
 
 import pytest
 
-from objstore.object_layer.store import check_before_commit
+from objstore.object_access.store import check_before_commit
 from tests.support.s3_uploads import Upload
 from tests.support.storage_classes import CLASSES, COLD, ClassWorld
 from tests.support.storage_nodes import StorageNodes

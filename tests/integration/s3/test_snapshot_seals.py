@@ -14,8 +14,8 @@ from objstore.db.container import seals
 from objstore.db.merge import ObjectRow
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.object_layer.snapshots import catalog
-from objstore.object_layer.snapshots.guard import SnapshotGuard
 from objstore.peers.seals import DatabaseSeals
+from objstore.proxy.handlers.snapshot_guard import SnapshotGuard
 from objstore.runtime.clock import SystemClock
 from objstore.wire.consistency.times import SPREAD, TO
 from tests.integration.s3.test_snapshots import Bucket

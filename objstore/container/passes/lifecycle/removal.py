@@ -56,8 +56,8 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
 from objstore.http.wsgi.response import Response
-from objstore.object_layer.errors import StoreUnavailable
-from objstore.object_layer.order import Expiring
+from objstore.object_access.errors import StoreUnavailable
+from objstore.object_access.order import Expiring
 from objstore.object_layer.service import ObjectService, uploads_for_daemon
 from objstore.replication.buckets.service import replication_of
 from objstore.replication.buckets.state import ReplicationUnavailable

@@ -17,8 +17,8 @@ from objstore.http.wsgi.environ import OBJECT_CALL
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer.errors import OperationRefused
-from objstore.object_layer.request import ObjectRequest
+from objstore.object_access.errors import OperationRefused
+from objstore.object_access.request import ObjectRequest
 from objstore.object_layer.service import ObjectService
 from objstore.object_layer.snapshots.catalog import BucketSnapshots
 

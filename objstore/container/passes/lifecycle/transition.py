@@ -26,7 +26,7 @@ from objstore.daemon.pass_ import FAILURES
 from objstore.http.wsgi.environ import INFO
 from objstore.http.wsgi.internal_client import ListingFailed
 from objstore.http.wsgi.moves import MOVES, MoveService
-from objstore.object_layer.shared_bodies import BODY_OF
+from objstore.object_access.shared_bodies import BODY_OF
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.container_update import ROW_ETAG
 from objstore.wire.object_read import WRITTEN

@@ -47,9 +47,9 @@ from objstore.middleware.objects.versioning.remaining import (
     remains_as_version,
     stored_deletion,
 )
-from objstore.object_layer.errors import StoreUnavailable
-from objstore.object_layer.request import check_not_converted, is_enabled, null_version_deletion
-from objstore.object_layer.subrequests import internal_environ, read_current
+from objstore.object_access.errors import StoreUnavailable
+from objstore.object_access.request import check_not_converted, is_enabled, null_version_deletion
+from objstore.object_access.subrequests import internal_environ, read_current
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
 _log = logging.getLogger("objstore.slo")

@@ -28,7 +28,7 @@ from objstore.middleware.objects.slo.headers import add_manifest_headers
 from objstore.middleware.objects.slo.put import SloPut
 from objstore.middleware.objects.slo.read import SloRead
 from objstore.middleware.objects.slo.settings import SEGMENT_BYTES_MIN, SloSettings
-from objstore.object_layer.listing_rows import pop_parameters, rewrite_listing
+from objstore.object_access.listing_rows import pop_parameters, rewrite_listing
 
 _ROW_MARKS = (b"slo_etag=", f"{STORAGE_CLASS}=".encode(), f"{PLACED}=".encode())
 _MANIFEST_MARKS = ("x-static-large-object", "x-object-manifest")

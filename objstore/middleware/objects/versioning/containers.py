@@ -32,7 +32,10 @@ from objstore.http.wsgi.response import Response, bad_request, page, plain, resp
 from objstore.http.wsgi.subrequest import call
 from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
 from objstore.middleware.objects.versioning.trash import STORED_HEADER, TRASH_KEY, convert_trash, trash_of
-from objstore.object_layer.errors import OperationRefused
+from objstore.object_access.errors import OperationRefused
+from objstore.object_access.quota_usage import hidden_bytes
+from objstore.object_access.request import ObjectRequest, info_of, is_enabled
+from objstore.object_access.subrequests import internal_environ
 from objstore.object_layer.legacy import (
     HISTORY,
     STACK,
@@ -40,10 +43,7 @@ from objstore.object_layer.legacy import (
     location_of,
     locked_archive_refusal,
 )
-from objstore.object_layer.quota_usage import hidden_bytes
-from objstore.object_layer.request import ObjectRequest, info_of, is_enabled
 from objstore.object_layer.service import ObjectService
-from objstore.object_layer.subrequests import internal_environ
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.wire.container_info import is_sharded
 from objstore.wire.request import POLICY_INDEX

@@ -32,10 +32,10 @@ from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import call
 from objstore.middleware.objects.versioning.containers import ContainerVersions, has_versioning_headers
 from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
-from objstore.object_layer.errors import OperationRefused
-from objstore.object_layer.request import ObjectRequest
+from objstore.object_access.errors import OperationRefused
+from objstore.object_access.request import ObjectRequest
+from objstore.object_access.unversioned_writes import note_versioning
 from objstore.object_layer.service import ObjectCall, ObjectService
-from objstore.object_layer.unversioned_writes import note_versioning
 from objstore.runtime.clock import Clock, SystemClock
 
 _OPERATIONS: dict[str, ObjectCall] = {

@@ -17,10 +17,10 @@ from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL, legacy_prefix, parse_id, version_name, versions_container
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import INFO, Environ, InfoService, WSGIApp
+from objstore.object_access.request import at_version, is_enabled, redirected_to
+from objstore.object_access.subrequests import list_rows
 from objstore.object_layer.entries.key import entry_path
 from objstore.object_layer.legacy import HISTORY, container_named, location_of
-from objstore.object_layer.request import at_version, is_enabled, redirected_to
-from objstore.object_layer.subrequests import list_rows
 
 
 def name_of_version(path: ClientPath, at: Timestamp) -> str:

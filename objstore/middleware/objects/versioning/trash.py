@@ -14,8 +14,8 @@ from objstore.core.lifecycle.trash import DAYS_MAX, TRASH_DAYS, TRASH_SYSMETA, T
 from objstore.core.object_lock import LockRefused
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.response import bad_request
-from objstore.object_layer.errors import OperationRefused
-from objstore.object_layer.request import is_enabled
+from objstore.object_access.errors import OperationRefused
+from objstore.object_access.request import is_enabled
 
 TRASH_KEY = environ_key(TRASH_DAYS)
 STORED_HEADER = f"x-container-sysmeta-{TRASH_SYSMETA}"

@@ -12,7 +12,7 @@ from objstore.core.row_etag import split
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.subrequest import SubResponse, call_with_errors
-from objstore.object_layer.errors import OperationRefused
+from objstore.object_access.errors import OperationRefused
 from objstore.object_layer.service import uploads_through
 from objstore.object_layer.uploads import StoredUpload, UploadContainer
 from objstore.s3.call import S3Call

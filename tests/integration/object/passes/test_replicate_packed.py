@@ -12,7 +12,7 @@ from objstore.object.consistency import aborted_writes, write_notes
 from objstore.object.handlers.ssync_records import RecordReceiver
 from objstore.object.passes.local_rings import ObjectRings
 from objstore.object.passes.replicate.transfer import SmallTransferLimits
-from objstore.object_layer.order import Committing
+from objstore.object_access.order import Committing
 from objstore.replication.objects import bulk_push
 from objstore.replication.objects.rsync import RsyncPush, RsyncResult
 from objstore.ring.part_powers import part_powers

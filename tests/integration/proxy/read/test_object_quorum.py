@@ -6,7 +6,7 @@ import pytest
 
 from objstore.core.timestamp import Timestamp
 from objstore.object.handlers import times
-from objstore.object_layer.order import Committing
+from objstore.object_access.order import Committing
 from objstore.proxy.read import object_quorum
 from tests.support.http import wait_until
 from tests.support.storage_nodes import FILES, PATIENT, STRONG, Away, StorageNodes

@@ -19,7 +19,7 @@ from objstore.db.database import Databases
 from objstore.db.maintenance.reclaim import reclaim
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import call
-from objstore.object_layer.store import InDoubt
+from objstore.object_access.store import InDoubt
 from objstore.object_layer.versions.key import KeyVersions
 from objstore.peers.node_client import NodeClient
 from objstore.replication.buckets.state import ACCOUNT as STATE_ACCOUNT

@@ -14,11 +14,11 @@ from objstore.core.replicas import SITE_PEER
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import call
-from objstore.object_layer.contents import ExactCopy
-from objstore.object_layer.order import Exactly
+from objstore.object_access.contents import ExactCopy
+from objstore.object_access.order import Exactly
+from objstore.object_access.request import version_of
+from objstore.object_access.store import InDoubt, ObjectStore
 from objstore.object_layer.replicas.merge import ReplicaMerge
-from objstore.object_layer.request import version_of
-from objstore.object_layer.store import InDoubt, ObjectStore
 from objstore.object_layer.versions.key import KeyVersions
 from objstore.runtime.clock import SystemClock
 from tests.integration.s3.test_replicas import CUSTOMER, shown

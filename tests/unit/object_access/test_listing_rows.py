@@ -1,4 +1,4 @@
-"""object_layer/listing_rows.py: listings pass between filters as rows."""
+"""object_access/listing_rows.py: listings pass between filters as rows."""
 
 import json
 
@@ -8,7 +8,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.listing_rows import ListingRows, rows_of
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import call
-from objstore.object_layer.listing_rows import rewrite_listing
+from objstore.object_access.listing_rows import rewrite_listing
 from tests.support.pipeline import make_environ
 
 LISTING = b'[{"name":"a","hash":"0f; x=1"},{"name":"b","hash":"0f"}]'

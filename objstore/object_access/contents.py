@@ -35,7 +35,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.subrequest import BytesInput, IteratorInput, SubResponse
-from objstore.object_layer.links import (
+from objstore.object_access.links import (
     ALLOW_RESERVED,
     EMPTY_ETAG,
     LINK_HEADERS,
@@ -50,9 +50,9 @@ from objstore.object_layer.links import (
     row_etags_of,
     store_link,
 )
-from objstore.object_layer.repeatable_body import RepeatableBody
-from objstore.object_layer.request import version_of
-from objstore.object_layer.subrequests import internal_environ, path_of, redirected
+from objstore.object_access.repeatable_body import RepeatableBody
+from objstore.object_access.request import version_of
+from objstore.object_access.subrequests import internal_environ, path_of, redirected
 from objstore.runtime.media_types import guess_media_type
 from objstore.wire.object_read import WRITTEN
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 from objstore.core.info import ContainerInfo
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.response import Response
-from objstore.object_layer.errors import unavailable
-from objstore.object_layer.request import is_enabled
+from objstore.object_access.errors import unavailable
+from objstore.object_access.request import is_enabled
 
 NOT_WRITTEN = "x-backend-objstore-not-written"
 """Marks the proxy's refusal of a write that no server has received. With any other 503, the write is in doubt."""

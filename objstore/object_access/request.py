@@ -22,8 +22,8 @@ from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse, call
-from objstore.object_layer.errors import OperationRefused, StoreUnavailable
-from objstore.object_layer.subrequests import redirected
+from objstore.object_access.errors import OperationRefused, StoreUnavailable
+from objstore.object_access.subrequests import redirected
 
 
 class RestoreTerms(NamedTuple):

@@ -19,7 +19,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.events import EventService
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer.request import ObjectRequest, is_enabled
+from objstore.object_access.request import ObjectRequest, is_enabled
 from objstore.runtime.clock import Clock
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED

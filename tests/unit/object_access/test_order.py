@@ -1,8 +1,8 @@
-"""The timestamps of object_layer/order.py."""
+"""The timestamps of object_access/order.py."""
 
 from objstore.consistency.object_forms import original_timestamp
 from objstore.core.timestamp import Timestamp
-from objstore.object_layer.order import Correcting, timestamp_for
+from objstore.object_access.order import Correcting, timestamp_for
 
 
 def test_many_promotions_of_one_key_never_look_like_a_move_between_policies():

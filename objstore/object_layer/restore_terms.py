@@ -28,10 +28,10 @@ from objstore.http.wsgi.query import parameter
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer.conditions import with_guard
-from objstore.object_layer.errors import OperationRefused
-from objstore.object_layer.request import ObjectRequest, RestoreTerms, is_enabled
-from objstore.object_layer.store import ObjectStore
+from objstore.object_access.conditions import with_guard
+from objstore.object_access.errors import OperationRefused
+from objstore.object_access.request import ObjectRequest, RestoreTerms, is_enabled
+from objstore.object_access.store import ObjectStore
 from objstore.object_layer.version_history import VersionHistory
 
 _CONTENT_BYTES = "x-object-sysmeta-slo-size"

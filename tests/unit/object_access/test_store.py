@@ -1,4 +1,4 @@
-"""The timestamps that object_layer/store.py gives to writes, and the results into which it turns their statuses."""
+"""The timestamps that object_access/store.py gives to writes, and the results into which it turns their statuses."""
 
 import pytest
 
@@ -7,10 +7,10 @@ from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import ID_TAKEN
 from objstore.http.wsgi.environ import BEFORE_COMMIT, ON_CONFLICT, ConflictRule
 from objstore.http.wsgi.response import page
-from objstore.object_layer.contents import DeleteMarker
-from objstore.object_layer.errors import OperationRefused, StoreUnavailable
-from objstore.object_layer.order import AsNewVersion, Committing, Correcting, Exactly
-from objstore.object_layer.store import Applied, Conflicted, InDoubt, ObjectStore, Refused, Superseded
+from objstore.object_access.contents import DeleteMarker
+from objstore.object_access.errors import OperationRefused, StoreUnavailable
+from objstore.object_access.order import AsNewVersion, Committing, Correcting, Exactly
+from objstore.object_access.store import Applied, Conflicted, InDoubt, ObjectStore, Refused, Superseded
 from objstore.wire.object_read import CHANGED
 from tests.support.clock import SimClock
 

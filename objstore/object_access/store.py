@@ -21,7 +21,7 @@ from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import parse_at
-from objstore.core.version_names import CHOSEN_ID, ID_TAKEN, NONCE, follow_up_timestamp
+from objstore.core.version_names import CHOSEN_ID, ID_TAKEN, NONCE, NULL_WRITTEN, follow_up_timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import ConflictRule, Environ, WSGIApp
@@ -30,15 +30,15 @@ from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse, call
-from objstore.object_layer.contents import WriteContent, copy_metadata
-from objstore.object_layer.errors import OperationRefused, StoreUnavailable
-from objstore.object_layer.links import SYSMETA
-from objstore.object_layer.order import AsNewVersion, Committing, Exactly, Order, next_version_id, timestamp_for
-from objstore.object_layer.request import version_of
-from objstore.object_layer.subrequests import internal_environ, list_rows, path_of
+from objstore.object_access.contents import WriteContent, copy_metadata
+from objstore.object_access.errors import OperationRefused, StoreUnavailable
+from objstore.object_access.links import SYSMETA
+from objstore.object_access.order import AsNewVersion, Committing, Exactly, Order, next_version_id, timestamp_for
+from objstore.object_access.request import version_of
+from objstore.object_access.subrequests import internal_environ, list_rows, path_of
 from objstore.runtime.clock import Clock
 from objstore.wire.consistency.times import timestamp_in
-from objstore.wire.object_read import CHANGED, OPEN_EXPIRED
+from objstore.wire.object_read import CHANGED, OPEN_EXPIRED, WRITTEN
 
 _ID_ATTEMPTS = 3
 """How many ids a new version tries if other writes have chosen the same ones."""
@@ -369,3 +369,8 @@ def _state_of(response: SubResponse) -> NameState:
         if response.status != HTTPStatus.NOT_FOUND:
             raise StoreUnavailable("The object or one of its versions could not be read.")
     return NameState(is_there, response.headers, response)
+
+
+def written_time(headers: Mapping[str, str]) -> Timestamp:
+    """Returns the original time of a stored object."""
+    return Timestamp(timestamp_in(headers, NULL_WRITTEN if NULL_WRITTEN in headers else WRITTEN).ticks)

@@ -40,13 +40,12 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.response import Response
-from objstore.object_layer.contents import EmptyRecord
-from objstore.object_layer.errors import StoreUnavailable
-from objstore.object_layer.request import info_of
-from objstore.object_layer.store import Applied, NameState, ObjectStore, Overtaken, Refused, WriteResult
-from objstore.object_layer.subrequests import list_page, with_seal
-from objstore.object_layer.versions.key import contended, written_time
-from objstore.object_layer.versions.listing import version_of_row
+from objstore.object_access.contents import EmptyRecord
+from objstore.object_access.errors import StoreUnavailable, contended
+from objstore.object_access.links import version_of_row
+from objstore.object_access.request import info_of
+from objstore.object_access.store import Applied, NameState, ObjectStore, Overtaken, Refused, WriteResult, written_time
+from objstore.object_access.subrequests import list_page, with_seal
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.header_values import headers_with_prefix
 from objstore.wire.object_read import WRITTEN

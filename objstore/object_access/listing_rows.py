@@ -9,10 +9,15 @@ import json
 from collections.abc import Callable, Iterable
 
 from objstore.core.row_etag import joined, split
+from objstore.core.undo import BODY_OF_PARAMETER, RESTORED_PARAMETER
+from objstore.core.version_names import NULL_PARAMETER, WRITTEN_PARAMETER
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.listing_rows import LISTING_BYTES_MAX, ListingRows, Row, is_json_listing, rows_of
 from objstore.http.wsgi.subrequest import SubResponse, call
+
+VERSION_PARAMETERS = (NULL_PARAMETER, WRITTEN_PARAMETER, RESTORED_PARAMETER, BODY_OF_PARAMETER)
+"""The parameters in the etag column of a version that clients do not see."""
 
 
 def rewrite_listing(

@@ -16,9 +16,9 @@ from objstore.core.snapshots import catalog_of, is_plain_state
 from objstore.core.version_names import parse_version_name
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.response import Response
-from objstore.object_layer.errors import OperationRefused
-from objstore.object_layer.snapshots.pins import pin
-from objstore.object_layer.store import ObjectStore
+from objstore.object_access.errors import OperationRefused
+from objstore.object_access.pins import pin
+from objstore.object_access.store import ObjectStore
 from objstore.runtime import green
 from objstore.wire.consistency.lease import LEASE_S
 

@@ -25,3 +25,7 @@ class StoreUnavailable(OperationRefused):
 
 def unavailable(why: str) -> Response:
     return plain(HTTPStatus.SERVICE_UNAVAILABLE, f"{why} Nothing has been changed; please try again.")
+
+
+def contended() -> OperationRefused:
+    return StoreUnavailable("Other requests are changing the object concurrently.")

@@ -9,8 +9,16 @@ from urllib.parse import unquote
 from objstore.core.http.headers import environ_key, is_true
 from objstore.core.names import RESERVED, ClientPath, text_of
 from objstore.core.row_etag import STORAGE_CLASS, joined, split
-from objstore.core.version_names import VERSION_LINK, parse_version_name
+from objstore.core.version_names import (
+    VERSION_LINK,
+    inverted_id,
+    is_plain_time,
+    parse_version_name,
+    quoted_versions,
+    versions_container,
+)
 from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.listing_rows import Row
 from objstore.wire.container_update import ROW_ETAG
 
 TARGET = "x-symlink-target"
@@ -108,3 +116,20 @@ def store_link(environ: Environ, stored: dict[str, str], etags: RowEtags = ()) -
     row = [(name[len(SYSMETA) :].replace("-", "_"), stored[name]) for name in SHOWN_HEADERS if name in stored]
     row += etags
     environ[environ_key(OVERRIDE_ETAG)] = joined(EMPTY_ETAG, row)
+
+
+def version_of_row(row: Row, container: str) -> str | None:
+    """Returns the id of the version to which a container row (as the symlink filter returns it) links, or None."""
+    path = row.get("symlink_path", "")
+    if not path:
+        return None
+    # This runs for each row. Comparing the path in the form that versioning writes takes a third of the time.
+    root, is_own, inverted = path.partition(quoted_versions(container, row["name"]))
+    if is_own and root.count("/") == 2 and is_plain_time(inverted):
+        return inverted_id(inverted)
+    location = unquote(path, errors="surrogateescape")
+    parts = location.split("/", 4)
+    if len(parts) < 5 or parts[3] != versions_container(container):
+        return None
+    found = parse_version_name(parts[4])
+    return found[1] if found is not None and found[0] == row.get("name") else None

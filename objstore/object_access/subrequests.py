@@ -7,12 +7,13 @@ from urllib.parse import urlencode
 
 from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath, wsgi_of
+from objstore.core.version_names import VERSION_ID
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import Environ, WSGIApp
+from objstore.http.wsgi.environ import DELETE_MARKER, Environ, WSGIApp
 from objstore.http.wsgi.listing_rows import Row, is_json_listing, rows_of
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
-from objstore.object_layer.errors import StoreUnavailable
+from objstore.object_access.errors import StoreUnavailable
 from objstore.wire.object_read import OPEN_EXPIRED
 from objstore.wire.request import ALLOW_RESERVED
 from objstore.wire.seals import SEAL
@@ -111,3 +112,13 @@ def list_page(app: WSGIApp, environ: Environ, container: ClientPath, query: Mapp
     if response.status in (HTTPStatus.NOT_FOUND, HTTPStatus.NO_CONTENT):
         return []
     raise StoreUnavailable("The objects could not be listed.")
+
+
+def with_version(response: SubResponse, version_id: str, *, is_marker: bool = False) -> SubResponse:
+    """Returns the response with this version id ('' for none), and with the delete marker flag that S3 reports."""
+    headers = [pair for pair in response.header_list if pair[0] != VERSION_ID]
+    if version_id:
+        headers.append((VERSION_ID, version_id))
+    if is_marker:
+        headers.append((DELETE_MARKER, "true"))
+    return SubResponse(response.status_line, headers, response.body)

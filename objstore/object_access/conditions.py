@@ -16,10 +16,10 @@ from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import call
-from objstore.object_layer.errors import OperationRefused
-from objstore.object_layer.request import ObjectRequest
-from objstore.object_layer.store import ObjectStore
-from objstore.object_layer.subrequests import internal_environ
+from objstore.object_access.errors import OperationRefused
+from objstore.object_access.request import ObjectRequest
+from objstore.object_access.store import ObjectStore
+from objstore.object_access.subrequests import internal_environ
 from objstore.wire.object_read import ETAG_IS_AT
 
 _CONDITIONS = tuple(environ_key(name) for name in WRITE_CONDITIONS)

@@ -18,8 +18,8 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, WSGIApp, client_path_of
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import SubResponse, call
-from objstore.object_layer.links import OVERRIDE_ETAG
-from objstore.object_layer.subrequests import redirected
+from objstore.object_access.links import OVERRIDE_ETAG
+from objstore.object_access.subrequests import redirected
 
 BODY_OF = entries.BODY_OF
 SHOWN_BODY_OF = "x-backend-objstore-body-of"

@@ -1,0 +1,1 @@
+"""Typed reads and writes through a WSGI pipeline."""
