@@ -39,6 +39,14 @@ def _has_released_batches(*args: Any, together: Any = None, **_: object) -> bool
     return code is not None and code.co_varnames[: code.co_argcount] == ("self", "tasks", "now_s")
 
 
+def _has_environ(self: object, first: object = None, *_: object, **__: object) -> bool:
+    return isinstance(first, dict)
+
+
+def _is_unbound(self: object, cleanup: Any, *_: object, **__: object) -> bool:
+    return not hasattr(cleanup.store, "unbound")
+
+
 CALLS: dict[str, dict[str, ChangedCall]] = {
     "objstore.admin.importing.keys": {"KeyImport": ChangedCall("retired_imports:key_import")},
     "objstore.admin.importing.passes": {"ImportPass.run": ChangedCall("retired_imports:run", _has_released_pair)},
@@ -58,6 +66,27 @@ CALLS: dict[str, dict[str, ChangedCall]] = {
     "objstore.object.passes.expire.daemon": {
         "ObjectExpirer": ChangedCall("retired_calls:object_expirer", _has_released_batches)
     },
+    "objstore.object_access.pins": {
+        "current_row": ChangedCall("retired_environs:of_key"),
+        "pin": ChangedCall("retired_environs:pin"),
+        "read_pins": ChangedCall("retired_environs:of_key"),
+    },
+    "objstore.object_layer.optional_events": {"note_bucket_change": ChangedCall("retired_environs:note_bucket_change")},
+    "objstore.object_layer.page_reads": {"PageReads": ChangedCall("retired_environs:page_reads")},
+    "objstore.object_layer.parts": {
+        "PartCleanup.clear": ChangedCall("retired_environs:clear"),
+        "PartCleanup.delete_later": ChangedCall("retired_environs:delete", _has_environ),
+        "PartCleanup.delete_now": ChangedCall("retired_environs:delete"),
+        "PartCleanup.object_using_parts": ChangedCall("retired_environs:object_using_parts"),
+        "PartCleanup.parts": ChangedCall("retired_environs:parts"),
+        "PartCleanup.release": ChangedCall("retired_environs:release"),
+    },
+    "objstore.object_layer.service": {
+        f"ObjectService.{name}": ChangedCall("retired_environs:of_service")
+        for name in ("clear_uploads", "note_bucket_change")
+    },
+    "objstore.object_layer.snapshots.catalog": {"BucketSnapshots": ChangedCall("retired_environs:bucket_snapshots")},
+    "objstore.object_layer.uploads": {"UploadContainer": ChangedCall("retired_environs:upload_container", _is_unbound)},
     "objstore.peers.local.drive": {
         "LocalDrive.is_in_sync": ChangedCall("retired_calls:is_in_sync", _is_partition),
         "LocalDrive.is_known_in_sync": ChangedCall("retired_calls:is_in_sync", _is_partition),

@@ -1288,6 +1288,12 @@ NAMES: dict[str, dict[str, str]] = {
         "Handler": "objstore.compatibility.retired_versions:Handler",
         "LockedObjects": "objstore.compatibility.retired_versions:LockedObjects",
     },
+    "objstore.object_access.pins": {"unless_changed": "objstore.compatibility.retired_environs:unless_changed"},
+    "objstore.object_layer.optional_events": {
+        "is_long_upload": "objstore.compatibility.retired_environs:is_long_upload"
+    },
+    "objstore.object_layer.versions.restore": {"parameter_problem": "objstore.object_layer.restores:parameter_problem"},
+    "objstore.object_layer.versions.sharing": {"may_share": "objstore.compatibility.retired_environs:may_share"},
     "objstore.object_layer.versions.key": {
         "contended": "objstore.object_access.errors:contended",
         "with_version": "objstore.object_access.subrequests:with_version",

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from operator import attrgetter
 from typing import Any
 
+from objstore.compatibility.retired_environs import bound_cleanup
 from objstore.core.body_checksum import Checksum
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath, wsgi_of
@@ -18,7 +19,6 @@ from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.errors import OperationRefused
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import check_before_commit
-from objstore.object_access.subrequests import redirected
 from objstore.object_layer.parts import PartCleanup
 from objstore.object_layer.service import ObjectService
 from objstore.object_layer.uploads import UploadContainer
@@ -102,13 +102,13 @@ class HiddenTarget:
             uploads.prepare()
             keep_used_part(uploads.cleanup, environ, path, info, self.name)
         target = uploads.path._replace(obj=self.name or None)
-        return uploads.cleanup.store.forward(redirected(environ, target, is_authorized=True))
+        return objects.store.execute(request.authorized_for(target))
 
 
 def end(cleanup: PartCleanup, environ: Environ, path: ClientPath, info: ContainerInfo, name: str) -> Response:
     parsed = parse_upload(name)
     assert parsed is not None, name
-    upload = UploadContainer(cleanup, ObjectRequest(environ, path, info)).upload(*parsed[1:])
+    upload = UploadContainer(bound_cleanup(cleanup, environ), ObjectRequest(environ, path, info)).upload(*parsed[1:])
     try:
         if parsed[0] is UploadState.OPEN:
             return plain(HTTPStatus.NO_CONTENT if upload.abort() else HTTPStatus.NOT_FOUND)
@@ -119,5 +119,7 @@ def end(cleanup: PartCleanup, environ: Environ, path: ClientPath, info: Containe
 
 def keep_used_part(cleanup: PartCleanup, environ: Environ, path: ClientPath, info: ContainerInfo, name: str) -> None:
     if (upload_id := upload_of_part(name)) is not None:
-        upload = UploadContainer(cleanup, ObjectRequest(environ, path, info)).upload(path.obj or "", upload_id)
+        upload = UploadContainer(bound_cleanup(cleanup, environ), ObjectRequest(environ, path, info)).upload(
+            path.obj or "", upload_id
+        )
         check_before_commit(environ, lambda: upload.check_replacement(name))

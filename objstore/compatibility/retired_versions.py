@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import ClassVar
 
 from objstore.authz.request_parser import requested_version
+from objstore.compatibility.retired_environs import bound_cleanup
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath, client_path, quoted
 from objstore.core.timestamp import ZERO, Timestamp
@@ -174,7 +175,8 @@ def version_time(
 def replaced_upload(cleanup: PartCleanup, environ: Environ, *, has_versions: bool) -> UploadedObject | None:
     version = requested_version(environ) or ("null" if has_versions else "")
     query = f"symlink=get&version-id={quoted(version)}" if version else "symlink=get"
-    response = cleanup.store.forward(internal_environ(environ, "HEAD", environ["PATH_INFO"], query, x_newest="true"))
+    head = internal_environ(environ, "HEAD", environ["PATH_INFO"], query, x_newest="true")
+    response = bound_cleanup(cleanup, environ).store.unbound.forward(head)
     response.discard()
     return uploaded_object(response.headers) if response.is_success else None
 

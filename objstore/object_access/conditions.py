@@ -1,6 +1,7 @@
 """The If-* conditions of a write in a container that keeps versions.
 
-The proxy would compare them with the link, so they become a callback that reads the object through its link.
+In Swift's format, the proxy would compare them with the link, so they become a callback that reads the object through
+its link. In the native format, the proxy evaluates them itself.
 """
 
 from __future__ import annotations
@@ -40,6 +41,8 @@ def conditional(store: ObjectStore, request: ObjectRequest) -> ObjectRequest:
     The body has then not been read, and no version has been created.
     """
     environ, is_linked = request.environ, request.has_versions
+    if request.info.has_entries:
+        return request
     guarded = environ if request.version_id else with_guard(store.app, environ, is_linked=is_linked)
     if guarded is environ:
         return request
@@ -51,6 +54,13 @@ def conditional(store: ObjectStore, request: ObjectRequest) -> ObjectRequest:
     if refused is not None:
         raise OperationRefused(refused)
     return request._replace(environ=guarded | {PRECONDITIONS: precondition_values(environ)})
+
+
+def only_creating(store: ObjectStore, request: ObjectRequest) -> ObjectRequest:
+    """Returns the write with the condition that its key has no current object."""
+    return request._replace(
+        environ=with_guard(store.app, request.environ | {"HTTP_IF_NONE_MATCH": "*"}, is_linked=True)
+    )
 
 
 def with_guard(app: WSGIApp, environ: Environ, *, is_linked: bool) -> Environ:

@@ -51,8 +51,9 @@ from objstore.object_access.links import (
     store_link,
 )
 from objstore.object_access.repeatable_body import RepeatableBody
-from objstore.object_access.request import version_of
+from objstore.object_access.request import ObjectRequest, version_of
 from objstore.object_access.subrequests import internal_environ, path_of, redirected
+from objstore.object_access.terms import as_read
 from objstore.runtime.media_types import guess_media_type
 from objstore.wire.object_read import WRITTEN
 
@@ -115,11 +116,15 @@ class ClientUpload:
     def is_repeatable(self) -> bool:
         return self._body.is_complete and not self._is_imported
 
+    @classmethod
+    def of(cls, request: ObjectRequest) -> ClientUpload:
+        return cls(request.environ, request.path, is_imported=False)
+
     def request(self, environ: Environ, name: ClientPath) -> Environ:
         put = self._sent = redirected(environ, name, is_authorized=True)
         put.pop(keys.CONDITION, None)
         if self._is_imported:
-            put[keys.CONDITION] = lambda: None  # Any condition makes the proxy refuse an outdated timestamp.
+            put[keys.CONDITION] = as_read
         put[keys.NEVER_EXPIRES] = True
         put["wsgi.input"] = self._body.open()
         if is_true(put.pop("HTTP_X_DETECT_CONTENT_TYPE", None)) or not put.get("CONTENT_TYPE"):
@@ -137,19 +142,32 @@ class ClientUpload:
         return StoredVersion(at, etag, int(put["CONTENT_LENGTH"]), put.get("CONTENT_TYPE", ""), etags)
 
 
+class UnchangedUpload:
+    """The PUT on whose behalf the store acts, exactly as it is."""
+
+    is_repeatable = False
+
+    def request(self, environ: Environ, name: ClientPath) -> Environ:
+        return dict(environ)
+
+
 @dataclass(frozen=True, slots=True)
 class VersionLink:
-    """The link that makes a version current. With `is_of_client`, it has the request's condition and expiry time."""
+    """The link that makes a version current. With `is_of_client`, it has the request's condition and expiry time.
+
+    key: The key of the version, if the link is written under another name for it.
+    """
 
     version: StoredVersion
     is_of_client: bool = False
+    key: ClientPath | None = None
     is_repeatable = True
 
     def request(self, environ: Environ, name: ClientPath) -> Environ:
         put, version = internal_environ(environ, "PUT", path_of(name)), self.version
         if self.is_of_client:
             put |= {key: environ[key] for key in LINK_KEYS if key in environ}
-        _, _, container, obj = version_of(name, version.at)
+        _, _, container, obj = version_of(self.key or name, version.at)
         target = {SYS_TARGET: quoted(f"{container}/{obj}"), SYS_ETAG: version.etag, SYS_BYTES: str(version.size)}
         store_link(put, target, version.row_etags)
         for flag in (VERSIONS_SYMLINK, LOOP_EXTEND, ALLOW_RESERVED):

@@ -37,15 +37,14 @@ from objstore.core.snapshots import (
 )
 from objstore.core.version_names import VERSION_LINK
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.response import Response
+from objstore.object_access.bound import BoundStore
 from objstore.object_access.contents import EmptyRecord
-from objstore.object_access.errors import StoreUnavailable, contended
+from objstore.object_access.errors import OperationRefused, StoreUnavailable, contended
 from objstore.object_access.links import version_of_row
-from objstore.object_access.request import info_of
-from objstore.object_access.store import Applied, NameState, ObjectStore, Overtaken, Refused, WriteResult, written_time
-from objstore.object_access.subrequests import list_page, with_seal
+from objstore.object_access.store import Applied, NameState, Overtaken, Refused, WriteResult, written_time
+from objstore.object_access.terms import WriteTerms
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.header_values import headers_with_prefix
 from objstore.wire.object_read import WRITTEN
@@ -56,49 +55,49 @@ _FIRST_ROWS = 10
 OF_OBJECT = "x-object-sysmeta-"
 
 
-def read_pins(store: ObjectStore, environ: Environ, key: ClientPath) -> KeyPins:
-    return pins_in(store.head(environ, record_of(key)))
+def read_pins(store: BoundStore, key: ClientPath) -> KeyPins:
+    return pins_in(store.head(record_of(key)))
 
 
-def pin(store: ObjectStore, environ: Environ, key: ClientPath, catalog: SnapshotCatalog, epoch: int) -> KeyPins:
+def pin(store: BoundStore, key: ClientPath, catalog: SnapshotCatalog, epoch: int) -> KeyPins:
     """Returns the key's pins, after adding one for the snapshot `epoch` if that is necessary."""
     name, opened = record_of(key), None
     for _ in range(_ATTEMPTS):
-        pins = pins_in(store.head(environ, name))
+        pins = pins_in(store.head(name))
         if pins.state_in(epoch) not in (None, UNDECIDED):
             return pins
         # The UNDECIDED pin of another request is written again, because listings may not have it yet.
         if opened != pins:
             opened = pins.opened(epoch, catalog)
-            if not _replace(store, environ, name, pins, opened):
+            if not _replace(store, name, pins, opened):
                 opened = None
                 continue
-        if info_of(environ, key).has_entries:
-            decided = _decided_by_entries(store, environ, key, opened)
+        if store.info(key).has_entries:
+            decided = _decided_by_entries(store, key, opened)
         else:
-            state = state_of_row(current_row(store, environ, key), key)
-            decided = opened.decided(_as_written(store, environ, key, state))
-        if _replace(store, environ, name, opened, decided):
+            state = state_of_row(current_row(store, key), key)
+            decided = opened.decided(_as_written(store, key, state))
+        if _replace(store, name, opened, decided):
             return decided
     raise contended()
 
 
 @contextmanager
-def pinned_for_conversion(store: ObjectStore, environ: Environ, key: ClientPath) -> Iterator[None]:
+def pinned_for_conversion(store: BoundStore, key: ClientPath) -> Iterator[None]:
     """Surrounds the copying of a key's versions to the other format. Raises OperationRefused.
 
     The copies do not keep the marks of late rows, and a fence marks all new entries. The key is therefore pinned first.
     """
-    before = catalog_of(info_of(environ, key).sysmeta)
+    before = catalog_of(store.info(key).sysmeta)
     if before.latest_seal or not before.is_ready_until(before.revision):
-        pin(store, environ, key, before, before.snapshots[-1].epoch)
+        pin(store, key, before, before.snapshots[-1].epoch)
     yield
-    if any(each.epoch > before.revision for each in catalog_of(info_of(environ, key).sysmeta).snapshots):
+    if any(each.epoch > before.revision for each in catalog_of(store.info(key).sysmeta).snapshots):
         raise StoreUnavailable("A snapshot was created while versions were being converted.")
 
 
-def current_row(store: ObjectStore, environ: Environ, key: ClientPath) -> Row | None:
-    rows = list_page(store.app, environ, key, {"prefix": key.obj or "", "limit": "1", WRITE_TIMES: "true"})
+def current_row(store: BoundStore, key: ClientPath) -> Row | None:
+    rows = store.page(key, {"prefix": key.obj or "", "limit": "1", WRITE_TIMES: "true"})
     return rows[0] if rows and rows[0]["name"] == key.obj else None
 
 
@@ -114,26 +113,26 @@ def state_of_row(row: Row | None, bucket: ClientPath) -> str:
     return plain_state(time_of_row(row))
 
 
-def _decided_by_entries(store: ObjectStore, environ: Environ, key: ClientPath, opened: KeyPins) -> KeyPins:
+def _decided_by_entries(store: BoundStore, key: ClientPath, opened: KeyPins) -> KeyPins:
     """An entry that was too late for one snapshot is in the next, so the key may have several states.
 
     The catalog is read again, because a reader may have learned of a seal before this proxy.
     """
-    covered = opened.undecided_among(stored_catalog(store, environ, key))
+    covered = opened.undecided_among(stored_catalog(store, key))
     seals = sorted({each.seal for each in covered} or {0})
-    entries = dict(zip(seals, latest_entries(store, environ, key, seals), strict=True))
+    entries = dict(zip(seals, latest_entries(store, key, seals), strict=True))
     null = key._replace(obj=null_name(key.obj or ""))
-    as_written = cache(partial(_as_written, store, environ, null))
+    as_written = cache(partial(_as_written, store, null))
     states = {seal: as_written(state_of_entry(it)) if it and it.is_shown else ABSENT for seal, it in entries.items()}
     last = covered.pop().seal if covered else 0
     return opened.decided(states[last], [(each.epoch, states[each.seal]) for each in covered])
 
 
-def _as_written(store: ObjectStore, environ: Environ, name: ClientPath, state: str) -> str:
+def _as_written(store: BoundStore, name: ClientPath, state: str) -> str:
     """Gives a plain state the object's original time. Its row has a later one if a conversion has stored it again."""
     if not is_plain_state(state):
         return state
-    found = store.head(environ, name, if_expired=True)
+    found = store.head(name, if_expired=True)
     return plain_state(written_time(found.headers).normal) if state in plain_states(found) else state
 
 
@@ -144,22 +143,20 @@ def plain_states(found: NameState) -> set[str]:
     return {plain_state(at.normal) for at in (timestamp_in(found.headers, WRITTEN), written_time(found.headers))}
 
 
-def latest_entries(
-    store: ObjectStore, environ: Environ, key: ClientPath, seals: Sequence[int]
-) -> list[ListedEntry | None]:
+def latest_entries(store: BoundStore, key: ClientPath, seals: Sequence[int]) -> list[ListedEntry | None]:
     """Returns the latest entry of a key for each of some ascending seals. For 0, it is the latest one now."""
     if len(seals) > 1 and not seals[0]:
-        return [*latest_entries(store, environ, key, [0]), *latest_entries(store, environ, key, seals[1:])]
+        return [*latest_entries(store, key, [0]), *latest_entries(store, key, seals[1:])]
     query = {OF_VERSIONS: "true", WRITE_TIMES: "true", "end_marker": after_entries(key.obj or "")}
-    rows = store.rows(with_seal(environ, seals[-1]), key, key.obj or "", expected=_FIRST_ROWS, more=query)
+    rows = store.sealed(seals[-1]).rows(key, key.obj or "", expected=_FIRST_ROWS, more=query)
     return [
         next((entry for entry in entries if not entry.is_too_late(seal)), None)
         for seal, entries in zip(seals, tee(in_order(rows), len(seals)), strict=True)
     ]
 
 
-def stored_catalog(store: ObjectStore, environ: Environ, bucket: ClientPath) -> SnapshotCatalog:
-    found = store.head(environ, record_of(bucket)._replace(obj=CATALOG_NAME))
+def stored_catalog(store: BoundStore, bucket: ClientPath) -> SnapshotCatalog:
+    found = store.head(record_of(bucket)._replace(obj=CATALOG_NAME))
     return catalog_of(headers_with_prefix(found.headers, OF_OBJECT) if found.is_there else {})
 
 
@@ -183,12 +180,14 @@ def pins_in(record: NameState) -> KeyPins:
     return KeyPins.load(record.headers["content-type"] if record.is_there else "")
 
 
-def unless_changed(store: ObjectStore, environ: Environ, name: ClientPath, pins: KeyPins) -> Response | None:
-    """Is the condition of a write that replaces or deletes these pins."""
-    try:
-        return None if pins_in(store.head(environ, name)) == pins else Response(HTTPStatus.PRECONDITION_FAILED)
-    except StoreUnavailable as error:
-        return error.response
+def if_pins_are(store: BoundStore, name: ClientPath, pins: KeyPins) -> WriteTerms:
+    """Returns the terms of a write that replaces or deletes these pins."""
+
+    def check() -> None:
+        if pins_in(store.head(name)) != pins:
+            raise OperationRefused(Response(HTTPStatus.PRECONDITION_FAILED))
+
+    return WriteTerms(check)
 
 
 def has_lost(result: WriteResult) -> bool:
@@ -196,10 +195,9 @@ def has_lost(result: WriteResult) -> bool:
     return isinstance(result, Overtaken) or (isinstance(result, Refused) and result.has_failed_condition)
 
 
-def _replace(store: ObjectStore, environ: Environ, name: ClientPath, old: KeyPins, new: KeyPins) -> bool:
+def _replace(store: BoundStore, name: ClientPath, old: KeyPins, new: KeyPins) -> bool:
     """Returns False if another request has changed the pins."""
-    condition = partial(unless_changed, store, environ, name, old)
-    result = store.write(environ, name, EmptyRecord({"content-type": new.dump()}, condition))
+    result = store.write(name, EmptyRecord({"content-type": new.dump()}), terms=if_pins_are(store, name, old))
     if has_lost(result):
         return False
     if not isinstance(result, Applied):

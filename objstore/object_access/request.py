@@ -1,17 +1,25 @@
-"""One request to the object service, and the checks of its client's permissions."""
+"""One request to the object service, as the values that its rules need."""
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
+from functools import partial
 from typing import NamedTuple
+from urllib.parse import urlencode
 
 from objstore.authz.admission import VersionAccess
 from objstore.authz.check import denial
 from objstore.authz.removal import expected_refusal
-from objstore.authz.request_parser import VERSION_PARAMETER, keep_operation, requested_version
+from objstore.authz.request_parser import VERSION_PARAMETER, keep_operation, requested_version, sets_expiry
 from objstore.core.encryption import ObjectEncryption
-from objstore.core.http.headers import is_true
+from objstore.core.format_conversion import CHOSEN_FORMAT
+from objstore.core.http.headers import environ_key, is_true
 from objstore.core.info import ContainerInfo
+from objstore.core.listing import Selection
 from objstore.core.names import ClientPath
+from objstore.core.quota import QuotaAllowance
+from objstore.core.replicas import SITE_PEER
+from objstore.core.snapshots import READS_SNAPSHOT
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import RESTORE
 from objstore.core.version_names import NULL, version_name, versions_container
@@ -19,15 +27,21 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi import query
 from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.hooks import BeforeCommit
+from objstore.http.wsgi.listing import selection_of
+from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse, call
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
-from objstore.object_access.subrequests import redirected
+from objstore.object_access.listing_rows import send_listing
+from objstore.object_access.subrequests import internal_environ, path_of, redirected
+from objstore.object_access.terms import NO_TERMS, Check, WriteTerms, chained
+from objstore.wire.request import ALLOW_RESERVED, MAY_END_EARLY
 
 
 class RestoreTerms(NamedTuple):
-    """How a version has been admitted for a restore (versions/restore_terms.py).
+    """How a version has been admitted for a restore (object_layer/restore_terms.py).
 
     is_private: Whether the new version must not have the old one's ACL.
     encryption: The encryption of the new version, if it differs from the old one's.
@@ -47,9 +61,9 @@ class RestoreTerms(NamedTuple):
 class ObjectRequest(NamedTuple):
     """A request for a visible container or one of its objects.
 
-    environ: The request in the form of the Swift API, with its client, its headers and its body.
+    environ: The request in the form of the Swift API. Outside this package, only Swift's format of versions uses it.
     version_id: The version that it names, or ''.
-    is_s3: Whether S3's rules for versions apply (versions/__init__.py).
+    is_s3: Whether S3's rules for versions apply (object_layer/versions/__init__.py).
     is_expiry: Whether this is the DELETE of a lifecycle rule.
     """
 
@@ -68,6 +82,28 @@ class ObjectRequest(NamedTuple):
             keep_operation(environ)  # Later, the version id leaves the query or becomes part of the path.
         return cls(environ, path, info, version_id, keys.S3_REQUEST in environ)
 
+    # Values
+
+    @property
+    def method(self) -> str:
+        method: str = self.environ["REQUEST_METHOD"]
+        return method
+
+    @property
+    def query(self) -> Mapping[str, str]:
+        return Request(self.environ).query
+
+    def parameter(self, name: str) -> str | None:
+        return query.parameter(self.environ, name) if self.environ.get("QUERY_STRING") else None
+
+    def header(self, name: str) -> str | None:
+        value: str | None = self.environ.get(environ_key(name))
+        return value
+
+    def selection(self, limit: int) -> Selection:
+        """Returns the rows that a listing selects, given the cluster's limit. Raises BadRequest."""
+        return selection_of(Request(self.environ), limit)
+
     @property
     def has_versions(self) -> bool:
         """Whether the container uses the object versioning API, whether versioning is enabled or suspended."""
@@ -77,7 +113,95 @@ class ObjectRequest(NamedTuple):
     def adds_again(self) -> bool:
         """Whether this PUT restores the version that it names as a new version, instead of moving the link."""
         is_altered = self.restore_terms is not None and self.restore_terms.alters_version
-        return is_altered or query.parameter(self.environ, RESTORE) is not None
+        return is_altered or self.parameter(RESTORE) is not None
+
+    @property
+    def snapshot(self) -> str | None:
+        """The name of the snapshot that the request reads."""
+        return self.environ.get(READS_SNAPSHOT)
+
+    @property
+    def quotas(self) -> tuple[QuotaAllowance, ...] | None:
+        """What remains of the quotas that a PUT has passed, or None if there are none."""
+        return self.environ.get(keys.QUOTAS)
+
+    @property
+    def sets_expiry(self) -> bool:
+        return sets_expiry(self.environ)
+
+    @property
+    def is_call(self) -> bool:
+        """Whether the request carries an operation of the service instead of that of its method (as_call())."""
+        return keys.OBJECT_CALL in self.environ
+
+    @property
+    def is_from_paired_site(self) -> bool:
+        return bool(self.environ.get(SITE_PEER))
+
+    def has_body(self) -> bool:
+        """Reads the first byte of a body whose length is not stated."""
+        return self.environ.get("CONTENT_LENGTH", "0") not in ("", "0") or bool(self.environ["wsgi.input"].read(1))
+
+    # Changing the request
+
+    def add_terms(self, terms: WriteTerms) -> None:
+        terms.apply(self.environ)
+
+    def before_commit(self, check: Check) -> None:
+        """Makes a PUT call check() when its body has arrived and is verified."""
+        self.environ[keys.BEFORE_COMMIT] = chained(self.environ.get(keys.BEFORE_COMMIT), check)
+
+    def drop_expiry(self) -> None:
+        self.environ.pop("HTTP_X_DELETE_AT", None)
+
+    def note_format(self) -> None:
+        """Records the format in which a write is executed. The proxy refuses it once its key has the other one."""
+        self.environ[CHOSEN_FORMAT] = self.path.container, self.path.obj or "", self.info.has_entries
+
+    # Deriving requests. They are authorized for the same client, unless their method says otherwise.
+
+    def with_terms(self, terms: WriteTerms = NO_TERMS) -> ObjectRequest:
+        return self._replace(environ=terms.apply(dict(self.environ)))
+
+    def with_method(self, method: str) -> ObjectRequest:
+        return self._replace(environ={**self.environ, "REQUEST_METHOD": method})
+
+    def without_id(self) -> ObjectRequest:
+        return self._replace(environ={**self.environ, "QUERY_STRING": without_id(self.environ)})
+
+    def for_name(self, name: ClientPath, terms: WriteTerms = NO_TERMS) -> ObjectRequest:
+        """Returns the request for the name under which a version is stored. The container's ACLs do not allow that."""
+        return self._replace(environ=terms.apply(redirected_to(self.environ, name)))
+
+    def authorized_for(self, name: ClientPath) -> ObjectRequest:
+        """Returns the request for another name, with the system's permissions."""
+        return self._replace(environ=redirected(self.environ, name, is_authorized=True))
+
+    def authorized(self) -> ObjectRequest:
+        """Returns the request as one whose permissions have been checked."""
+        return self._replace(environ={**self.environ, keys.AUTHORIZE_OVERRIDE: True})
+
+    def of_system(self, method: str, version_id: str, parameters: str = "", **headers: str) -> ObjectRequest:
+        """Returns a request of the system for a version of the same key, without the client's headers and body."""
+        environ = internal_environ(self.environ, method, path_of(self.path), parameters, **headers)
+        return self._replace(environ=environ, version_id=version_id)
+
+    def listing(self, parameters: Mapping[str, str], *, of_entries: bool = False) -> ObjectRequest:
+        """Returns a listing with other parameters, whose caller takes its rows.
+
+        of_entries: The listing may name entries, and is still authorized as the original one. It shows every row that
+        it reads, so its page never ends early.
+        """
+        if of_entries:
+            keep_operation(self.environ)
+        text = urlencode(parameters, errors="surrogateescape")
+        environ = {**self.environ, "QUERY_STRING": text, keys.ACCEPTS_ROWS: True}
+        if of_entries:
+            environ[environ_key(ALLOW_RESERVED)] = "true"
+            environ.pop(environ_key(MAY_END_EARLY), None)
+        return self._replace(environ=environ)
+
+    # Responding
 
     def authorize(self) -> None:
         """Checks the client's permissions before steps that use the system's (CVE-2015-1856).
@@ -88,8 +212,23 @@ class ObjectRequest(NamedTuple):
         if denied is not None:
             raise OperationRefused(denied)
 
+    def check_condition(self) -> None:
+        """Raises OperationRefused if the write's condition fails already."""
+        condition: BeforeCommit | None = self.environ.get(keys.CONDITION)
+        if condition is not None and (refused := condition()) is not None:
+            raise OperationRefused(refused)
+
     def respond(self, response: Response) -> SubResponse:
         return call(response, self.environ)
+
+    def respond_with_rows(self, listing: SubResponse, rows: list[Row]) -> SubResponse:
+        """Responds with the status and the headers of a listing, and with these rows."""
+        return call(partial(send_listing, listing, rows), self.environ)
+
+
+def as_call(operation: Callable[..., SubResponse]) -> Environ:
+    """Returns the `facts` with which a request makes the object service execute an ObjectCall."""
+    return {keys.OBJECT_CALL: operation}
 
 
 def is_enabled(info: ContainerInfo) -> bool:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
+from functools import partial
 from typing import NamedTuple
 
 from objstore.authz.object_lock import ROLLS_BACK
@@ -33,9 +34,11 @@ from objstore.http.wsgi.subrequest import SubResponse, call
 from objstore.object_access.contents import WriteContent, copy_metadata
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
 from objstore.object_access.links import SYSMETA
+from objstore.object_access.listing_rows import rewrite_listing
 from objstore.object_access.order import AsNewVersion, Committing, Exactly, Order, next_version_id, timestamp_for
-from objstore.object_access.request import version_of
+from objstore.object_access.request import ObjectRequest, version_of
 from objstore.object_access.subrequests import internal_environ, list_rows, path_of
+from objstore.object_access.terms import NO_TERMS, Check, WriteTerms, as_read, chained
 from objstore.runtime.clock import Clock
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED, OPEN_EXPIRED, WRITTEN
@@ -77,6 +80,12 @@ class Superseded(_Result):
 
 class Conflicted(_Result):
     """The write has lost to a concurrent one and has had no effect. Only a read shows whether the other has had any."""
+
+    @property
+    def taken_until(self) -> Timestamp | None:
+        """The latest id that a new version has met, which may be ZERO, or None if that was not the conflict."""
+        headers = self.response.headers
+        return timestamp_in(headers, CHANGED) if ID_TAKEN in headers else None
 
 
 class Refused(_Result):
@@ -140,6 +149,16 @@ class ObjectStore:
         """Executes a client's own request, which the proxy authorizes."""
         return call(self.app, environ)
 
+    def execute(self, request: ObjectRequest) -> SubResponse:
+        """Works like forward()."""
+        return call(self.app, request.environ)
+
+    def execute_listing(
+        self, request: ObjectRequest, mark: bytes | tuple[bytes, ...], change: Callable[[Row], None]
+    ) -> SubResponse:
+        """Executes a client's listing. If a `mark` occurs in it, change() edits each row."""
+        return call(partial(rewrite_listing, self.app, mark=mark, change=change), request.environ)
+
     def head(
         self, environ: Environ, name: ClientPath, *, is_newest: bool = True, if_expired: bool = False
     ) -> NameState:
@@ -193,10 +212,11 @@ class ObjectStore:
         content: WriteContent,
         order: Order = None,
         *,
-        before_commit: Callable[[], None] | None = None,
+        before_commit: Check | None = None,
+        terms: WriteTerms = NO_TERMS,
     ) -> WriteResult:
         """Stores an object. before_commit() runs once its condition holds, and may raise OperationRefused."""
-        put, refusals = content.request(environ, name), list[Response]()
+        put, refusals = terms.apply(content.request(environ, name)), list[Response]()
         # The retry of an import has the id of the first attempt, and completes that write.
         if isinstance(order, AsNewVersion) and order.stamp != environ.get(_ORIGINAL_ID):
             put[_NONCE_KEY] = os.urandom(4).hex()
@@ -278,6 +298,7 @@ class ObjectStore:
         *,
         condition: BeforeCommit | None = None,
         rolls_back: bool = False,
+        terms: WriteTerms = NO_TERMS,
     ) -> WriteResult:
         """Deletes an object. `rolls_back` says that this request has stored it, so that its lock does not keep it."""
         delete = internal_environ(environ, "DELETE", path_of(name))
@@ -285,7 +306,7 @@ class ObjectStore:
             delete[keys.CONDITION] = condition
         if rolls_back:
             delete[ROLLS_BACK] = True
-        return self._send(delete, order)
+        return self._send(terms.apply(delete), order)
 
     def touch(
         self,
@@ -307,7 +328,7 @@ class ObjectStore:
         posted = (pair for pair in found.headers.items() if not pair[0].startswith(SYSMETA) or pair[0] == ENCRYPTION)
         copy_metadata(post, dict(posted))
         post |= {environ_key(header): value for header, value in (more or {}).items()}
-        post |= {keys.CONDITION: lambda: None, KEEPS_CONTENT: True}
+        post |= {keys.CONDITION: as_read, KEEPS_CONTENT: True}
         stamp = Timestamp(found.changed.ticks + 1) if renews_row else follow_up_timestamp(found.changed)
         result = self._send(post, Exactly(stamp))
         return Applied(result.response) if result.response.status in _POSTED else result
@@ -316,9 +337,13 @@ class ObjectStore:
         """Executes a client's own DELETE, with its permissions and its condition."""
         return self._send(dict(environ), order)
 
+    def stamp_of(self, order: Order, method: str) -> Timestamp | None:
+        """Returns the timestamp of a write with an order, or None if the proxy chooses it."""
+        return timestamp_for(order, self.clock, is_deletion=method == "DELETE")
+
     def apply_order(self, request: Environ, order: Order) -> None:
         """Gives a write the timestamp of its order."""
-        if (stamp := timestamp_for(order, self.clock, is_deletion=request["REQUEST_METHOD"] == "DELETE")) is not None:
+        if (stamp := self.stamp_of(order, request["REQUEST_METHOD"])) is not None:
             request["HTTP_X_TIMESTAMP"] = stamp.internal
 
     def _send(self, request: Environ, order: Order) -> WriteResult:
@@ -346,20 +371,18 @@ def proposed_id(environ: Environ, clock: Clock) -> Timestamp:
 
 
 def check_before_commit(
-    put: Environ, check: Callable[[], None], on_refusal: Callable[[Response], None] = lambda response: None
+    put: Environ, check: Check, on_refusal: Callable[[Response], None] = lambda response: None
 ) -> None:
     """Makes a PUT call check() when its body has arrived, after its other callbacks. It raises OperationRefused."""
-    others: BeforeCommit = put.get(keys.BEFORE_COMMIT) or (lambda: None)
 
-    def refusal() -> Response | None:
+    def noting() -> None:
         try:
             check()
         except OperationRefused as refused:
             on_refusal(refused.response)
-            return refused.response
-        return None
+            raise
 
-    put[keys.BEFORE_COMMIT] = lambda: others() or refusal()
+    put[keys.BEFORE_COMMIT] = chained(put.get(keys.BEFORE_COMMIT), noting)
 
 
 def _state_of(response: SubResponse) -> NameState:

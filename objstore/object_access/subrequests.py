@@ -122,3 +122,9 @@ def with_version(response: SubResponse, version_id: str, *, is_marker: bool = Fa
     if is_marker:
         headers.append((DELETE_MARKER, "true"))
     return SubResponse(response.status_line, headers, response.body)
+
+
+def as_marker(response: SubResponse) -> SubResponse:
+    """Adds the flag by which S3 reports a delete marker."""
+    response.header_list.append((keys.DELETE_MARKER, "true"))
+    return response

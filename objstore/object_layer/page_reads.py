@@ -4,10 +4,8 @@ from __future__ import annotations
 
 from objstore.core.listing import WRITE_TIMES
 from objstore.core.names import ClientPath
-from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.listing_rows import Row
-from objstore.object_access.store import ObjectStore
-from objstore.object_access.subrequests import list_page, with_seal
+from objstore.object_access.bound import BoundStore
 
 _PAGE_COST = 10_000
 """The rows after which a page ends, however few of them it shows."""
@@ -16,11 +14,10 @@ _READ_COST = 200
 
 
 class PageReads:
-    """The reads for one page of the request `environ`. They have the system's permissions."""
+    """The reads for one page of a client's request. They have the system's permissions."""
 
-    def __init__(self, store: ObjectStore, environ: Environ) -> None:
+    def __init__(self, store: BoundStore) -> None:
         self._store = store
-        self._environ = environ
         self._cost = 0
 
     @property
@@ -32,9 +29,9 @@ class PageReads:
         return min(wanted, self._store.page_rows or wanted)
 
     def rows(self, container: ClientPath, wanted: int, seal: int = 0, /, **query: str) -> list[Row]:
-        """Returns rows with their write times. For `seal`, see with_seal(). Raises StoreUnavailable."""
+        """Returns rows with their write times. For `seal`, see BoundStore.sealed(). Raises StoreUnavailable."""
         query |= {"limit": str(self.size(wanted)), WRITE_TIMES: "true"}
-        rows = list_page(self._store.app, with_seal(self._environ, seal), container, query)
+        rows = self._store.sealed(seal).page(container, query)
         self._cost += len(rows) + _READ_COST
         return rows
 

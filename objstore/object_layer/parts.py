@@ -13,10 +13,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from objstore.core.entries import null_name
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
-from objstore.core.row_etag import split
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.core.uploads import (
     S3_ETAG,
@@ -32,15 +30,14 @@ from objstore.core.uploads import (
     upload_name,
     upload_of_part,
 )
-from objstore.core.version_names import legacy_prefix, version_name, versions_container
-from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import DeletionService, Environ
+from objstore.core.version_names import legacy_prefix
 from objstore.http.wsgi.listing_rows import Row
+from objstore.object_access.bound import BoundStore
 from objstore.object_access.errors import StoreUnavailable
-from objstore.object_access.request import check_not_converted
-from objstore.object_access.store import ObjectStore, is_gone
-from objstore.object_layer.entries.key import KeyEntries
+from objstore.object_access.store import is_gone
+from objstore.object_layer.histories import history_of
 from objstore.object_layer.legacy import container_named, location_of
+from objstore.object_layer.version_history import listed_multipart_names
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
 _CONCURRENCY = 8
@@ -62,12 +59,10 @@ class UploadedObject:
 class PartCleanup:
     """The methods raise StoreUnavailable."""
 
-    def __init__(self, store: ObjectStore) -> None:
+    def __init__(self, store: BoundStore) -> None:
         self.store = store
 
-    def release(
-        self, environ: Environ, path: ClientPath, info: ContainerInfo, made: UploadedObject, *, is_over: bool = False
-    ) -> bool:
+    def release(self, path: ClientPath, info: ContainerInfo, made: UploadedObject, *, is_over: bool = False) -> bool:
         """Deletes the parts and the completion record of an upload, unless an object under `path` needs them.
 
         An upload with a commit marker keeps its parts too. Its completion has not finished, and the client may repeat
@@ -78,110 +73,81 @@ class PartCleanup:
         Returns whether the parts were deleted.
         """
         # List first, because a completion removes its marker after it has stored the object.
-        parts = None if is_over else self.listed_parts(environ, path, made.upload)
+        parts = None if is_over else self.listed_parts(path, made.upload)
         if parts is not None and any(row["name"] == commit_marker_name(made.upload) for row in parts[1]):
             return False
-        if self.object_using_parts(environ, path, info, made) is not None:
+        if self.object_using_parts(path, info, made) is not None:
             return False
-        self.delete_listed(environ, *(parts or self.listed_parts(environ, path, made.upload)))
-        self.delete_now(environ, _hidden(path), [upload_name(UploadState.DONE, path.obj or "", made.upload)])
+        self.delete_listed(*(parts or self.listed_parts(path, made.upload)))
+        self.delete_now(_hidden(path), [upload_name(UploadState.DONE, path.obj or "", made.upload)])
         return True
 
-    def clear(self, environ: Environ, path: ClientPath) -> None:
+    def clear(self, path: ClientPath) -> None:
         """Deletes the hidden container of a deleted bucket, with its contents."""
         hidden = _hidden(path)
-        rows = list(self.store.rows(environ, hidden, ""))
+        rows = list(self.store.rows(hidden, ""))
         uploads = {row["name"]: parsed[2] for row in rows if (parsed := parse_upload(row["name"])) is not None}
         known = set(uploads.values())
         # Delete the records immediately, so that a new bucket of the same name does not inherit the uploads.
-        self.delete_now(environ, hidden, list(uploads))
+        self.delete_now(hidden, list(uploads))
         # The parts of other uploads are already queued for the expirer.
-        self.delete_listed(environ, hidden, [row for row in rows if upload_of_part(row["name"]) in known])
-        self.store.delete(environ, hidden)
+        self.delete_listed(hidden, [row for row in rows if upload_of_part(row["name"]) in known])
+        self.store.delete(hidden)
 
     # Finding objects that need the parts
 
     def object_using_parts(
-        self, environ: Environ, path: ClientPath, info: ContainerInfo, uploaded: UploadedObject
+        self, path: ClientPath, info: ContainerInfo, uploaded: UploadedObject
     ) -> UploadedObject | None:
         """Returns an object that needs the parts, or None."""
         info = info.for_key(path.obj or "")
-        for container, name in self._locations(environ, path, info, uploaded):
-            state = self.store.head(environ, path._replace(container=container, obj=name))
+        for name in self._names(path, info, uploaded):
+            state = self.store.head(name)
             found = uploaded_object(state.headers) if state.is_there else None
             if found is not None and found.upload == uploaded.upload:
                 return found
-        check_not_converted(environ, path, info)
+        self.store.check_not_converted(path, info)
         return None
 
-    def _locations(
-        self, environ: Environ, path: ClientPath, info: ContainerInfo, uploaded: UploadedObject
-    ) -> Iterator[tuple[str, str]]:
-        """Yields (container, object) of every location that may need the parts.
-
-        The key comes first, because an object is stored as a version before it leaves its key.
-        """
-        assert path.container is not None and path.obj is not None
-        if info.has_entries:
-            yield from ((path.container, name) for name in self._entry_names(environ, path, uploaded))
+    def _names(self, key: ClientPath, info: ContainerInfo, uploaded: UploadedObject) -> Iterator[ClientPath]:
+        """Yields every name that may need the parts. An object is stored as a version before it leaves its key."""
+        if info.has_versions:
+            yield from history_of(self.store, key, info).multipart_names(uploaded.etag, uploaded.at)
             return
-        yield path.container, path.obj
-        if info.sysmeta.get("versions-container"):
-            kept, prefix = versions_container(path.container), f"\0{path.obj}\0"
-            own = version_name(path.obj, uploaded.at) if uploaded.at is not None else ""
-        else:
-            location = location_of(info)
-            named = container_named(location[0]) if location is not None else None
-            if named is None:
-                return
-            kept, prefix = named, legacy_prefix(path.obj)
-            own = prefix + uploaded.at.normal if uploaded.at is not None else ""
-        if own:
-            yield kept, own  # The version may exist before its listing row does.
-        for row in self.store.rows(environ, path._replace(container=kept), prefix):
-            etag = split(row["hash"])[1].get("s3_etag", "").strip('"')
-            if etag and row["name"] != own and (not uploaded.etag or etag == uploaded.etag):
-                yield kept, row["name"]
-
-    def _entry_names(self, environ: Environ, path: ClientPath, uploaded: UploadedObject) -> Iterator[str]:
-        key = KeyEntries(self.store, environ, path)
-        yield path.obj or ""  # The current entry may exist before its row does.
-        for entry in key.entries():
-            etag = split(entry.row["hash"])[1].get("s3_etag", "").strip('"')
-            if etag and (not uploaded.etag or etag == uploaded.etag):
-                yield null_name(entry.key) if entry.is_null else entry.row["name"]
+        yield key
+        if (location := location_of(info)) is not None and (archive := container_named(location[0])) is not None:
+            prefix = legacy_prefix(key.obj or "")
+            own = "" if uploaded.at is None else prefix + uploaded.at.normal
+            yield from listed_multipart_names(self.store, key._replace(container=archive), prefix, uploaded.etag, own)
 
     # Removal
 
-    def parts(self, environ: Environ, path: ClientPath, upload: str) -> tuple[ClientPath, list[str]]:
+    def parts(self, path: ClientPath, upload: str) -> tuple[ClientPath, list[str]]:
         """Returns the container and the names of an upload's parts, manifests and markers."""
-        container, rows = self.listed_parts(environ, path, upload)
+        container, rows = self.listed_parts(path, upload)
         return container, [row["name"] for row in rows]
 
-    def listed_parts(self, environ: Environ, path: ClientPath, upload: str) -> tuple[ClientPath, list[Row]]:
+    def listed_parts(self, path: ClientPath, upload: str) -> tuple[ClientPath, list[Row]]:
         """Works like parts(), but returns the rows."""
         if is_id(upload):
             container, prefix = _hidden(path), parts_prefix(upload)
         else:
             container = path._replace(container=swift_upload_container(path.container or ""))
             prefix = swift_upload_prefix(path.obj or "", upload)
-        return container, list(self.store.rows(environ, container, prefix))
+        return container, list(self.store.rows(container, prefix))
 
-    def delete_listed(self, environ: Environ, container: ClientPath, rows: Sequence[Row]) -> None:
+    def delete_listed(self, container: ClientPath, rows: Sequence[Row]) -> None:
         """Queues the objects of these rows, even if a proxy whose clock is ahead has written them."""
         if rows:
             newest = Timestamp.from_isoformat(max(row["last_modified"] for row in rows))
-            self.delete_later({**environ, keys.DELETE_AFTER: newest}, container, [row["name"] for row in rows])
+            self.delete_later(container, [row["name"] for row in rows], newest)
 
-    def delete_later(self, environ: Environ, container: ClientPath, names: Sequence[str]) -> None:
-        deletions: DeletionService = environ[keys.DELETIONS]
-        if names and not deletions.delete_later(environ, container.account or "", container.container or "", names):
-            self.delete_now(environ, container, names)
+    def delete_later(self, container: ClientPath, names: Sequence[str], newest: Timestamp | None = None) -> None:
+        if names and not self.store.delete_later(container, names, newest):
+            self.delete_now(container, names)
 
-    def delete_now(self, environ: Environ, container: ClientPath, names: Sequence[str]) -> None:
-        results = bounded_map(
-            _CONCURRENCY, lambda name: self.store.delete(environ, container._replace(obj=name)), names
-        )
+    def delete_now(self, container: ClientPath, names: Sequence[str]) -> None:
+        results = bounded_map(_CONCURRENCY, lambda name: self.store.delete(container._replace(obj=name)), names)
         if not all(map(is_gone, results)):
             raise StoreUnavailable("Not all objects of the upload could be deleted.")
 

@@ -9,7 +9,6 @@ from objstore.core.timestamp import Timestamp
 from objstore.core.undo import ALL, CHANGES, NO_VERSION, SNAPSHOT, TRASH
 from objstore.core.version_names import NULL
 from objstore.http.wsgi.listing_rows import Row
-from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import ObjectStore
@@ -21,7 +20,7 @@ from objstore.object_layer.versions.history import KeyHistory, RowOfKey
 
 def list_changes(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     """Executes the GET of a bucket with the parameters AT and CHANGES. Raises what past.listing() does."""
-    at, query = past.time_of(store, request), Request(request.environ).query
+    at, query = past.time_of(store, request), request.query
 
     def rows_of_keys(reads: PageReads) -> RowOfKey:
         if query[CHANGES] == TRASH:

@@ -10,9 +10,8 @@ from dataclasses import replace
 from functools import partial
 
 from objstore.authz.admission import AccessRoute, Admission, VersionAccess, VersionEffect, VersionState, admit
-from objstore.authz.admission_check import admission_refusal, bucket_terms, with_terms, without_refused_acl
+from objstore.authz.admission_check import admission_refusal, bucket_terms, without_refused_acl
 from objstore.authz.bucket_access import object_grants
-from objstore.authz.check import denial
 from objstore.authz.policy.condition_keys import IF_NONE_MATCH
 from objstore.authz.s3_acl import Grants
 from objstore.core.encryption import ENCRYPTION, ENCRYPTS_ALL, SSE_S3, ObjectEncryption
@@ -23,16 +22,16 @@ from objstore.core.undo import IF_LATEST
 from objstore.core.uploads import UPLOAD_ID
 from objstore.core.version_names import parse_id
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.query import parameter
-from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_access.conditions import with_guard
+from objstore.object_access import permissions
+from objstore.object_access.bound import BoundStore
+from objstore.object_access.conditions import only_creating
 from objstore.object_access.errors import OperationRefused
+from objstore.object_access.permissions import require, write_denial
 from objstore.object_access.request import ObjectRequest, RestoreTerms, is_enabled
 from objstore.object_access.store import ObjectStore
-from objstore.object_layer.version_history import VersionHistory
+from objstore.object_layer.histories import history_of
 
 _CONTENT_BYTES = "x-object-sysmeta-slo-size"
 _NEEDS_NEW_VERSION = "The bucket no longer accepts this version's ACL or encryption. Enable versioning to restore it."
@@ -40,52 +39,48 @@ _NEEDS_NEW_VERSION = "The bucket no longer accepts this version's ACL or encrypt
 
 def admitted(
     put: Callable[[ObjectStore, ObjectRequest], SubResponse],
-    history: VersionHistory,
     store: ObjectStore,
     request: ObjectRequest,
 ) -> SubResponse:
     """Executes a PUT that names a version with put(), once the version's attributes have been admitted."""
     at = parse_id(request.version_id)
-    found = None if at is None else history.find(at)[1]
+    found = None if at is None else history_of(BoundStore.of(store, request), request.path, request.info).find(at)[1]
     if found is None or not found.is_there:
         return put(store, request)
-    if parameter(request.environ, IF_LATEST) is not None and _denial(request, Admission()) is not None:
+    if request.parameter(IF_LATEST) is not None and _denial(request, Admission()) is not None:
         request = _as_creation(store, request)
     bucket, check = bucket_terms(request.path, request.info), partial(_denial, request)
     if ENCRYPTS_ALL in found.headers and bucket.encryption.default is None:
         bucket = replace(bucket, encryption=replace(bucket.encryption, default=ObjectEncryption(SSE_S3)))
     old = _state(found.headers, bucket.owner)
     access = without_refused_acl(VersionAccess(VersionEffect.CREATE, AccessRoute.RESTORE, bucket, old), check)
-    if (refused := admission_refusal(access, check)) is not None:
-        raise OperationRefused(refused)
+    require(admission_refusal(access, check))
     admission = admit(access)
     encryption = None if admission.encryption == old.encryption else admission.encryption
     has_retention = DefaultRetention.load(request.info.sysmeta.get(BUCKET_LOCK, "")) is not None
     terms = RestoreTerms(access, is_private=access.wanted != old, encryption=encryption, has_retention=has_retention)
     if terms.alters_version and not is_enabled(request.info):
         raise OperationRefused(page(HTTPStatus.CONFLICT, _NEEDS_NEW_VERSION))
-    return put(store, request._replace(environ=with_terms(request.environ, admission), restore_terms=terms))
+    return put(store, permissions.admitted(request, admission)._replace(restore_terms=terms))
 
 
 def check_quotas(request: ObjectRequest) -> None:
     """Admits a restore that adds a version. One that only moves the link needs no space."""
-    if request.restore_terms is not None and keys.QUOTAS in request.environ:
+    if request.restore_terms is not None and request.quotas is not None:
         access = request.restore_terms.access
-        access = replace(access, bucket=replace(access.bucket, quotas=request.environ[keys.QUOTAS]))
-        if (refused := admission_refusal(access, partial(_denial, request))) is not None:
-            raise OperationRefused(refused)
+        access = replace(access, bucket=replace(access.bucket, quotas=request.quotas))
+        require(admission_refusal(access, partial(_denial, request)))
 
 
 def _as_creation(store: ObjectStore, request: ObjectRequest) -> ObjectRequest:
     """Gives the restore of a deleted key `If-None-Match: *`, which a policy against overwrites demands."""
-    if store.head(request.environ, request.path).is_there:
+    if BoundStore.of(store, request).head(request.path).is_there:
         return request
-    guarded = with_guard(store.app, {**request.environ, "HTTP_IF_NONE_MATCH": "*"}, is_linked=True)
-    return request._replace(environ=with_terms(guarded, Admission(values={IF_NONE_MATCH: ("*",)})))
+    return permissions.admitted(only_creating(store, request), Admission(values={IF_NONE_MATCH: ("*",)}))
 
 
 def _denial(request: ObjectRequest, admission: Admission) -> Response | None:
-    return denial(Request(with_terms(request.environ, admission)), request.info.write_acl, request.info)
+    return write_denial(permissions.admitted(request, admission))
 
 
 def _state(headers: Mapping[str, str], owner: str) -> VersionState:

@@ -4,11 +4,11 @@ A container's settings select the rules that a change passes, from the outside i
 
     parts.py        releases the parts of the multipart object that it has replaced
     events.py       queues its event; optional_events.py sends it to watchers
-    conditions.py   evaluates its conditions
     locks.py        gives a new version its lock
     formats.py      keeps the old object as a version; so does legacy.py in a container with an archive
     replicas/       merges the versions of another cluster instead
-    store.py        executes the steps
+
+The package object_access executes their steps.
 """
 
 from __future__ import annotations
@@ -17,42 +17,41 @@ import logging
 from collections.abc import Callable, Container, Mapping, Sequence
 from functools import partial
 
-from objstore.authz.check import denial
 from objstore.authz.object_lock import lock_refusal
 from objstore.authz.snapshots import snapshot_refusal
 from objstore.core.body_checksum import Checksum
 from objstore.core.errors import BadRequest
 from objstore.core.events.rules import NOTIFICATIONS
 from objstore.core.events.watchers import WATCHED
-from objstore.core.names import ClientPath
 from objstore.core.object_lock import LockRefused
-from objstore.core.snapshots import READS_SNAPSHOT, SnapshotRefused
+from objstore.core.snapshots import SnapshotRefused
 from objstore.core.undo import AT, CHANGES
 from objstore.core.uploads import BUCKET_FLAG, UPLOAD_ID
 from objstore.core.version_names import NULL, parse_id
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import Environ, WSGIApp
+from objstore.http.wsgi.environ import WSGIApp
 from objstore.http.wsgi.internal_client import InternalClient
-from objstore.http.wsgi.query import parameter
-from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access.bound import BoundStore
 from objstore.object_access.conditions import conditional
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
 from objstore.object_access.order import Order
-from objstore.object_access.request import ObjectRequest, is_enabled, without_id
+from objstore.object_access.permissions import read_denial, require, write_denial
+from objstore.object_access.request import ObjectRequest, as_call, is_enabled
+from objstore.object_access.request_events import has_long_body
 from objstore.object_access.store import ObjectStore
-from objstore.object_access.subrequests import internal_environ, path_of, with_version
+from objstore.object_access.subrequests import path_of, with_version
+from objstore.object_access.terms import WriteTerms
 from objstore.object_layer import events, legacy, locks, optional_events, past, restore_plans, restore_terms
 from objstore.object_layer.conversion import requests as conversion
 from objstore.object_layer.entries.listing import of_both_formats
-from objstore.object_layer.formats import format_of, history_of
+from objstore.object_layer.formats import format_of
 from objstore.object_layer.parts import PartCleanup, UploadedObject, uploaded_object
 from objstore.object_layer.replicas.merge import IncomingReplica, ReplicaMerge
+from objstore.object_layer.restores import parameter_problem
 from objstore.object_layer.snapshots.reads import list_snapshot
 from objstore.object_layer.uploads import StoredUpload, UploadContainer
-from objstore.object_layer.versions import restore
 from objstore.runtime.clock import Clock
 from objstore.wire.object_change import REPLACED_UPLOAD
 
@@ -71,12 +70,11 @@ class ObjectService:
 
     def __init__(self, app: WSGIApp, clock: Clock, page_rows: int = 0, own_policies: Container[int] = ()) -> None:
         self.store = ObjectStore(app, clock, page_rows)
-        self._parts = PartCleanup(self.store)
         self._own_policies = own_policies
 
     def get(self, request: ObjectRequest) -> SubResponse:
         """Executes a GET or a HEAD."""
-        if request.environ.get("QUERY_STRING") and parameter(request.environ, AT) is not None:
+        if request.parameter(AT) is not None:
             return responding(partial(past.get, self.get), self.store, request)
         sysmeta = request.info.sysmeta
         if NOTIFICATIONS in sysmeta or WATCHED in sysmeta:
@@ -87,8 +85,7 @@ class ObjectService:
         locked: Operation = locks.put
         versioned = format_of(request.info).put
         if request.version_id:
-            history = history_of(self.store, request)
-            locked, versioned = (partial(restore_terms.admitted, put, history) for put in (locked, versioned))
+            locked, versioned = (partial(restore_terms.admitted, put) for put in (locked, versioned))
         return self.change(request, lambda: self._run(request, locked, versioned, legacy.put))
 
     def post(self, request: ObjectRequest) -> SubResponse:
@@ -100,20 +97,20 @@ class ObjectService:
 
     def expire(self, request: ObjectRequest, order: Order) -> SubResponse:
         """Executes a lifecycle rule's DELETE. `order` is the tombstone's, unless a delete marker determines that."""
-        self.store.apply_order(request.environ, order)
+        request.add_terms(WriteTerms(stamp=self.store.stamp_of(order, request.method)))
         return self.delete(request._replace(is_expiry=True))
 
     def merge(self, request: ObjectRequest, replica: IncomingReplica) -> SubResponse:
         """Merges a version from another cluster. The caller has checked the sender's main permission."""
         return responding(lambda _, request: ReplicaMerge(self, request, replica).run(), self.store, request)
 
-    def note_bucket_change(self, environ: Environ, bucket: ClientPath) -> None:
+    def note_bucket_change(self, request: ObjectRequest) -> None:
         """Reports that a PUT has created a bucket, or that a DELETE has removed it."""
-        optional_events.note_bucket_change(environ, bucket, self.store.clock)
+        optional_events.note_bucket_change(request, self.store.clock)
 
     def list_objects(self, request: ObjectRequest) -> SubResponse:
         """Executes the GET of a bucket."""
-        if READS_SNAPSHOT in request.environ or parameter(request.environ, AT) is not None:
+        if request.snapshot is not None or request.parameter(AT) is not None:
             return responding(partial(_of_history, _listing_of(request)), self.store, request)
         is_mixed = request.info.conversion is not None
         return responding(of_both_formats if is_mixed else format_of(request.info).list_objects, self.store, request)
@@ -129,15 +126,12 @@ class ObjectService:
         """Executes an operation on an object of a bucket with versions. Raises OperationRefused."""
         return conversion.of_key(self.store, request, partial(operation, self))
 
-    # Multipart uploads. These operations raise OperationRefused, and are requested with OBJECT_CALL.
+    # Multipart uploads. These operations raise OperationRefused, and are requested with as_call().
 
     def uploads(self, request: ObjectRequest) -> UploadContainer:
         """Returns the uploads of the bucket. The client must be allowed to write the key, or to list the bucket."""
-        info = request.info
-        denied = denial(Request(request.environ), info.read_acl if request.path.obj is None else info.write_acl, info)
-        if denied is not None:
-            raise OperationRefused(denied)
-        return UploadContainer(self._parts, request)
+        require(read_denial(request) if request.path.obj is None else write_denial(request))
+        return UploadContainer(self._parts(request), request)
 
     def create_upload(self, request: ObjectRequest) -> SubResponse:
         """Stores the request's metadata as a new upload. The header UPLOAD_ID of the response has its id."""
@@ -160,12 +154,15 @@ class ObjectService:
         """Executes the PUT of an upload's manifest, and ends the upload as StoredUpload.complete() does."""
         return self._upload(request, upload).complete(partial(self.put, request), record, unused)
 
-    def clear_uploads(self, environ: Environ, bucket: ClientPath) -> None:
+    def clear_uploads(self, request: ObjectRequest) -> None:
         """Aborts the uploads of a deleted bucket. As in S3, they do not prevent its deletion."""
         try:
-            self._parts.clear(environ, bucket)
+            self._parts(request).clear(request.path)
         except StoreUnavailable as error:
-            _log.warning("bucket=%r: cannot delete the uploads of the deleted bucket: %s", path_of(bucket), error)
+            _log.warning("bucket=%r: cannot delete the uploads of the deleted bucket: %s", path_of(request.path), error)
+
+    def _parts(self, request: ObjectRequest) -> PartCleanup:
+        return PartCleanup(BoundStore.of(self.store, request))
 
     def _upload(self, request: ObjectRequest, upload: str) -> StoredUpload:
         return self.uploads(request).upload(request.path.obj or "", upload)
@@ -188,19 +185,19 @@ class ObjectService:
         elif request.version_id:
             operation = _without_versions
         else:
-            return self.store.forward(request.environ)
+            return self.store.execute(request)
         return responding(operation, self.store, request)
 
     def change(self, request: ObjectRequest, execute: Callable[[], SubResponse]) -> SubResponse:
         """Executes a PUT or DELETE with its event, and then releases the parts of the object that it has replaced."""
-        environ, path, info = request.environ, request.path, request.info
-        if environ.get("QUERY_STRING") and (problem := restore.parameter_problem(request)):
+        path, info = request.path, request.info
+        if problem := parameter_problem(request):
             return request.respond(page(HTTPStatus.BAD_REQUEST, problem))
-        if WATCHED in info.sysmeta or optional_events.is_long_upload(environ):
+        if WATCHED in info.sysmeta or has_long_body(request):
             execute = partial(optional_events.watched, request, execute, self._read, self.store.clock)
         if NOTIFICATIONS in info.sysmeta:
             execute = partial(events.notified, request, execute, self._read, self.store.clock)
-        is_of_version = request.version_id and environ["REQUEST_METHOD"] == "DELETE"
+        is_of_version = request.version_id and request.method == "DELETE"
         if not info.sysmeta.get(BUCKET_FLAG) or (is_enabled(info) and not is_of_version):
             return execute()  # The bucket has had no uploads, or the old object remains as a version.
         # With links to versions or during a move, the write itself does not meet the object that it removes.
@@ -213,16 +210,15 @@ class ObjectService:
             before, response = self._replaced_upload(request), execute()
         if before is not None and response.is_success:
             try:
-                self._parts.release(environ, path, info, before)
+                self._parts(request).release(path, info, before)
             except StoreUnavailable as error:
                 _log.warning("path=%r upload=%s: the parts were not deleted: %s", path_of(path), before.upload, error)
         return response
 
     def _replaced_upload(self, request: ObjectRequest) -> UploadedObject | None:
         """Returns the object or version that a change would remove, or None unless a multipart upload created it."""
-        head = internal_environ(request.environ, "HEAD", path_of(request.path), "symlink=get", x_newest="true")
         version_id = request.version_id or (NULL if request.has_versions else "")
-        response = self._read(request._replace(environ=head, version_id=version_id))
+        response = self._read(request.of_system("HEAD", version_id, "symlink=get", x_newest="true"))
         response.discard()
         return uploaded_object(response.headers) if response.is_success else None
 
@@ -230,7 +226,7 @@ class ObjectService:
 def uploads_through(send: Callable[..., SubResponse]) -> UploadContainer | SubResponse:
     """Returns the uploads that a request may use, or the response that refuses it.
 
-    send: Sends a request without a body into a pipeline, with the environ entries in its argument `facts`.
+    send: Sends a request without a body into a pipeline, with the result of as_call() as its `facts`.
     """
     found: list[UploadContainer] = []
 
@@ -238,7 +234,7 @@ def uploads_through(send: Callable[..., SubResponse]) -> UploadContainer | SubRe
         found.append(objects.uploads(request))
         return request.respond(Response(HTTPStatus.NO_CONTENT))
 
-    response = send(facts={keys.OBJECT_CALL: admit})
+    response = send(facts=as_call(admit))
     response.discard()
     return found[0] if found and response.is_success else response
 
@@ -254,7 +250,7 @@ def uploads_for_daemon(client: InternalClient, account: str, bucket: str) -> Upl
 def responding(operation: Operation, store: ObjectStore, request: ObjectRequest) -> SubResponse:
     """Evaluates the conditions of a write that may keep a version, executes the operation, and returns its errors."""
     try:
-        if request.environ["REQUEST_METHOD"] not in ("GET", "HEAD") and not request.info.has_entries:
+        if request.method not in ("GET", "HEAD"):
             request = conditional(store, request)
         return operation(store, request)
     except LockRefused as error:
@@ -272,19 +268,19 @@ def _of_history(listing: Operation, store: ObjectStore, request: ObjectRequest) 
 
 
 def _listing_of(request: ObjectRequest) -> Operation:
-    if READS_SNAPSHOT in request.environ:
+    if request.snapshot is not None:
         return lambda store, own: list_snapshot(store, own, format_of(own.info).snapshot_reader)
-    if parameter(request.environ, AT) is None:
+    if request.parameter(AT) is None:
         return lambda store, own: format_of(own.info).list_versions(store, own)
-    return past.list_objects if parameter(request.environ, CHANGES) is None else restore_plans.list_changes
+    return past.list_objects if request.parameter(CHANGES) is None else restore_plans.list_changes
 
 
 def _without_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     """Executes a request in a container without version ids, where the current object is the null version."""
-    method, version_id = request.environ["REQUEST_METHOD"], request.version_id
+    method, version_id = request.method, request.version_id
     if version_id == NULL and method == "POST" and request.is_s3:
-        return store.forward({**request.environ, "QUERY_STRING": without_id(request.environ)})
+        return store.execute(request.without_id())
     if version_id and (parse_id(version_id) is not None or method in ("PUT", "POST")):
         raise BadRequest("Versioning is not enabled for this container.")
-    response = store.forward(request.environ)
+    response = store.execute(request)
     return with_version(response, NULL) if version_id and method != "DELETE" else response

@@ -15,11 +15,12 @@ from objstore.core.encryption import ENCRYPTION, ObjectEncryption
 from objstore.core.row_etag import joined, split
 from objstore.core.uploads import S3_ETAG, UPLOAD_ID, commit_marker_name, parts_prefix
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access.bound import BoundStore
 from objstore.object_access.contents import ExactCopy
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
 from objstore.object_access.links import OVERRIDE_ETAG
 from objstore.object_access.request import ObjectRequest
-from objstore.object_access.store import Applied, ObjectStore
+from objstore.object_access.store import Applied
 from objstore.object_layer.parts import PartCleanup
 from objstore.object_layer.uploads import UploadContainer
 from objstore.runtime.concurrency.bounded_map import bounded_map
@@ -32,8 +33,8 @@ _MANIFEST_FLAG = "x-static-large-object"
 class UploadCopy:
     """A new upload of the request's key, with the parts of the upload `source`."""
 
-    def __init__(self, store: ObjectStore, request: ObjectRequest, source: str, encryption: ObjectEncryption) -> None:
-        self._store, self._environ, self._key, self._source = store, request.environ, request.path, source
+    def __init__(self, store: BoundStore, request: ObjectRequest, source: str, encryption: ObjectEncryption) -> None:
+        self._store, self._key, self._source = store, request.path, source
         self._headers = {ENCRYPTION: encryption.dump()}
         self._uploads = UploadContainer(PartCleanup(store), request)
         self._upload = self._uploads.upload(request.path.obj or "", store.new_upload_id())
@@ -41,7 +42,7 @@ class UploadCopy:
 
     def complete(self, put: Callable[[], SubResponse], etag: str) -> SubResponse:
         """Copies the parts, and then calls put(), which stores the result of manifest(). `etag` is that of S3."""
-        _, names = self._uploads.cleanup.parts(self._environ, self._key, self._source)
+        _, names = self._uploads.cleanup.parts(self._key, self._source)
         self._names = dict.fromkeys(name for name in names if name != commit_marker_name(self._source))
         self._upload.begin(self._headers)
         try:
@@ -70,13 +71,13 @@ class UploadCopy:
         return SubResponse(found.status_line, list(headers.items()), (body,))
 
     def _copy(self, name: str) -> None:
-        is_there, headers, response = self._store.open(self._environ, self._uploads.path._replace(obj=name))
+        is_there, headers, response = self._store.open(self._uploads.path._replace(obj=name))
         with closing(response):
             if not is_there:
                 raise StoreUnavailable("The parts of the version were changed while they were being copied.")
             found = self.manifest(response) if _MANIFEST_FLAG in headers else response
             copy = self._uploads.path._replace(obj=self._renamed(name))
-            result = self._store.write(self._environ, copy, ExactCopy(found, expires=False, headers=self._headers))
+            result = self._store.write(copy, ExactCopy(found, expires=False, headers=self._headers))
         if not isinstance(result, Applied):
             raise StoreUnavailable("A part of the version could not be copied.")
 

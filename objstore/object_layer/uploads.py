@@ -12,7 +12,6 @@ from dataclasses import dataclass
 from itertools import islice
 from urllib.parse import unquote
 
-from objstore.authz.check import denial
 from objstore.core.body_checksum import SIZES, Checksum
 from objstore.core.http.headers import BODY_CHECKSUM
 from objstore.core.info import ContainerInfo
@@ -44,16 +43,15 @@ from objstore.core.uploads import (
 )
 from objstore.core.version_names import VERSION_ID
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.listing_rows import Row
-from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import plain, response_for_error
-from objstore.http.wsgi.subrequest import SubResponse, child_environ
+from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.contents import EmptyRecord
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
-from objstore.object_access.request import ObjectRequest, info_of
-from objstore.object_access.store import Applied, Refused, Written, check_before_commit, is_gone
-from objstore.object_access.subrequests import SOURCE, internal_environ, path_of, redirected
+from objstore.object_access.permissions import other_object_denial, require
+from objstore.object_access.request import ObjectRequest
+from objstore.object_access.store import Applied, Refused, Written, is_gone
+from objstore.object_access.subrequests import path_of
 from objstore.object_layer.parts import PartCleanup, UploadedObject, uploaded_object
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire.consistency.times import timestamp_in
@@ -85,36 +83,32 @@ class UploadContainer:
     def __init__(self, cleanup: PartCleanup, request: ObjectRequest) -> None:
         self.cleanup, self.request = cleanup, request
         self.path = request.path._replace(container=hidden_container(request.path.container or ""), obj=None)
-        self._store, self._environ = cleanup.store, request.environ
+        self._store = cleanup.store
 
     def upload(self, key: str, upload: str) -> StoredUpload:
         """Returns an upload, which need not exist. One of Swift's also needs permission for its own container."""
-        found, environ = StoredUpload(self, key, upload), self._environ
-        if not is_id(upload) and not environ.get(keys.AUTHORIZE_OVERRIDE):
-            method, record = environ["REQUEST_METHOD"], self.path._replace(container=found.container, obj=found.name)
-            info = info_of(environ, record)
-            probe = Request(child_environ(environ, method, path_of(record), source=SOURCE))
-            if (denied := denial(probe, info.read_acl if method == "HEAD" else info.write_acl, info)) is not None:
-                raise OperationRefused(denied)
+        found = StoredUpload(self, key, upload)
+        if not is_id(upload):
+            require(other_object_denial(self.request, self.path._replace(container=found.container, obj=found.name)))
         return found
 
     def listed(
         self, state: UploadState, prefix: str = "", after: str = "", expected: int = 0
     ) -> Iterator[tuple[str, str, Row]]:
         """Yields (key, id, row) for the uploads whose keys have a prefix. `after` is the name of a record."""
-        for row in self._store.rows(self._environ, self.path, state.prefix + prefix, after=after, expected=expected):
+        for row in self._store.rows(self.path, state.prefix + prefix, after=after, expected=expected):
             if (parsed := parse_upload(row["name"])) is not None:
                 yield parsed[1], parsed[2], row
 
     def ids_with_parts(self) -> Iterator[str]:
         """Yields the ids of the uploads that have parts or markers, whether or not they have a record."""
-        rows = self._store.rows(self._environ, self.path, PARTS_PREFIX, delimiter=RESERVED)
+        rows = self._store.rows(self.path, PARTS_PREFIX, delimiter=RESERVED)
         return filter(is_id, (row.get("subdir", "")[len(PARTS_PREFIX) : -1] for row in rows))
 
     def upload_of_parts(self, upload: str) -> StoredUpload | None:
         """Returns an upload whose key is only known from its parts, or None if they are gone."""
-        for row in islice(self._store.rows(self._environ, self.path, parts_prefix(upload), expected=1), 1):
-            if key := self._store.head(self._environ, self.path._replace(obj=row["name"])).headers.get(KEY):
+        for row in islice(self._store.rows(self.path, parts_prefix(upload), expected=1), 1):
+            if key := self._store.head(self.path._replace(obj=row["name"])).headers.get(KEY):
                 return self.upload(unquote(key), upload)
         return None
 
@@ -124,21 +118,15 @@ class UploadContainer:
         if info.sysmeta.get(BUCKET_FLAG):
             return
         policy = {POLICY_INDEX: str(info.policy_index)}
-        created = self._send("PUT", self.path, policy)
+        created = self._store.to_container("PUT", self.path, policy)
         # 409 means that it exists with another policy, as it can while the bucket is being moved.
         if created.status == HTTPStatus.CONFLICT and info.move is None:
             # It has outlived an earlier bucket of this name. It can be deleted once that bucket's parts have expired.
-            self._send("DELETE", self.path, {})
-            created = self._send("PUT", self.path, policy)
+            self._store.to_container("DELETE", self.path)
+            created = self._store.to_container("PUT", self.path, policy)
         exists = created.is_success or (created.status == HTTPStatus.CONFLICT and info.move is not None)
-        bucket, flag = self.request.path._replace(obj=None), {f"x-container-sysmeta-{BUCKET_FLAG}": "true"}
-        if not (exists and self._send("POST", bucket, flag).is_success):
+        if not (exists and self._store.set_sysmeta(self.request.path, {BUCKET_FLAG: "true"})):
             raise StoreUnavailable("The container for uploads could not be created.")
-
-    def _send(self, method: str, container: ClientPath, headers: Mapping[str, str]) -> SubResponse:
-        response = self._store.forward(internal_environ(self._environ, method, path_of(container), **headers))
-        response.discard()
-        return response
 
 
 class StoredUpload:
@@ -150,7 +138,7 @@ class StoredUpload:
 
     def __init__(self, uploads: UploadContainer, key: str, upload: str) -> None:
         self.id, self._is_swifts, self._uploads = upload, not is_id(upload), uploads
-        self._cleanup, self._store, self._environ = uploads.cleanup, uploads.cleanup.store, uploads.request.environ
+        self._cleanup, self._store, self._request = uploads.cleanup, uploads.cleanup.store, uploads.request
         self._key, bucket = uploads.request.path._replace(obj=key), uploads.request.path.container or ""
         self.container = swift_upload_container(bucket) if self._is_swifts else hidden_container(bucket)
         self._prefix = swift_upload_prefix(key, upload) if self._is_swifts else parts_prefix(upload)
@@ -225,7 +213,7 @@ class StoredUpload:
         return UploadedPart(number, headers["etag"].strip('"'), int(headers["content-length"]), at.isoformat, checksum)
 
     def _listed(self, after: str, expected: int) -> Iterator[UploadedPart]:
-        for row in self._store.rows(self._environ, self._at(""), self._prefix, after=after, expected=expected):
+        for row in self._store.rows(self._at(""), self._prefix, after=after, expected=expected):
             number = row["name"][len(self._prefix) :]
             if number.isascii() and number.isdigit():
                 etag, parameters = split(row["hash"])
@@ -249,7 +237,7 @@ class StoredUpload:
 
     def create(self) -> SubResponse:
         self._uploads.prepare()
-        return self._store.forward(redirected(self._environ, self._at(self.name), is_authorized=True))
+        return self._store.execute(self._request.authorized_for(self._at(self.name)))
 
     def begin(self, headers: Mapping[str, str]) -> None:
         """Works like create(), for an upload whose parts the system stores."""
@@ -264,9 +252,9 @@ class StoredUpload:
         return self._put(self.manifest_name(first))
 
     def _put(self, name: str, note: Callable[[Checksum | None], None] | None = None) -> SubResponse:
-        put = redirected(self._environ, self._at(name), is_authorized=True)
-        check_before_commit(put, lambda: self.check_replacement(name, note))
-        return self._store.forward(put)
+        put = self._request.authorized_for(self._at(name))
+        put.before_commit(lambda: self.check_replacement(name, note))
+        return self._store.execute(put)
 
     def check_replacement(self, name: str, note: Callable[[Checksum | None], None] | None = None) -> None:
         """Refuses a PUT that would change the content of an object. The upload can be completed while a body arrives.
@@ -277,7 +265,7 @@ class StoredUpload:
             return
         if note is not None:
             note(Checksum.load(old.get(BODY_CHECKSUM, "")))
-        if old["etag"].strip('"') != self._environ.get("HTTP_ETAG") and self.owner() is not None:
+        if old["etag"].strip('"') != self._request.header("etag") and self.owner() is not None:
             raise OperationRefused(plain(HTTPStatus.CONFLICT, "An object already uses the parts of this upload."))
 
     def note_replacement(self, number: int, old: Checksum | None, new: Checksum | None) -> None:
@@ -305,7 +293,7 @@ class StoredUpload:
             self.record_headers(is_newest=True)
 
         self._uploads.prepare()
-        check_before_commit(self._environ, check_still_open)
+        self._request.before_commit(check_still_open)
         began_s, response = self._store.clock.monotonic(), put()
         if response.is_success:
             if self._store.clock.monotonic() - began_s >= COMMIT_S_MAX / 2 and self._head(self._at(self.name)) is None:
@@ -328,7 +316,7 @@ class StoredUpload:
             if is_open := self.open_record() is not None:
                 self.delete([self.name, *(self.part_name(part.number) for part in self.parts())])
             return is_open
-        removed = self._store.delete(self._environ, self._at(self.name))
+        removed = self._store.delete(self._at(self.name))
         if not is_gone(removed):
             raise StoreUnavailable("The upload could not be deleted.")
         if not isinstance(removed, Applied) or removed.found_nothing:
@@ -341,8 +329,8 @@ class StoredUpload:
             elif is_committing:
                 raise StoreUnavailable("A request may be completing the upload.")
             else:
-                parts = self._cleanup.listed_parts(self._environ, self._key, self.id)
-                self._cleanup.delete_listed(self._environ, *parts)
+                parts = self._cleanup.listed_parts(self._key, self.id)
+                self._cleanup.delete_listed(*parts)
         except StoreUnavailable as error:
             why = "the parts remain until the upload reaper deletes them after a day"
             _log.warning("path=%r upload=%s: %s: %s", path_of(self._key), self.id, why, error)
@@ -351,32 +339,32 @@ class StoredUpload:
     def release(self) -> bool:
         """Deletes the parts of an upload that no request is completing. Returns False if an object needs them."""
         made = uploaded_object(self.completion_record() or {}) or UploadedObject(self.id)
-        return self._cleanup.release(self._environ, self._key, self._info, made, is_over=True)
+        return self._cleanup.release(self._key, self._info, made, is_over=True)
 
     def owner(self) -> UploadedObject | None:
         """Returns an object that needs the parts, or None."""
-        return self._cleanup.object_using_parts(self._environ, self._key, self._info, UploadedObject(self.id))
+        return self._cleanup.object_using_parts(self._key, self._info, UploadedObject(self.id))
 
     def delete(self, names: Sequence[str]) -> None:
-        self._cleanup.delete_now(self._environ, self._at(""), names)
+        self._cleanup.delete_now(self._at(""), names)
 
     # Single steps
 
     @property
     def _info(self) -> ContainerInfo:
         """The bucket's current settings. Those of the request may be older than an object's versions."""
-        return info_of(self._environ, self._key)
+        return self._store.info(self._key)
 
     def _at(self, name: str) -> ClientPath:
         return self._key._replace(container=self.container, obj=name)
 
     def _head(self, name: ClientPath, *, is_newest: bool = True) -> Mapping[str, str] | None:
-        found = self._store.head(self._environ, name, is_newest=is_newest)
+        found = self._store.head(name, is_newest=is_newest)
         return found.headers if found.is_there else None
 
     def _write(self, name: ClientPath, headers: Mapping[str, str]) -> None:
         """Stores a record or a marker, unless it has a condition that fails."""
         content = EmptyRecord({"content-type": "application/octet-stream", **headers})
-        result = self._store.write(self._environ, name, content)
+        result = self._store.write(name, content)
         if not (isinstance(result, Written) or (isinstance(result, Refused) and result.has_failed_condition)):
             raise StoreUnavailable("The state of the upload could not be stored.")

@@ -1,4 +1,4 @@
-"""The interface to the versions of one key, which both formats implement (formats.py)."""
+"""The interface to the versions of one key, which both formats implement (histories.py)."""
 
 from __future__ import annotations
 
@@ -6,8 +6,11 @@ from collections.abc import Iterator
 from typing import NamedTuple, Protocol
 
 from objstore.core.names import ClientPath
+from objstore.core.row_etag import split
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.core.version_names import NULL
+from objstore.http.wsgi.listing_rows import Row
+from objstore.object_access.bound import BoundStore
 from objstore.object_access.store import NameState
 
 
@@ -35,3 +38,26 @@ class VersionHistory(Protocol):
 
     def latest_id(self) -> str:
         """Returns the id that the Swift API lists for the current version, or else for the newest, or NO_VERSION."""
+
+    def multipart_names(self, etag: str, at: Timestamp | None) -> Iterator[ClientPath]:
+        """Yields each name that may have a multipart object with an S3 ETag, or with any if that is empty.
+
+        at: The timestamp of one such object, if it is known. The key itself comes first.
+        """
+
+
+def is_multipart_row(row: Row, etag: str) -> bool:
+    """Returns whether a row describes a multipart object with an S3 ETag, or with any if that is empty."""
+    own = split(row["hash"])[1].get("s3_etag", "").strip('"')
+    return bool(own) and etag in ("", own)
+
+
+def listed_multipart_names(
+    store: BoundStore, container: ClientPath, prefix: str, etag: str, own: str
+) -> Iterator[ClientPath]:
+    """Yields the name `own` if it is given, which may exist before its row, and then the names of matching rows."""
+    if own:
+        yield container._replace(obj=own)
+    for row in store.rows(container, prefix):
+        if row["name"] != own and is_multipart_row(row, etag):
+            yield container._replace(obj=row["name"])

@@ -6,25 +6,25 @@ from collections.abc import Callable
 
 from objstore.container.passes.copier import nominations
 from objstore.core.replicas import is_follow_up
-from objstore.object_access import copies as restored_copy
-from objstore.object_layer.replicas import current, headers, source
+from objstore.object_access import copies
+from objstore.object_layer.replicas import current, from_links, headers
 from objstore.object_layer.versions import commit, deletions
 from objstore.object_layer.versions.key import KeyVersions
 
 
 def _slow_write_dropped() -> None:
     """The copier's wait for a commit counts from the version's id, and a slow write gets no new row."""
-    committed = source._LinkFinder.committed
+    committed = from_links.LinkFinder.committed
 
     def impatient(reader, at):
         try:
             return committed(reader, at)
-        except source.WriteUnfinished:
-            if reader._store.clock.now().seconds - at.seconds < source.COMMIT_WATCH_S:
+        except from_links.WriteUnfinished:
+            if reader._store.clock.now().seconds - at.seconds < from_links.COMMIT_WATCH_S:
                 raise
             return None
 
-    source._LinkFinder.committed = impatient
+    from_links.LinkFinder.committed = impatient
     commit.renominate_if_slow = lambda *_: None
 
 
@@ -36,7 +36,7 @@ def _restored_version_keeps_its_age() -> None:
 def _deletion_before_versioning_lost() -> None:
     """A key's first version overwrites the record of its earlier deletion."""
     commit.note_unversioned_past = current.note_unversioned_past = lambda *_: None
-    nominations.is_own_deletion = source.is_own_deletion = lambda tombstone: not is_follow_up(tombstone)
+    nominations.is_own_deletion = from_links.is_own_deletion = lambda tombstone: not is_follow_up(tombstone)
 
 
 def _tagged_null_version_stays() -> None:
@@ -46,7 +46,7 @@ def _tagged_null_version_stays() -> None:
 
 def _restored_replica_stays_a_replica() -> None:
     """A version that is restored from a replica keeps its marks, so no rule sends it."""
-    restored_copy.drop_origin = lambda put: None
+    copies.drop_origin = lambda put: None
     headers.RESTORED_PARAMETER = "no such parameter"
 
 

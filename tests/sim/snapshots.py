@@ -134,9 +134,9 @@ def _snapshots_trust_clocks() -> None:
     """A write pins its key only if the proxy's clock has passed the time of the snapshot."""
     pin = guard.pin
 
-    def pin_by_clock(store, environ, key, catalog, epoch):
+    def pin_by_clock(store, key, catalog, epoch):
         is_later = store.clock.now().seconds >= catalog.snapshots[-1].created_s
-        return pin(store, environ, key, catalog, epoch) if is_later else KeyPins()
+        return pin(store, key, catalog, epoch) if is_later else KeyPins()
 
     guard.pin = pin_by_clock
 

@@ -5,32 +5,25 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Mapping
 from contextlib import closing
-from dataclasses import dataclass
 from random import randrange
 from typing import NamedTuple
 
 from objstore.consistency.object_forms import in_generation
 from objstore.core.entries import HIDDEN
 from objstore.core.format_conversion import CONVERTED_OFFSET
-from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath
-from objstore.core.replicas import METADATA_CHANGED, postponed_tombstone
-from objstore.core.row_etag import joined, split
+from objstore.core.replicas import postponed_tombstone
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import NULL_MARK, NULL_PARAMETER, NULL_WRITTEN, VERSION_LINK
-from objstore.http.wsgi.environ import Environ
-from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_access.contents import ExactCopy, WriteContent, mark_null
-from objstore.object_access.copies import RestoredCopy
+from objstore.core.version_names import VERSION_LINK
+from objstore.object_access.bound import BoundStore
+from objstore.object_access.contents import WriteContent
+from objstore.object_access.copies import ConvertedCopy
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
-from objstore.object_access.links import OVERRIDE_ETAG
 from objstore.object_access.order import Exactly
-from objstore.object_access.request import info_of
-from objstore.object_access.store import NameState, ObjectStore, WriteResult, Written, is_gone, written_time
-from objstore.object_access.subrequests import internal_environ, path_of
+from objstore.object_access.store import NameState, WriteResult, Written, is_gone, written_time
+from objstore.object_access.terms import WriteTerms
 from objstore.wire.object_read import OPEN_EXPIRED
 
-_ROW_KEY = environ_key(OVERRIDE_ETAG)
 _CIPHERTEXT = "x-object-sysmeta-crypto-body-meta"
 _GENERATIONS = 1 << 12
 
@@ -55,25 +48,26 @@ class NewForm(NamedTuple):
 class FormWriter(NamedTuple):
     """The writes of one step. `now` is the time of its record, so that every proxy chooses the same tombstones."""
 
-    store: ObjectStore
-    environ: Environ
+    store: BoundStore
     now: Timestamp
 
     def head(self, name: ClientPath) -> NameState:
-        return self.store.head(self.environ, name, if_expired=True)
+        return self.store.head(name, if_expired=True)
 
     def copy(self, form: NewForm) -> bool:
         """Stores a form and reads it back. Returns False if its source is gone."""
-        store, environ, before = self.store, self.environ, self.head(form.target)
-        source = store.open(environ, form.source, if_expired=True)
+        store, before = self.store, self.head(form.target)
+        source = store.open(form.source, if_expired=True)
         with closing(source.response):
             if not source.is_there:
                 return False
             if _CIPHERTEXT in source.headers:
                 raise _failure(form.source, "is encrypted, and the proxy cannot decrypt it")
             stamp = _stamp(form, source, before)
-            content = _Form(form, source.response, stamp)
-            self.check(form.target, store.write(environ, form.target, content, Exactly(stamp)))
+            restored = None if form.restores is None or form.at is None else (form.restores, form.at)
+            self.put(
+                form.target, ConvertedCopy(source.response, stamp, form.is_marked_null, restored), stamp, form.headers
+            )
         self.verify(form.source, form.target, source.headers["etag"].strip('"'))
         return True
 
@@ -83,7 +77,7 @@ class FormWriter(NamedTuple):
             raise _failure(source, "differs from its copy")
 
     def _md5(self, name: ClientPath) -> str | None:
-        found, digest = self.store.open(self.environ, name, if_expired=True), hashlib.md5(usedforsecurity=False)
+        found, digest = self.store.open(name, if_expired=True), hashlib.md5(usedforsecurity=False)
         with closing(found.response):
             if not found.is_there or VERSION_LINK in found.headers:
                 return None
@@ -95,21 +89,21 @@ class FormWriter(NamedTuple):
         return int(found.headers.get("x-delete-at") or 1 << 40) <= self.store.clock.now().seconds
 
     def set_flag(self, key: ClientPath, flag: str) -> None:
-        if flag not in info_of(self.environ, key).sysmeta:
-            post_sysmeta(self.store, self.environ, key, {flag: "true"})
+        if flag not in self.store.info(key).sysmeta:
+            post_sysmeta(self.store, key, {flag: "true"})
 
-    def put(self, name: ClientPath, content: WriteContent, stamp: Timestamp) -> None:
-        self.check(name, self.store.write(self.environ, name, content, Exactly(stamp)))
+    def put(self, name: ClientPath, content: WriteContent, stamp: Timestamp, headers: Mapping[str, str]) -> None:
+        self.check(name, self.store.write(name, content, Exactly(stamp), WriteTerms(headers=headers)))
 
     def hide(self, name: ClientPath) -> None:
         found = self.head(name)
         more = {HIDDEN: "true", "content-type": found.headers.get("content-type", ""), OPEN_EXPIRED: "true"}
-        self.check(name, self.store.touch(self.environ, name, found, renews_row=True, more=more))
+        self.check(name, self.store.touch(name, found, renews_row=True, more=more))
 
     def remove(self, name: ClientPath, after: Timestamp | None = None) -> None:
         """Leaves a tombstone that follows the name's last change and the time `after`."""
         ticks = max(self.now.ticks, self.head(name).changed.ticks + 1, after.ticks + 1 if after else 0)
-        result = self.store.delete(self.environ, name, Exactly(Timestamp(ticks, CONVERTED_OFFSET)))
+        result = self.store.delete(name, Exactly(Timestamp(ticks, CONVERTED_OFFSET)))
         if not is_gone(result) and self.head(name).is_there:
             raise _failure(name, f"could not be removed ({result})")
 
@@ -119,15 +113,10 @@ class FormWriter(NamedTuple):
 
 
 def post_sysmeta(
-    store: ObjectStore, environ: Environ, bucket: ClientPath, items: Mapping[str, str], stamp: Timestamp | None = None
+    store: BoundStore, bucket: ClientPath, items: Mapping[str, str], stamp: Timestamp | None = None
 ) -> None:
-    """Changes a bucket's system metadata, and returns when every proxy knows that."""
-    headers = {f"x-container-sysmeta-{name}": value for name, value in items.items()}
-    headers |= {"x-timestamp": stamp.internal} if stamp else {}
-    response = store.forward(internal_environ(environ, "POST", path_of(bucket._replace(obj=None)), **headers))
-    response.discard()
-    if not response.is_success:
-        raise StoreUnavailable(f"The bucket's metadata could not be changed (status {response.status}).")
+    if not store.set_sysmeta(bucket, items, stamp):
+        raise StoreUnavailable("The bucket's metadata could not be changed.")
 
 
 def expiry_of(found: NameState) -> dict[str, str]:
@@ -145,32 +134,6 @@ def _stamp(form: NewForm, source: NameState, before: NameState) -> Timestamp:
     if form.at is None:
         stamp = postponed_tombstone(written_time(source.headers), stamp)
     return in_generation(stamp, 2 * randrange(1, _GENERATIONS))
-
-
-@dataclass(frozen=True, slots=True)
-class _Form:
-    form: NewForm
-    found: SubResponse
-    stamp: Timestamp
-    is_repeatable = False
-
-    def request(self, environ: Environ, name: ClientPath) -> Environ:
-        form, headers = self.form, self.found.headers
-        if form.restores is not None:
-            put, written = RestoredCopy(self.found, form.restores).request(environ, name), form.at
-        else:
-            put, written = ExactCopy(self.found, expires=False).request(environ, name), written_time(headers)
-            put.setdefault(environ_key(METADATA_CHANGED), Timestamp.parse(headers["x-timestamp"]).normal)
-        put.pop(environ_key(NULL_MARK), None)
-        put.pop(environ_key(NULL_WRITTEN), None)
-        if _ROW_KEY in put:
-            etag, parameters = split(put[_ROW_KEY])
-            put[_ROW_KEY] = joined(etag, [pair for pair in parameters.items() if pair[0] != NULL_PARAMETER])
-        if written is not None and written.ticks != self.stamp.ticks:
-            put[environ_key(NULL_WRITTEN)] = written.normal
-        if form.is_marked_null:
-            mark_null(put, put["HTTP_ETAG"])
-        return put | {environ_key(header): value for header, value in form.headers.items()}
 
 
 def _failure(name: ClientPath, problem: str) -> OperationRefused:

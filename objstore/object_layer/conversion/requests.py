@@ -7,12 +7,10 @@ import logging
 from collections.abc import Callable, Mapping
 from functools import partial
 from http import HTTPStatus
-from urllib.parse import unquote, urlencode
+from urllib.parse import unquote
 
-from objstore.authz.check import denial, is_owner
 from objstore.core.errors import BadRequest
 from objstore.core.format_conversion import (
-    CHOSEN_FORMAT,
     CONVERT,
     FORMATS,
     HEARTBEAT,
@@ -26,15 +24,13 @@ from objstore.core.http.headers import is_true
 from objstore.core.info import ContainerInfo
 from objstore.core.undo import AT, NEXT_MARKER
 from objstore.core.version_names import NULL
-from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.listing_rows import Row, is_json_listing, rows_of
-from objstore.http.wsgi.query import parameter
-from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
-from objstore.http.wsgi.subrequest import SubResponse, call
+from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access.bound import BoundStore
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
-from objstore.object_access.listing_rows import send_listing
-from objstore.object_access.request import ObjectRequest, info_of
+from objstore.object_access.permissions import owner_denial, owns_account, require
+from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import ObjectStore
 from objstore.object_layer.conversion.steps import HEARTBEAT_S, BucketConverter
 from objstore.object_layer.formats import format_of
@@ -54,16 +50,15 @@ Execute = Callable[[ObjectRequest], SubResponse]
 
 def convert(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     """Executes a POST with CONVERT, which converts one window. With STATE, it only reports the state."""
-    client, wanted = Request(request.environ), parameter(request.environ, CONVERT)
-    if (denied := denial(client)) is not None:
-        raise OperationRefused(denied)
-    if not is_owner(client):
+    wanted = request.parameter(CONVERT)
+    require(owner_denial(request))
+    if not owns_account(request):
         raise OperationRefused(page(HTTPStatus.FORBIDDEN, "Only an owner of the account may convert a bucket."))
     if not request.info.exists:
         raise OperationRefused(page(HTTPStatus.NOT_FOUND))
     if wanted not in (*FORMATS, STATE):
         raise BadRequest(f"The parameter {CONVERT} must be {NATIVE}, {SWIFT} or {STATE}.")
-    converter = BucketConverter(store, request.environ, request.path)
+    converter = BucketConverter(BoundStore.of(store, request), request.path)
     if wanted != STATE:
         converter.start(is_to_native=wanted == NATIVE)
         _wait(store, request, lambda running: running.phase is not ConversionPhase.OPEN, shows_failure=True)
@@ -81,20 +76,19 @@ def convert(store: ObjectStore, request: ObjectRequest) -> SubResponse:
 
 def of_key(store: ObjectStore, request: ObjectRequest, execute: Execute) -> SubResponse:
     """Executes a request for an object of a bucket with versions, in the format of its key."""
-    environ, key = request.environ, request.path.obj or ""
-    is_read = environ["REQUEST_METHOD"] in ("GET", "HEAD")
+    key, is_read = request.path.obj or "", request.method in ("GET", "HEAD")
     for _ in range(_ATTEMPTS):
         if request.info.conversion is not None:
-            is_plain = is_read and keys.OBJECT_CALL not in environ and parameter(environ, AT) is None
+            is_plain = is_read and not request.is_call and request.parameter(AT) is None
             if not is_plain or request.version_id == NULL:
                 request = _wait(store, request, lambda running: running.holds(key))
             request = request._replace(info=request.info.for_key(key))
         if not is_read:
-            environ[CHOSEN_FORMAT] = request.path.container, key, request.info.has_entries
+            request.note_format()
             return execute(request)
         response = execute(request)
         # The old form may have been removed while a slow read was looking for it.
-        if response.is_success or (info := info_of(environ, request.path)).has_entries == request.info.has_entries:
+        if response.is_success or (info := _info(store, request)).has_entries == request.info.has_entries:
             return response
         response.close()
         request = request._replace(info=info)
@@ -108,9 +102,9 @@ def of_history(store: ObjectStore, request: ObjectRequest, execute: Execute) -> 
         if began.conversion is None:
             response = execute(request)
         else:
-            request = _wait(store, request, partial(_may_reach_window, Request(request.environ).query))
+            request = _wait(store, request, partial(_may_reach_window, request.query))
             response, began = _joined(store, request, execute), request.info
-        info = info_of(request.environ, request.path)
+        info = _info(store, request)
         if not response.is_success or _state(info) == _state(began):
             return response
         response.close()
@@ -124,10 +118,14 @@ def in_snapshot(store: ObjectStore, request: ObjectRequest, name: str, key: str)
         if request.info.conversion is not None:
             request = _wait(store, request, lambda running: running.is_frozen and running.holds(key))
         found = format_of(request.info.for_key(key)).snapshot_reader(store, request, name).version_id(key)
-        if _state(info := info_of(request.environ, request.path._replace(obj=None))) == _state(request.info):
+        if _state(info := BoundStore.of(store, request).info(request.path._replace(obj=None))) == _state(request.info):
             return found
         request = request._replace(info=info)
     raise _contended()
+
+
+def _info(store: ObjectStore, request: ObjectRequest) -> ContainerInfo:
+    return BoundStore.of(store, request).info(request.path)
 
 
 def _state(info: ContainerInfo) -> object:
@@ -143,7 +141,7 @@ def _may_reach_window(query: Mapping[str, str], running: FormatConversion) -> bo
 
 
 def _joined(store: ObjectStore, request: ObjectRequest, execute: Execute) -> SubResponse:
-    environ, running, query = request.environ, request.info.conversion, dict(Request(request.environ).query)
+    running, query = request.info.conversion, dict(request.query)
     if running is None:
         return execute(request)
     reverse, limit = is_true(query.get("reverse")), query.get("limit", "")
@@ -158,16 +156,14 @@ def _joined(store: ObjectStore, request: ObjectRequest, execute: Execute) -> Sub
             own.pop("version_marker", None)
             own["marker"] = running.done + "\x01" * reverse
         info = request.info.in_format(is_native=is_done == running.is_to_native)
-        part = {**environ, "QUERY_STRING": urlencode(own, errors="surrogateescape"), keys.ACCEPTS_ROWS: True}
-        response = execute(request._replace(environ=part, info=info))
+        response = execute(request.listing(own)._replace(info=info))
         if not is_json_listing(response):
             return response
         seen = {row["subdir"] for row in rows[-1:] if "subdir" in row} | {marker}
         for row in rows_of(response):
             is_in_both = "subdir" in row and (running.done or "").startswith(row["subdir"])
-            if (is_in_both or running.is_done(row.get("name") or row["subdir"]) == is_done) and row.get(
-                "subdir"
-            ) not in seen:
+            is_in_part = is_in_both or running.is_done(row.get("name") or row["subdir"]) == is_done
+            if is_in_part and row.get("subdir") not in seen:
                 rows.append(row)
         ends_early = NEXT_MARKER in response.headers
         if ends_early and running.is_done(unquote(response.headers[NEXT_MARKER])) == is_done:
@@ -177,7 +173,7 @@ def _joined(store: ObjectStore, request: ObjectRequest, execute: Execute) -> Sub
             break
     if len(rows) > count:
         response.header_list = [pair for pair in response.header_list if pair[0].lower() != NEXT_MARKER]
-    return call(partial(send_listing, response, rows[:count]), environ)
+    return request.respond_with_rows(response, rows[:count])
 
 
 def _wait(
@@ -191,7 +187,7 @@ def _wait(
 
     shows_failure: The client may learn why the window cannot be ended, which can name any key.
     """
-    converter = BucketConverter(store, request.environ, request.path)
+    converter = BucketConverter(BoundStore.of(store, request), request.path)
     info, seen = converter.info(), None
     began_s = changed_s = green.monotonic()
     while (running := info.conversion) is not None and is_held(running):

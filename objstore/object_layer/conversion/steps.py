@@ -15,9 +15,7 @@ from http import HTTPStatus
 
 from objstore.core.entries import HAS_ENTRIES, HIDES_VERSIONS
 from objstore.core.format_conversion import (
-    CHOSEN_FORMAT,
     CONVERSION,
-    CONVERTS,
     HEARTBEAT,
     ConversionPhase,
     FormatConversion,
@@ -28,17 +26,12 @@ from objstore.core.names import SYSTEM_ACCOUNT, ClientPath, quoted
 from objstore.core.object_lock import VERSIONS_LOCKED
 from objstore.core.snapshots import CATALOG
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import CHOSEN_ID, versions_container
-from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import Environ
-from objstore.http.wsgi.free_space import USES_RESERVE_KEY
+from objstore.core.version_names import versions_container
 from objstore.http.wsgi.response import plain
+from objstore.object_access.bound import BoundStore
 from objstore.object_access.contents import EmptyRecord
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
 from objstore.object_access.pins import pinned_for_conversion
-from objstore.object_access.request import info_of
-from objstore.object_access.store import ObjectStore
-from objstore.object_access.subrequests import internal_environ, path_of
 from objstore.object_layer.conversion import to_native, to_swift
 from objstore.object_layer.conversion.forms import FormWriter, post_sysmeta
 from objstore.object_layer.conversion.windows import CONCURRENCY, ConversionDirection, KeyRows, KeyWindow
@@ -55,21 +48,19 @@ HEARTBEAT_S = 2.0
 _RECORDS = ClientPath("v1", f"{SYSTEM_ACCOUNT}conversions", "records")
 _RECORD = "x-object-sysmeta-objstore-conversion"
 _RECORD_LIFE_S = 7 * 86400
-_OF_THE_CLIENT = (keys.S3_REQUEST, keys.READ_KEY, keys.WRITE_KEY, keys.QUOTAS, keys.SYNCED, CHOSEN_FORMAT, CHOSEN_ID)
 _HIDDEN_FLAG = "versions-container"
 
 
 class BucketConverter:
     """Converts one bucket with the system's permissions."""
 
-    def __init__(self, store: ObjectStore, environ: Environ, bucket: ClientPath) -> None:
-        self._store = store
-        self._environ = {name: value for name, value in environ.items() if name not in _OF_THE_CLIENT}
+    def __init__(self, store: BoundStore, bucket: ClientPath) -> None:
+        self._store = store.detached()
         self._bucket = bucket._replace(obj=None)
         self._hidden = self._bucket._replace(container=versions_container(bucket.container or ""))
 
     def info(self) -> ContainerInfo:
-        return info_of(self._environ, self._bucket)
+        return self._store.info(self._bucket)
 
     def start(self, *, is_to_native: bool) -> None:
         """Begins a conversion, unless the bucket has that format or is being converted to it."""
@@ -82,7 +73,7 @@ class BucketConverter:
             return
         if info.is_moving:
             raise _conflict("The bucket is being moved to another storage policy. Wait until the move has ended.")
-        if is_to_native and not self._environ[keys.INFO].keeps_entries(info.policy_index):
+        if is_to_native and not self._store.keeps_entries(info.policy_index):
             raise _conflict(
                 "The native format needs the packed engine, strong consistency, and stored_format = 5 in swift.conf."
             )
@@ -100,7 +91,9 @@ class BucketConverter:
         with self._heartbeat():
             if record.phase is not ConversionPhase.OPEN:
                 is_early = record.phase in (ConversionPhase.DRAIN, ConversionPhase.COPY)
-                self._end_window(self._next(record, phase=ConversionPhase.ABANDON if is_early else record.phase))
+                self._end_window(
+                    self._next(record._replace(phase=ConversionPhase.ABANDON if is_early else record.phase))
+                )
             elif record.done is None:
                 self._finish(self._next(record))
             elif has_time:
@@ -109,37 +102,37 @@ class BucketConverter:
     def _convert_window(self, record: FormatConversion) -> None:
         if not record.is_to_native:
             self._prepare_hidden()
-        record = self._next(record, phase=ConversionPhase.DRAIN, until=self._end_of_window(record))
+        record = self._next(record._replace(phase=ConversionPhase.DRAIN, until=self._end_of_window(record)))
         green.sleep(DRAIN_S)
-        record = self._next(record, phase=ConversionPhase.COPY)
+        record = self._next(record._replace(phase=ConversionPhase.COPY))
         window, direction = self._window(record), _direction(record)
         try:
             found = list(direction.old_rows(window))
             bounded_map(CONCURRENCY, partial(self._copy, direction, window), found)
         except Exception:  # Whatever has failed, the window's keys must accept writes again.
             with suppress(OperationRefused):
-                self._end_window(self._next(record, phase=ConversionPhase.ABANDON))
+                self._end_window(self._next(record._replace(phase=ConversionPhase.ABANDON)))
             raise
         count = record.version_count + sum(len(rows) for _, rows in found)
-        self._end_window(self._next(record, phase=ConversionPhase.SWAP, version_count=count))
+        self._end_window(self._next(record._replace(phase=ConversionPhase.SWAP, version_count=count)))
 
     def _copy(self, direction: ConversionDirection, window: KeyWindow, found: KeyRows) -> None:
         key, rows = found
         is_plain = all(row["name"] == key.obj for row in rows)
-        with nullcontext() if is_plain else pinned_for_conversion(self._store, self._environ, key):
+        with nullcontext() if is_plain else pinned_for_conversion(self._store, key):
             direction.copy(window.writer, key, rows)
 
     def _end_window(self, record: FormatConversion) -> None:
         window, direction = self._window(record, uses_reserve=True), _direction(record)
         if record.phase is ConversionPhase.ABANDON:
             direction.remove_new(window)
-            self._next(record, phase=ConversionPhase.OPEN)
+            self._next(record._replace(phase=ConversionPhase.OPEN))
             return
         if record.phase is ConversionPhase.SWAP:
             bounded_map(CONCURRENCY, lambda each: direction.swap(window.writer, *each), [*direction.old_rows(window)])
-            record = self._next(record, phase=ConversionPhase.CLEAN)
+            record = self._next(record._replace(phase=ConversionPhase.CLEAN))
         direction.remove_old(self._window(record, uses_reserve=True))
-        self._next(record, phase=ConversionPhase.OPEN, done=record.until)
+        self._next(record._replace(phase=ConversionPhase.OPEN, done=record.until))
 
     def _end_of_window(self, record: FormatConversion) -> str | None:
         count = size_bytes = 0
@@ -159,8 +152,8 @@ class BucketConverter:
         flags = (
             {HAS_ENTRIES: "true", _HIDDEN_FLAG: ""} if record.is_to_native else {HAS_ENTRIES: "", HIDES_VERSIONS: ""}
         )
-        post_sysmeta(self._store, self._environ, self._bucket, flags)
-        self._next(record, phase=ConversionPhase.FINISHED)
+        post_sysmeta(self._store, self._bucket, flags)
+        self._next(record._replace(phase=ConversionPhase.FINISHED))
 
     def _prepare_hidden(self) -> None:
         """Creates the hidden container with the settings that protect its versions, unless the bucket refers to it."""
@@ -168,32 +161,32 @@ class BucketConverter:
         if not info.sysmeta.get(_HIDDEN_FLAG):
             self._send("PUT", self._hidden, {POLICY_INDEX: str(info.policy_index)})
             if info.has_object_lock:
-                post_sysmeta(self._store, self._environ, self._hidden, {VERSIONS_LOCKED: "true"})
+                post_sysmeta(self._store, self._hidden, {VERSIONS_LOCKED: "true"})
             if CATALOG in info.sysmeta:
-                BucketSnapshots(self._store, self._environ, self._bucket).publish_again()
+                BucketSnapshots(self._store, self._bucket).publish_again()
             flag = {_HIDDEN_FLAG: quoted(self._hidden.container or "")}
-            post_sysmeta(self._store, self._environ, self._bucket, flag)
+            post_sysmeta(self._store, self._bucket, flag)
 
     def _window(self, record: FormatConversion, *, uses_reserve: bool = False) -> KeyWindow:
-        environ = self._environ | {CONVERTS: record.serial} | ({USES_RESERVE_KEY: "yes"} if uses_reserve else {})
-        writer = FormWriter(self._store, environ, Timestamp(record.stamp_ticks))
+        store = self._store.converting(record.serial)
+        writer = FormWriter(store.using_reserve() if uses_reserve else store, Timestamp(record.stamp_ticks))
         return KeyWindow(writer, self._bucket, record.done or "", record.until)
 
     # The record
 
-    def _next(self, record: FormatConversion, **changes: object) -> FormatConversion:
-        """Publishes the record that follows this one. Raises OperationRefused if another request has chosen that."""
-        store, environ = self._store, self._environ | {USES_RESERVE_KEY: "yes"}
+    def _next(self, record: FormatConversion) -> FormatConversion:
+        """Publishes a changed record as the next one. Raises OperationRefused if another request has chosen that."""
+        store = self._store.using_reserve()
         ticks = store.first_time_after(Timestamp(record.stamp_ticks)).ticks
-        wanted = record._replace(serial=record.serial + 1, stamp_ticks=ticks, **changes)  # type: ignore[arg-type]
+        wanted = record._replace(serial=record.serial + 1, stamp_ticks=ticks)
         bucket = f"{self._bucket.account}/{self._bucket.container}"
         name = _RECORDS._replace(obj=f"{bucket}/{record.stamp_ticks}-{record.serial}")
-        if not info_of(environ, _RECORDS).exists:
+        if not store.info(_RECORDS).exists:
             self._send("PUT", _RECORDS)
         claim = f"{wanted.dump()} {os.urandom(8).hex()}"
         headers = {_RECORD: claim, "if-none-match": "*", "x-delete-after": str(_RECORD_LIFE_S)}
-        store.write(environ, name, EmptyRecord({"content-type": "application/octet-stream", **headers}))
-        agreed = store.head(environ | {keys.RESOLVES_IN_DOUBT: True}, name).headers.get(_RECORD)
+        store.write(name, EmptyRecord({"content-type": "application/octet-stream", **headers}))
+        agreed = store.resolving().head(name).headers.get(_RECORD)
         if agreed is None:
             raise StoreUnavailable("The state of the conversion could not be stored.")
         self._publish(load_conversion(agreed.partition(" ")[0]))
@@ -203,7 +196,7 @@ class BucketConverter:
 
     def _publish(self, record: FormatConversion) -> None:
         stamp = Timestamp(record.stamp_ticks)
-        post_sysmeta(self._store, self._environ, self._bucket, {CONVERSION: record.dump()}, stamp)
+        post_sysmeta(self._store, self._bucket, {CONVERSION: record.dump()}, stamp)
 
     @contextmanager
     def _heartbeat(self) -> Iterator[None]:
@@ -216,7 +209,7 @@ class BucketConverter:
                     ended.wait(HEARTBEAT_S)
                     return
                 with suppress(OperationRefused):
-                    post_sysmeta(self._store, self._environ, self._bucket, {HEARTBEAT: os.urandom(4).hex()})
+                    post_sysmeta(self._store, self._bucket, {HEARTBEAT: os.urandom(4).hex()})
 
         green.spawn(beat)
         try:
@@ -225,8 +218,7 @@ class BucketConverter:
             ended.set()
 
     def _send(self, method: str, container: ClientPath, headers: dict[str, str] | None = None) -> dict[str, str]:
-        response = self._store.forward(internal_environ(self._environ, method, path_of(container), **(headers or {})))
-        response.discard()
+        response = self._store.to_container(method, container, headers or {})
         if not (response.is_success or (method == "DELETE" and response.status == HTTPStatus.NOT_FOUND)):
             raise StoreUnavailable(f"A container of the conversion is unavailable (status {response.status}).")
         return response.headers

@@ -11,7 +11,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import VERSION_LINK, is_deleted
 from objstore.http.wsgi.listing_rows import Row
 from objstore.object_access.links import SymlinkTarget, as_stored
-from objstore.object_access.request import info_of, version_of
+from objstore.object_access.request import version_of
 from objstore.object_access.store import NameState, written_time
 from objstore.object_layer.conversion.forms import FormWriter, NewForm, expiry_of
 from objstore.object_layer.conversion.windows import CONCURRENCY, KeyRows, KeyWindow, remove_entries, remove_linked
@@ -55,7 +55,7 @@ def _read(writer: FormWriter, key: ClientPath, rows: list[Row]) -> _OldKey:
 
 def copy(writer: FormWriter, key: ClientPath, rows: list[Row]) -> None:
     old = _read(writer, key, rows)
-    has_snapshots = info_of(writer.environ, key).has_snapshots
+    has_snapshots = writer.store.info(key).has_snapshots
     # A pin may name the null version by an id that is not its position.
     with_ids = [each for each in old.versions if each != old.null or (has_snapshots and each.at != each.written)]
     forms = [NewForm(version_of(key, each.at), entry_path(key, each.at), each.at) for each in with_ids]

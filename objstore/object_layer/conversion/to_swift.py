@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from itertools import islice
 
 from objstore.core.entry_rows import ListedEntry, in_order
@@ -11,13 +10,11 @@ from objstore.core.names import ClientPath
 from objstore.core.object_lock import LOCK
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL_WRITTEN, VERSION_LINK
-from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.listing_rows import Row
-from objstore.object_access.contents import StoredVersion, VersionLink
+from objstore.object_access.contents import VersionLink
 from objstore.object_access.errors import StoreUnavailable
 from objstore.object_access.order import Committing, Correcting, timestamp_for
-from objstore.object_access.request import info_of, version_of
-from objstore.object_access.subrequests import path_of
+from objstore.object_access.request import version_of
 from objstore.object_layer.conversion.forms import FormWriter, NewForm, expiry_of
 from objstore.object_layer.conversion.windows import CONCURRENCY, KeyRows, KeyWindow, remove_entries, remove_linked
 from objstore.object_layer.entries.key import entry_path
@@ -49,7 +46,7 @@ def swap(writer: FormWriter, key: ClientPath, rows: list[Row]) -> None:
         return
     latest, *older = stored
     if not own.is_there:
-        keep_null_deletion(KeyVersions(writer.store, writer.environ, key), own.changed)
+        keep_null_deletion(KeyVersions.of(writer.store, key), own.changed)
     at, found = Timestamp.parse(latest.position), writer.head(_name_of(key, latest))
     if not writer.head(version_of(key, at)).is_there:  # A write that was refused with 503 has arrived after the copy.
         writer.copy(_form_of(key, latest))
@@ -58,13 +55,13 @@ def swap(writer: FormWriter, key: ClientPath, rows: list[Row]) -> None:
             writer.hide(_name_of(key, older[0]))  # Readers would see it until the window is read in Swift's format.
         writer.remove(name, at)
         return
-    version = KeyVersions(writer.store, writer.environ, key).stored(at)
+    version = KeyVersions.of(writer.store, key).stored(at)
     if version is None:
         raise StoreUnavailable(f"The current version of {key.obj!r} was removed during its conversion.")
     order = Committing(at) if own.changed.ticks < at.ticks else Correcting(own.changed)
     stamp = timestamp_for(order, writer.store.clock, is_deletion=False)
     assert stamp is not None
-    writer.put(name, _Link(key, version, expiry_of(found).get("x-delete-at")), stamp)
+    writer.put(name, VersionLink(version, key=key), stamp, expiry_of(found))
 
 
 def _stays(writer: FormWriter, key: ClientPath, latest: ListedEntry) -> bool:
@@ -75,7 +72,7 @@ def _stays(writer: FormWriter, key: ClientPath, latest: ListedEntry) -> bool:
     if not (latest.is_null and latest.is_shown):
         return False
     is_unchanged = latest.row["last_modified"] == Timestamp.parse(latest.position).isoformat
-    if is_unchanged and not info_of(writer.environ, key).has_object_lock:
+    if is_unchanged and not writer.store.info(key).has_object_lock:
         return True
     headers = writer.head(entry_path(key, None)).headers
     return LOCK not in headers and NULL_WRITTEN not in headers
@@ -88,17 +85,3 @@ def _form_of(key: ClientPath, entry: ListedEntry) -> NewForm:
 
 def _name_of(key: ClientPath, entry: ListedEntry) -> ClientPath:
     return entry_path(key, None if entry.is_null else Timestamp.parse(entry.position))
-
-
-@dataclass(frozen=True, slots=True)
-class _Link:
-    """The link of a key, written under the name of its null entry."""
-
-    key: ClientPath
-    version: StoredVersion
-    delete_at: str | None
-    is_repeatable = True
-
-    def request(self, environ: Environ, name: ClientPath) -> Environ:
-        put = VersionLink(self.version).request(environ, self.key) | {"PATH_INFO": path_of(name)}
-        return put if self.delete_at is None else put | {"HTTP_X_DELETE_AT": self.delete_at}

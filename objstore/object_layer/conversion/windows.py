@@ -34,12 +34,12 @@ class KeyWindow(NamedTuple):
     def linked_rows(self) -> Iterator[KeyRows]:
         """Yields the keys that have rows in the hidden container."""
         after = self.done and f"{RESERVED}{self.done}{RESERVED}{AFTER_IDS}"
-        return self._by_key(self.writer.store.rows(self.writer.environ, self.hidden, RESERVED, after=after))
+        return self._by_key(self.writer.store.rows(self.hidden, RESERVED, after=after))
 
     def entry_rows(self) -> Iterator[KeyRows]:
         """Yields the keys that have rows in the bucket."""
-        store, environ, after = self.writer.store, self.writer.environ, after_entries(self.done)
-        return self._by_key(store.rows(environ, self.bucket, "", after=after, more={OF_VERSIONS: "true"}))
+        store, after = self.writer.store, after_entries(self.done)
+        return self._by_key(store.rows(self.bucket, "", after=after, more={OF_VERSIONS: "true"}))
 
     def _by_key(self, rows: Iterator[Row]) -> Iterator[KeyRows]:
         grouped = groupby(rows, lambda row: row["name"].removeprefix(RESERVED).partition(RESERVED)[0])

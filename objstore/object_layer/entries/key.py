@@ -12,9 +12,10 @@ from objstore.core.names import RESERVED, ClientPath
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import NO_VERSION
 from objstore.core.version_names import AFTER_IDS, NULL, VERSION_ID
-from objstore.http.wsgi.environ import Environ
+from objstore.object_access.bound import BoundStore
+from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import NameState, ObjectStore
-from objstore.object_layer.version_history import VersionRow
+from objstore.object_layer.version_history import VersionRow, is_multipart_row
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import WRITTEN
 
@@ -24,25 +25,28 @@ _FIRST_ROWS = 10
 
 
 class KeyEntries(NamedTuple):
-    """The VersionHistory of the key `path`, for the request `environ`. An id of None means the null entry."""
+    """The VersionHistory of the key `path`. An id of None means the null entry."""
 
-    store: ObjectStore
-    environ: Environ
+    store: BoundStore
     path: ClientPath
+
+    @classmethod
+    def of(cls, store: ObjectStore, request: ObjectRequest) -> KeyEntries:
+        return cls(BoundStore.of(store, request), request.path)
 
     def name_of(self, at: Timestamp | None) -> ClientPath:
         return entry_path(self.path, at)
 
     def current(self) -> NameState:
         """Reads the current object. Its header SHOWN_ID has its id."""
-        return self.store.head(self.environ, self.path)
+        return self.store.head(self.path)
 
     def current_id(self) -> str:
         """Returns the id of the current object, or '' if the key has none."""
         return self.current().headers.get(SHOWN_ID, "")
 
     def stored(self, at: Timestamp | None) -> NameState:
-        return self.store.head(self.environ, self.name_of(at))
+        return self.store.head(self.name_of(at))
 
     def find(self, at: Timestamp) -> tuple[ClientPath, NameState]:
         """The position of the null entry is an id for it too. The Swift API lists that once it is not current."""
@@ -60,7 +64,7 @@ class KeyEntries(NamedTuple):
         """Yields the listed entries, from the latest."""
         key = self.path.obj or ""
         query = {OF_VERSIONS: "true", "end_marker": key + RESERVED + AFTER_IDS}
-        return in_order(self.store.rows(self.environ, self.path, key, expected=_FIRST_ROWS * is_brief, more=query))
+        return in_order(self.store.rows(self.path, key, expected=_FIRST_ROWS * is_brief, more=query))
 
     def listed(self, *, is_brief: bool = False) -> Iterator[VersionRow]:
         for entry in self.entries(is_brief=is_brief):
@@ -72,6 +76,12 @@ class KeyEntries(NamedTuple):
         if SHOWN_ID in headers or headers.get(LATEST_MARKER, NULL) != NULL:
             return headers.get(SHOWN_ID) or headers[LATEST_MARKER]
         return next((entry.position for entry in self.entries(is_brief=True)), NO_VERSION)
+
+    def multipart_names(self, etag: str, at: Timestamp | None) -> Iterator[ClientPath]:
+        yield self.path  # The current entry may exist before its row does.
+        for entry in self.entries():
+            if is_multipart_row(entry.row, etag):
+                yield self.name_of(None) if entry.is_null else self.path._replace(obj=entry.row["name"])
 
 
 def entry_path(key: ClientPath, at: Timestamp | None) -> ClientPath:

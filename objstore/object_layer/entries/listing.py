@@ -5,32 +5,26 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from functools import partial
 from itertools import groupby
-from urllib.parse import urlencode
 
-from objstore.authz.request_parser import keep_operation
 from objstore.core.entries import entry_name
 from objstore.core.entry_bounds import after_entries
 from objstore.core.entry_rows import ListedEntry
 from objstore.core.errors import BadRequest
-from objstore.core.http.headers import environ_key, is_true
+from objstore.core.http.headers import is_true
 from objstore.core.listing import OF_VERSIONS, POSITION, VERSION_ID_KEY, Selection
-from objstore.core.names import RESERVED
+from objstore.core.names import RESERVED, ClientPath
 from objstore.core.row_etag import joined, split
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import RESTORED_PARAMETER
 from objstore.core.version_names import NULL, parse_id, with_id
-from objstore.http.wsgi.environ import ACCEPTS_ROWS
 from objstore.http.wsgi.listing_rows import Row, is_json_listing, rows_of
-from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.subrequest import SubResponse, call
-from objstore.object_access.listing_rows import VERSION_PARAMETERS, pop_parameters, rewrite_listing, send_listing
+from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access.bound import BoundStore
+from objstore.object_access.listing_rows import VERSION_PARAMETERS, pop_parameters
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import ObjectStore
-from objstore.object_access.subrequests import list_page
 from objstore.object_layer.versions.listing import show_current
-from objstore.wire.request import ALLOW_RESERVED, MAY_END_EARLY
 
-_RESERVED = {environ_key(ALLOW_RESERVED): "true"}
 _SPARE_ROWS = 3
 """The rows that a page may read without showing them: that of the marker, and null entries at both ends."""
 
@@ -42,7 +36,7 @@ def of_objects(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     container = None if request.is_s3 else "/{}/{}/{}/".format(*request.path[:3])
     marks = (RESTORED_PARAMETER.encode(), b"symlink_etag") if request.is_s3 else (VERSION_ID_KEY.encode(),)
     show = partial(_show_current, container)
-    return call(partial(rewrite_listing, store.app, mark=marks, change=show), request.environ)
+    return store.execute_listing(request, marks, show)
 
 
 def of_both_formats(store: ObjectStore, request: ObjectRequest) -> SubResponse:
@@ -53,7 +47,7 @@ def of_both_formats(store: ObjectStore, request: ObjectRequest) -> SubResponse:
         show_current(row, version, account or "", container or "", has_own_time=request.is_s3)
         _show_current(None if request.is_s3 else f"/{version}/{account}/{container}/", row)
 
-    return call(partial(rewrite_listing, store.app, mark=b"name", change=show), request.environ)
+    return store.execute_listing(request, b"name", show)
 
 
 def _show_current(container: str | None, row: Row) -> None:
@@ -67,43 +61,39 @@ def _show_current(container: str | None, row: Row) -> None:
 
 def of_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     """Lists all entries. For S3, the row of a null entry has `position`, the version_marker that continues after it."""
-    environ = request.environ
-    keep_operation(environ)
-    given = {name: value for name, value in Request(environ).query.items() if name != "versions"}
+    bound = BoundStore.of(store, request)
+    given = {name: value for name, value in request.query.items() if name != "versions"}
     marker, version_marker = given.get("marker", ""), given.pop("version_marker", "")
     at, reverse, limit = parse_id(version_marker or NULL), is_true(given.get("reverse")), given.get("limit", "")
     if version_marker and not marker:
         raise BadRequest("version_marker needs a marker")
-    heads = _heads(store, request, marker) if version_marker else []
+    heads = _heads(bound, request.path, marker) if version_marker else []
     null = next((each for each in heads if each.is_null), None)
     at = Timestamp.parse(null.position) if at is None and null is not None else at
     count = min(int(limit[:20]), store.page_rows) if limit.isascii() and limit.isdigit() else store.page_rows
     query = _query(given, at if version_marker else None, is_within_key=bool(version_marker))
     if not limit or (limit.isascii() and limit.isdigit() and int(limit[:20]) <= store.page_rows):
         query["limit"] = str(min(count + _SPARE_ROWS, store.page_rows))
-    text = urlencode(query, errors="surrogateescape")
-    first = {**environ, **_RESERVED, "QUERY_STRING": text, ACCEPTS_ROWS: True}
-    first.pop(environ_key(MAY_END_EARLY), None)  # Every row is shown, so the effort is bounded.
-    response = store.forward(first)
+    response = store.execute(request.listing(query, of_entries=True))
     if not is_json_listing(response):
         return response
     rows = more = rows_of(response)
     while more and len(more) == int(query["limit"]) and len(rows) < count + _SPARE_ROWS:
         query |= {"marker": more[-1].get("name") or more[-1]["subdir"]}
         query |= {"limit": str(min(count + _SPARE_ROWS - len(rows), store.page_rows))}
-        more = list_page(store.app, environ, request.path, query)
+        more = bound.page(request.path, query)
         rows = rows + more
     is_cut = len(rows) >= count + _SPARE_ROWS and "name" in rows[-1]
     page = _Page(request.is_s3, reverse, {marker: heads} if version_marker else {})
     if is_cut:
         page.last = ListedEntry.of(rows[-1])
         if reverse and page.last.key not in page.heads:
-            page.heads[page.last.key] = _heads(store, request, page.last.key)
+            page.heads[page.last.key] = _heads(bound, request.path, page.last.key)
     if version_marker and at is not None:
         page.start = marker, (at.normal, version_marker != NULL)
     is_selected = marker.startswith(given.get("prefix", "")) and not _folder_of(given, marker)
     shown = page.rows(rows, marker if version_marker and is_selected else "")
-    return call(partial(send_listing, response, shown[:count]), environ)
+    return request.respond_with_rows(response, shown[:count])
 
 
 def _query(given: Mapping[str, str], at: Timestamp | None, *, is_within_key: bool) -> dict[str, str]:
@@ -123,10 +113,10 @@ def _folder_of(given: Mapping[str, str], key: str) -> str:
     return Selection(0, prefix=given.get("prefix", ""), delimiter=given.get("delimiter", "")).subdir_of(key)
 
 
-def _heads(store: ObjectStore, request: ObjectRequest, key: str) -> list[ListedEntry]:
+def _heads(store: BoundStore, bucket: ClientPath, key: str) -> list[ListedEntry]:
     """Returns the null entry and the greatest id of a key, which decide its latest entry."""
     query = {"prefix": key, "end_marker": after_entries(key), "limit": "2", OF_VERSIONS: "true"}
-    return [ListedEntry.of(row) for row in list_page(store.app, request.environ, request.path, query)]
+    return [ListedEntry.of(row) for row in store.page(bucket, query)]
 
 
 class _Page:

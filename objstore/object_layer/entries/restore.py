@@ -1,8 +1,4 @@
-"""Restores a version by adding it again as the latest entry.
-
-The new version shares the old one's body (sharing.py), or the parts of its manifest (object_layer/parts.py), unless the
-terms of the restore (versions/restore_terms.py) need another encryption.
-"""
+"""Restores a version by adding it again as the latest entry (../restores.py)."""
 
 from __future__ import annotations
 
@@ -14,59 +10,44 @@ from objstore.core.names import ClientPath
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import IF_LATEST, MADE_PRIVATE
 from objstore.core.uploads import UPLOAD_ID
-from objstore.core.version_names import ID_TAKEN, VERSION_ID, is_deleted
-from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import ENTRY_TERMS, EntryTerms
-from objstore.http.wsgi.hooks import BeforeCommit
-from objstore.http.wsgi.query import parameter
+from objstore.core.version_names import VERSION_ID, is_deleted
+from objstore.http.wsgi.environ import EntryTerms
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.copies import RestoredVersion
 from objstore.object_access.errors import OperationRefused, StoreUnavailable, contended
 from objstore.object_access.order import Correcting
-from objstore.object_access.request import ObjectRequest, RestoreTerms, redirected_to
+from objstore.object_access.request import ObjectRequest, RestoreTerms
 from objstore.object_access.shared_bodies import SHOWN_BODY_OF
+from objstore.object_access.store import Applied, Conflicted
+from objstore.object_access.terms import WriteTerms
 from objstore.object_layer.entries import sharing
 from objstore.object_layer.entries.key import SHOWN_ID, KeyEntries
 from objstore.object_layer.restore_terms import check_quotas
+from objstore.object_layer.restores import CHANGED_SINCE, authorized_source, may_share_body, no_version, with_parts
 from objstore.object_layer.upload_copy import UploadCopy
-from objstore.object_layer.versions.restore import (
-    CHANGED_SINCE,
-    authorized_source,
-    may_share_body,
-    no_version,
-    with_parts,
-)
-from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED
 
 _ATTEMPTS = 10
-_EXPIRY_KEYS = ("HTTP_X_DELETE_AT", "HTTP_X_DELETE_AFTER")
 
 
 def with_latest_condition(key: KeyEntries, request: ObjectRequest) -> None:
     """Gives a write the condition of its parameter IF_LATEST."""
-    expected = parameter(request.environ, IF_LATEST) if request.environ.get("QUERY_STRING") else None
-    if expected is None:
-        return
-    others: BeforeCommit = request.environ.get(keys.CONDITION) or (lambda: None)
 
-    def refusal() -> Response | None:
-        try:
-            return others() if key.latest_id() == expected else page(HTTPStatus.PRECONDITION_FAILED, CHANGED_SINCE)
-        except OperationRefused as refused:
-            return refused.response
+    def check() -> None:
+        if key.latest_id() != expected:
+            raise OperationRefused(page(HTTPStatus.PRECONDITION_FAILED, CHANGED_SINCE))
 
-    request.environ[keys.CONDITION] = refusal
+    if (expected := request.parameter(IF_LATEST)) is not None:
+        request.add_terms(WriteTerms(check))
 
 
 def add_again(key: KeyEntries, request: ObjectRequest) -> SubResponse:
     """Executes a PUT that names a version."""
-    source = authorized_source(request, lambda at: redirected_to(key.environ, key.name_of(at)))
+    source = authorized_source(request, key.name_of)
     check_quotas(request)
     with_latest_condition(key, request)
-    if keys.CONDITION in request.environ and (refused := request.environ[keys.CONDITION]()) is not None:
-        raise OperationRefused(refused)
+    request.check_condition()
     name, found = key.find(source)
     if request.restore_terms is None or not found.is_there:
         raise no_version()
@@ -82,42 +63,37 @@ def _add(
     terms: RestoreTerms,
     parts: UploadCopy | None,
 ) -> SubResponse:
-    store, environ, taken = key.store, key.environ, source
+    store, taken = key.store, source
     for attempt in range(_ATTEMPTS):
-        is_there, headers, response = store.open(environ, name)
+        is_there, headers, response = store.open(name)
         with closing(response):
             if not is_there or is_deleted(headers.get("content-type", "")):
                 raise no_version()
             holder = at = None
             # The null entry can be replaced. After some attempts, a copy ends the race with other writes for an id.
             if may_share_body(store, request, headers) and name == key.name_of(source) and attempt < _ATTEMPTS // 2:
-                holder, at = (
-                    Timestamp.parse(headers.get(SHOWN_BODY_OF, source.normal)),
-                    store.next_id(taken, 0.02 * attempt),
-                )
+                holder = Timestamp.parse(headers.get(SHOWN_BODY_OF, source.normal))
+                at = store.next_id(taken, 0.02 * attempt)
                 if not sharing.announce(key, holder, at):
                     holder = at = None
-            content = RestoredVersion(parts.manifest(response) if parts else response, source, holder, terms)
-            put = content.request(environ, key.path) | {ENTRY_TERMS: EntryTerms(id=at, is_version=True)}
-            put |= {name: environ[name] for name in (keys.CONDITION, *_EXPIRY_KEYS) if name in environ}
-            written = store.forward(put)
-        if ID_TAKEN not in written.headers:
-            return _confirmed(key, request, name, written, uses_parts=UPLOAD_ID in headers and parts is None)
-        written.discard()
-        taken = max(at or taken, timestamp_in(written.headers, CHANGED))
+            body = parts.manifest(response) if parts else response
+            content = RestoredVersion(body, source, holder, terms, is_of_client=True)
+            result = store.write(key.path, content, terms=WriteTerms(entry=EntryTerms(id=at, is_version=True)))
+        if isinstance(result, Applied):
+            return _confirmed(key, request, name, result.response, uses_parts=UPLOAD_ID in headers and parts is None)
+        if not isinstance(result, Conflicted) or result.taken_until is None:
+            return result.response
+        taken = max(at or taken, result.taken_until)
     raise contended()
 
 
 def _confirmed(
     key: KeyEntries, request: ObjectRequest, source: ClientPath, written: SubResponse, *, uses_parts: bool
 ) -> SubResponse:
-    if written.status != HTTPStatus.CREATED:
-        return written
-    written.discard()
     at = Timestamp.parse(written.headers[SHOWN_ID])
     # The deletion of a manifest looks for other users of its parts afterwards, so a read is enough for that.
-    if uses_parts and not key.store.head(key.environ, source).is_there:
-        key.store.delete(key.environ, key.name_of(at), Correcting(at), rolls_back=True)
+    if uses_parts and not key.store.head(source).is_there:
+        key.store.delete(key.name_of(at), Correcting(at), WriteTerms(rolls_back=True))
         raise StoreUnavailable("The version was deleted while it was being restored.")
     headers = {"last-modified": at.http_date, CHANGED: at.internal, VERSION_ID: at.normal}
     if not request.adds_again:

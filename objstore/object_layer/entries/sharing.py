@@ -11,21 +11,17 @@ Only a bucket with the flag SHARES_BODIES pays for that.
 
 from __future__ import annotations
 
-from functools import partial
 from http import HTTPStatus
 
 from objstore.core.entries import SHARERS, SHARES_BODIES, SHOWN_SHARERS
 from objstore.core.info import ContainerInfo
 from objstore.core.timestamp import Timestamp
-from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import Environ
-from objstore.http.wsgi.hooks import BeforeCommit
-from objstore.http.wsgi.response import Response, page
-from objstore.object_access.errors import OperationRefused, contended
+from objstore.object_access.errors import contended
 from objstore.object_access.order import Correcting
 from objstore.object_access.store import Applied, NameState
+from objstore.object_access.terms import Check, WriteTerms
+from objstore.object_layer.body_sharing import store_own_body
 from objstore.object_layer.entries.key import KeyEntries
-from objstore.object_layer.versions.sharing import store_own_body
 
 SHARERS_MAX = 100
 """A further restore of the version copies its body."""
@@ -39,24 +35,17 @@ def announce(key: KeyEntries, holder: Timestamp, at: Timestamp) -> bool:
     if not found.is_there or len(ids) >= SHARERS_MAX:
         return False
     header = {SHARERS: " ".join(each.normal for each in (*ids, at))}
-    return isinstance(key.store.touch(key.environ, key.name_of(holder), found, more=header), Applied)
+    return isinstance(key.store.touch(key.name_of(holder), found, more=header), Applied)
 
 
-def with_guard(key: KeyEntries, info: ContainerInfo, at: Timestamp, removal: Environ) -> Environ:
-    """Returns the DELETE of a version with the condition that no other version needs its body."""
-    if SHARES_BODIES not in info.sysmeta:
-        return removal
-    others: BeforeCommit = removal.get(keys.CONDITION) or (lambda: None)
+def removal_condition(key: KeyEntries, info: ContainerInfo, at: Timestamp) -> Check | None:
+    """Returns the condition that no other version needs the body of the version `at`."""
 
-    def refusal() -> Response | None:
-        try:
-            for each in _sharers(key.stored(at)):
-                _release(key, each)
-        except OperationRefused as refused:
-            return refused.response
-        return None
+    def release_all() -> None:
+        for each in _sharers(key.stored(at)):
+            _release(key, each)
 
-    return removal | {keys.CONDITION: lambda: others() or refusal()}
+    return release_all if SHARES_BODIES in info.sysmeta else None
 
 
 def _sharers(holder: NameState) -> list[Timestamp]:
@@ -69,15 +58,10 @@ def _release(key: KeyEntries, at: Timestamp) -> None:
     for _ in range(_ATTEMPTS):
         found = key.stored(at)
         if found.is_there:
-            return store_own_body(key.store, key.environ, name)
+            return store_own_body(key.store, name)
         if found.changed.is_set():
             return None
-        key.store.delete(key.environ, name, Correcting(at), condition=partial(_unless_stored, key, at))
+        key.store.delete(
+            name, Correcting(at), WriteTerms(key.store.unchanged(name, found, HTTPStatus.PRECONDITION_FAILED))
+        )
     raise contended()
-
-
-def _unless_stored(key: KeyEntries, at: Timestamp) -> Response | None:
-    try:
-        return page(HTTPStatus.PRECONDITION_FAILED) if key.stored(at).is_there else None
-    except OperationRefused as refused:
-        return refused.response

@@ -9,31 +9,26 @@ from __future__ import annotations
 
 import logging
 from contextlib import closing
-from dataclasses import dataclass
 from random import randrange
 
 from objstore.authz.admission import VersionEffect
-from objstore.authz.object_lock import LIFTED_HOLD
-from objstore.authz.removal import KEEPS_CONTENT, REMOVAL_HEADER, ObjectLockRule, expected_refusal
 from objstore.copying.version import VersionKind
 from objstore.core.entries import HIDDEN, SHOWN_HIDDEN
-from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath
 from objstore.core.replicas import JITTER_OFFSETS, METADATA_CHANGED
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL, NULL_WRITTEN, is_deleted
-from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import Environ
-from objstore.object_access.contents import ClientUpload, ExactCopy, WriteContent
-from objstore.object_access.errors import OperationRefused, StoreUnavailable, contended
+from objstore.object_access.contents import ClientUpload, DeleteMarker, ExactCopy, WriteContent
+from objstore.object_access.errors import StoreUnavailable, contended
 from objstore.object_access.order import REPLICA_BACKDATE_S, Correcting, Exactly, Replicating
 from objstore.object_access.request import is_enabled
-from objstore.object_access.store import Applied, NameState, ObjectStore, WriteResult
-from objstore.object_access.subrequests import internal_environ, path_of, with_version
+from objstore.object_access.store import Applied, NameState, WriteResult
+from objstore.object_access.subrequests import path_of, with_version
+from objstore.object_access.terms import NO_TERMS, WriteTerms
 from objstore.object_layer.entries.key import KeyEntries
 from objstore.object_layer.parts import PartCleanup, uploaded_object
 from objstore.object_layer.replicas.null_entry import null_deletion_of, null_time_of
-from objstore.object_layer.replicas.steps import MergeSteps, ReplicaMarker, check_applied, is_used
+from objstore.object_layer.replicas.steps import MergeSteps, check_applied, is_used
 from objstore.object_layer.replicas.terms import state_of
 
 _log = logging.getLogger("objstore.uploads")
@@ -42,9 +37,9 @@ _log = logging.getLogger("objstore.uploads")
 class EntryMerge:
     """The VersionMerge of the native format."""
 
-    def __init__(self, store: ObjectStore, steps: MergeSteps) -> None:
-        self._steps, self._version, self._store, self._environ = steps, steps.version, store, steps.request.environ
-        self._key = KeyEntries(store, steps.request.environ, steps.request.path)
+    def __init__(self, steps: MergeSteps) -> None:
+        self._steps, self._version, self._store = steps, steps.version, steps.store
+        self._key = KeyEntries(steps.store, steps.request.path)
         self._null = self._key.name_of(None)
 
     # Versions
@@ -72,42 +67,36 @@ class EntryMerge:
         if self._steps.has_content(found):
             self._steps.merge_attributes(name, found)
         elif self._steps.wants_body(self._steps.state(name, found)):
-            self._add(name, found, {})
+            self._add(name, found, NO_TERMS)
 
     def _replace_null(self, null: NameState) -> None:
-        facts = self._steps.bypass()
-        if null_time_of(null) is not None and not self._may_replace(null, facts):
+        terms = WriteTerms(bypasses_governance=self._steps.bypasses_governance())
+        if null_time_of(null) is not None and not self._may_replace(null, terms):
             if self._copy_to_id(null):
-                facts[KEEPS_CONTENT] = True
+                terms = terms._replace(keeps_content=True)
             else:
                 self._steps.admit(VersionEffect.REMOVE, state_of(self._version), self._steps.state(self._null, null))
-        self._add(self._null, null, facts)
+        self._add(self._null, null, terms)
         # A concurrent removal by the id has not found the null entry yet.
         by_id = self._steps.head(self._key.name_of(self._version.time))
         if not by_id.is_there and by_id.changed.is_set():
             self._remove_null_at(self._version.time)
 
-    def _may_replace(self, null: NameState, facts: Environ) -> bool:
-        if not self._steps.may_supersede(self._null, null):
-            return False
-        removal = internal_environ(self._environ, "DELETE", path_of(self._null)) | facts
-        refused = expected_refusal(removal, [ObjectLockRule()])
-        if refused is not None and REMOVAL_HEADER not in refused.headers:
-            raise OperationRefused(refused)
-        return refused is None
+    def _may_replace(self, null: NameState, terms: WriteTerms) -> bool:
+        return self._steps.may_supersede(self._null, null) and not self._store.is_locked(self._null, terms)
 
-    def _add(self, name: ClientPath, found: NameState, facts: Environ) -> None:
+    def _add(self, name: ClientPath, found: NameState, terms: WriteTerms) -> None:
         steps, version, is_null = self._steps, self._version, name == self._null
         order = Replicating(version.time, found.changed, keeps_position=is_null)
         if is_null and (found.is_there or not order.keeps_time(self._store.clock, is_deletion=False)):
-            facts = facts | {keys.CONDITION: steps.unchanged(name, found)}
-        content: WriteContent = ClientUpload(self._environ, self._key.path, is_imported=False)
+            terms = terms._replace(condition=steps.unchanged(name, found))
+        content: WriteContent = ClientUpload.of(steps.request)
         if version.kind is VersionKind.MARKER:
             # The row of a null marker may be the first by which a database learns of entries.
-            content, facts = ReplicaMarker(version), facts | ({environ_key(HIDDEN): "true"} if is_null else {})
+            content, terms = DeleteMarker(), terms._replace(headers={HIDDEN: "true"} if is_null else {})
 
         def write() -> WriteResult:
-            result = steps.write(name, _WithFacts(content, facts), order)
+            result = steps.write(name, content, order, terms)
             shown_id = NULL if is_null else version.time.normal
             return Applied(with_version(result.response, shown_id)) if isinstance(result, Applied) else result
 
@@ -119,7 +108,7 @@ class EntryMerge:
         request, uploaded = self._steps.request, uploaded_object(replaced.headers)
         if uploaded is not None and is_enabled(request.info):
             try:
-                PartCleanup(self._store).release(request.environ, request.path, request.info, uploaded)
+                PartCleanup(self._store).release(request.path, request.info, uploaded)
             except StoreUnavailable as error:
                 where = path_of(request.path), uploaded.upload
                 _log.warning("path=%r upload=%s: the parts were not deleted: %s", *where, error)
@@ -129,7 +118,7 @@ class EntryMerge:
     def _drop_copied_null(self, null: NameState) -> None:
         """The tombstone has an offset, so it does not travel as a deletion of the null version."""
         order, unchanged = Correcting(null.changed, REPLICA_BACKDATE_S), self._steps.unchanged(self._null, null)
-        check_applied(self._store.delete(self._environ, self._null, order, condition=unchanged, rolls_back=True))
+        check_applied(self._store.delete(self._null, order, WriteTerms(unchanged, rolls_back=True)))
 
     def _copy_to_id(self, null: NameState) -> bool:
         """Stores the null entry under its time as an id. Returns False if that id has a tombstone."""
@@ -139,7 +128,7 @@ class EntryMerge:
         found = self._steps.head(name)
         if is_used(found) and not (found.is_there and found.changed.ticks < null.changed.ticks):
             return found.is_there
-        opened = self._store.open(self._environ, self._null)
+        opened = self._store.open(self._null)
         with closing(opened.response):
             if not opened.is_there or opened.changed != null.changed:
                 raise contended()
@@ -149,9 +138,9 @@ class EntryMerge:
             }
             if SHOWN_HIDDEN in opened.headers and not is_deleted(opened.headers["content-type"]):
                 headers[HIDDEN] = "true"
-            copy = _WithFacts(ExactCopy(opened.response, headers=headers), {KEEPS_CONTENT: True})
+            copy = ExactCopy(opened.response, headers=headers)
             stamp = Timestamp(max(null.changed.ticks, found.changed.ticks + 1), randrange(2, JITTER_OFFSETS))
-            check_applied(self._store.write(self._environ, name, copy, Exactly(stamp)))
+            check_applied(self._store.write(name, copy, Exactly(stamp), WriteTerms(keeps_content=True)))
         return True
 
     # Permanent deletions
@@ -179,22 +168,9 @@ class EntryMerge:
 
     def _delete_null(self, null: NameState, time: Timestamp) -> None:
         steps = self._steps
-        facts = {
-            "REQUEST_METHOD": "DELETE",
-            LIFTED_HOLD: steps.admit_removal(self._null, null),
-            keys.CONDITION: steps.unchanged(self._null, null),
-        }
-        self._store.apply_order(facts, Replicating(time, null.changed))
-        steps.note(steps.delete_version(NULL, facts))
-
-
-@dataclass(frozen=True, slots=True)
-class _WithFacts:
-    """Content whose PUT has further environ entries."""
-
-    content: WriteContent
-    facts: Environ
-    is_repeatable = False
-
-    def request(self, environ: Environ, name: ClientPath) -> Environ:
-        return self.content.request(environ, name) | self.facts
+        lifted, stamp = (
+            steps.admit_removal(self._null, null),
+            self._store.stamp_of(Replicating(time, null.changed), "DELETE"),
+        )
+        terms = WriteTerms(steps.unchanged(self._null, null), stamp=stamp, lifted_hold=lifted)
+        steps.note(steps.delete_version(NULL, terms))

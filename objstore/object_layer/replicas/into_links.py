@@ -12,14 +12,14 @@ from objstore.core.names import ClientPath
 from objstore.core.replicas import NULL_DELETION, deletion_time, is_follow_up
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL
-from objstore.object_access.contents import ClientUpload, StoredVersion, mark_null
+from objstore.object_access.contents import ClientUpload, DeleteMarker, StoredVersion, mark_null
 from objstore.object_access.order import Replicating
 from objstore.object_access.request import is_enabled, version_of
-from objstore.object_access.store import Applied, NameState, ObjectStore, WriteResult
+from objstore.object_access.store import Applied, NameState, WriteResult
 from objstore.object_access.subrequests import with_version
 from objstore.object_layer.replicas.current import settle_link, version_plain
 from objstore.object_layer.replicas.headers import described
-from objstore.object_layer.replicas.steps import MergeOutcome, MergeSteps, ReplicaMarker, is_used
+from objstore.object_layer.replicas.steps import MergeOutcome, MergeSteps, is_used
 from objstore.object_layer.versions import promotion
 from objstore.object_layer.versions.key import KeyVersions
 
@@ -27,9 +27,9 @@ from objstore.object_layer.versions.key import KeyVersions
 class LinkMerge:
     """The VersionMerge of Swift's format."""
 
-    def __init__(self, store: ObjectStore, steps: MergeSteps) -> None:
+    def __init__(self, steps: MergeSteps) -> None:
         self._steps, self._version, self._info = steps, steps.version, steps.request.info
-        self._key = KeyVersions(store, steps.request.environ, steps.request.path)
+        self._key = KeyVersions.of(steps.store, steps.request.path)
 
     # Versions
 
@@ -81,7 +81,7 @@ class LinkMerge:
     def _store(self, name: ClientPath, found: NameState, is_null: bool) -> WriteResult:
         version, environ, order = self._version, self._key.environ, Replicating(self._version.time, found.changed)
         if version.kind is VersionKind.MARKER:
-            result = self._steps.write(name, ReplicaMarker(version, is_null), order)
+            result = self._steps.write(name, DeleteMarker(is_null), order)
             stored = None
         else:
             if is_null:
@@ -141,7 +141,7 @@ class LinkMerge:
         for row in rows:
             name = version_of(self._key.path, row.at)
             if (row.written < newest or row.written <= deleted) and steps.may_supersede(name, steps.head(name)):
-                response = steps.delete_version(row.at.normal, {})
+                response = steps.delete_version(row.at.normal)
                 if row.written > deleted and REMOVAL_HEADER in response.headers:
                     response.discard()  # It is protected. As after a client's write, the newer null version counts.
                 else:

@@ -16,7 +16,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import Protocol
 
 from objstore.authz.admission import REPLICATE_DELETE as REPLICATE_DELETE
 from objstore.authz.admission import REPLICATE_OBJECT as REPLICATE_OBJECT
@@ -26,29 +25,27 @@ from objstore.authz.admission_check import bucket_terms
 from objstore.authz.operation import GrantedBy
 from objstore.copying.version import ObjectVersion, VersionKind
 from objstore.core.errors import BadRequest
-from objstore.core.names import ClientPath
 from objstore.core.object_lock import (
     ON,
     LockRefused,
 )
-from objstore.core.replicas import SITE_PEER, deletion_time
+from objstore.core.replicas import deletion_time
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import Environ
-from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.response import Response, response_for_error
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access.bound import BoundStore
+from objstore.object_access.contents import UnchangedUpload
 from objstore.object_access.errors import OperationRefused
 from objstore.object_access.order import Replicating
 from objstore.object_access.request import ObjectRequest, is_enabled
+from objstore.object_access.terms import WriteTerms
+from objstore.object_layer.formats import format_of
 from objstore.object_layer.replicas.headers import described
-from objstore.object_layer.replicas.into_entries import EntryMerge
-from objstore.object_layer.replicas.into_links import LinkMerge
 from objstore.object_layer.replicas.steps import BucketRules as BucketRules
 from objstore.object_layer.replicas.steps import MergeOutcome as MergeOutcome
-from objstore.object_layer.replicas.steps import MergeSteps
+from objstore.object_layer.replicas.steps import MergeSteps, VersionMerge
 from objstore.object_layer.replicas.terms import SenderTerms
 
 MERGED = "x-backend-objstore-merged"
@@ -74,19 +71,6 @@ class IncomingReplica:
         return next(filter(None, map(self.denial, needed)), None)
 
 
-class VersionMerge(Protocol):
-    """The part of a merge that depends on the bucket's format of versions."""
-
-    def add(self, *, is_null: bool) -> None:
-        """Merges an object or a delete marker. Without `is_null`, a new version gets its time as its id."""
-
-    def remove(self, at: Timestamp) -> None:
-        """Merges the permanent deletion of the version with this id, or of the null version with this time."""
-
-    def remove_null(self) -> None:
-        """Merges the permanent deletion of all null versions up to the time of the removal."""
-
-
 class ReplicaMerge:
     """One merge. Its request has the system's permissions.
 
@@ -95,8 +79,8 @@ class ReplicaMerge:
     """
 
     def __init__(self, rules: BucketRules, request: ObjectRequest, replica: IncomingReplica) -> None:
-        self._store, self._request, self._version = rules.store, request, replica.version
-        if request.environ.get(SITE_PEER) and request.has_versions and not replica.version.is_versioned:
+        self._store, self._request, self._version = BoundStore.of(rules.store, request), request, replica.version
+        if request.is_from_paired_site and request.has_versions and not replica.version.is_versioned:
             # Paired sites share their settings, so versioning has overtaken this change. It concerns the null version.
             is_deletion = replica.version.kind is VersionKind.MARKER
             kind = VersionKind.REMOVAL if is_deletion else replica.version.kind
@@ -114,7 +98,7 @@ class ReplicaMerge:
             return request.respond(Response(HTTPStatus.OK, {MERGED: MergeOutcome.PRESENT.value}))
         self._check()
         if request.has_versions:
-            self._merge_version((EntryMerge if request.info.has_entries else LinkMerge)(self._store, self._steps))
+            self._merge_version(format_of(request.info).merge(self._steps))
         else:
             self._merge_unversioned()
         return request.respond(Response(HTTPStatus.OK, {MERGED: self._steps.outcome.value}))
@@ -141,30 +125,19 @@ class ReplicaMerge:
             merge.remove(Timestamp.parse(version.id))
 
     def _merge_unversioned(self) -> None:
-        steps, version, (environ, name, info, *_) = self._steps, self._version, self._request
+        steps, version, name, info = self._steps, self._version, self._request.path, self._request.info
         found = steps.head(name)
         if not found.is_there and deletion_time(found.changed) >= version.time:
             return
-        order, condition = Replicating(version.time, found.changed), steps.if_postponed(name, found)
+        order, terms = Replicating(version.time, found.changed), WriteTerms(steps.if_postponed(name, found))
         if version.kind is not VersionKind.OBJECT:
             if not found.is_there or described(version.key, NULL, found.headers).time <= version.time:
                 steps.admit(VersionEffect.REMOVE, None, steps.state(name, found))
-                steps.change(lambda: self._store.delete(environ, name, order, condition=condition))
+                steps.change(lambda: self._store.delete(name, order, terms))
         elif steps.has_content(found):
             steps.merge_attributes(name, found)
         elif steps.wants_body(steps.state(name, found)):
             # The object becomes the null entry if the bucket gets versioning in the native format.
-            if found.changed.ticks > version.time.ticks and environ[keys.INFO].keeps_entries(info.policy_index):
+            if found.changed.ticks > version.time.ticks and self._store.keeps_entries(info.policy_index):
                 order = replace(order, keeps_position=True)
-            steps.add(name, lambda: steps.write(name, _Upload(condition), order))
-
-
-@dataclass(frozen=True, slots=True)
-class _Upload:
-    """The request's own PUT of an unversioned object."""
-
-    condition: BeforeCommit | None
-    is_repeatable = False
-
-    def request(self, environ: Environ, name: ClientPath) -> Environ:
-        return dict(environ) if self.condition is None else {**environ, keys.CONDITION: self.condition}
+            steps.add(name, lambda: steps.write(name, UnchangedUpload(), order, terms))

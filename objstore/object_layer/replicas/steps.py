@@ -3,42 +3,46 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import Enum
 from functools import partial
 from typing import Protocol
 
 from objstore.authz.admission import REPLICATE_DELETE, VersionEffect, VersionState
-from objstore.authz.object_lock import BYPASS_ACTION, BYPASSES, LIFTED_HOLD, MERGED_LOCK
+from objstore.authz.object_lock import BYPASS_ACTION
 from objstore.authz.request_parser import VERSION_PARAMETER
 from objstore.copying.version import ObjectVersion, VersionKind
-from objstore.core.entries import entry_id, stored_name
-from objstore.core.http.headers import environ_key
+from objstore.core.entries import entry_id, names_entry, stored_name
 from objstore.core.names import ClientPath, wsgi_of
-from objstore.core.object_lock import BUCKET_LOCK, LOCK_KEY, OFF, DefaultRetention, LockRefused, VersionLock, lock_of
-from objstore.core.replicas import REPLICA, SENDER, SITE_PEER, is_converted
+from objstore.core.object_lock import (
+    BUCKET_LOCK,
+    LOCK,
+    OFF,
+    DefaultRetention,
+    LockRefused,
+    VersionLock,
+    lock_of,
+)
+from objstore.core.replicas import REPLICA, SENDER, is_converted
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL_MARK, NULL_WRITTEN
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import Environ
-from objstore.http.wsgi.hooks import BeforeCommit
-from objstore.http.wsgi.response import Response, page
+from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_access.contents import DeleteMarker, WriteContent
+from objstore.object_access.bound import BoundStore
+from objstore.object_access.contents import WriteContent
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
 from objstore.object_access.order import Exactly, Replicating
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import Applied, NameState, ObjectStore, Refused, WriteResult
-from objstore.object_access.subrequests import internal_environ, path_of
+from objstore.object_access.terms import NO_TERMS, Check, WriteTerms
 from objstore.object_layer.replicas.attributes import content_rank, merged
 from objstore.object_layer.replicas.headers import DELETE_AT, attribute_headers, described, replica_mark, without_expiry
 from objstore.object_layer.replicas.holds import hold_mark
 from objstore.object_layer.replicas.terms import SenderTerms, state_of, stored_state
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_change import READ_AT
-from objstore.wire.object_read import OPEN_EXPIRED, WRITTEN
+from objstore.wire.object_read import WRITTEN
 
 
 class MergeOutcome(Enum):
@@ -46,6 +50,19 @@ class MergeOutcome(Enum):
     PRESENT = "present"
     MISSING = "missing"
     """The bucket needs the object, and the request has no body."""
+
+
+class VersionMerge(Protocol):
+    """The part of a merge that depends on the bucket's format of versions."""
+
+    def add(self, *, is_null: bool) -> None:
+        """Merges an object or a delete marker. Without `is_null`, a new version gets its time as its id."""
+
+    def remove(self, at: Timestamp) -> None:
+        """Merges the permanent deletion of the version with this id, or of the null version with this time."""
+
+    def remove_null(self) -> None:
+        """Merges the permanent deletion of all null versions up to the time of the removal."""
 
 
 class BucketRules(Protocol):
@@ -74,13 +91,14 @@ class MergeSteps:
         denial: Callable[[str], Response | None],
     ) -> None:
         self.request, self.version, self.outcome = request, version, MergeOutcome.PRESENT
-        self._rules, self._store, self._environ = rules, rules.store, request.environ
+        self.store = BoundStore.of(rules.store, request)
+        self._rules = rules
         self._terms, self._denial = terms, denial
 
     # Reading
 
     def head(self, name: ClientPath) -> NameState:
-        return self._store.head(self._environ, name, if_expired=_has_own_expiry(name))
+        return self.store.head(name, if_expired=_has_own_expiry(name))
 
     def has_content(self, found: NameState) -> bool:
         """Returns whether a name has the version's content, or content that wins against it."""
@@ -93,21 +111,14 @@ class MergeSteps:
         is_null = stored_name(name.obj or "") == self.request.path.obj or NULL_MARK in found.headers
         return stored_state(_replicated_headers(name, found), is_null=is_null) if found.is_there else None
 
-    def unchanged(self, name: ClientPath, found: NameState) -> BeforeCommit:
-        """Returns the condition that a name is still as it was `found`."""
+    def unchanged(self, name: ClientPath, found: NameState) -> Check:
+        """Returns the condition that a name is still as it was `found`. Otherwise the sender repeats the merge."""
+        return self.store.unchanged(name, found, HTTPStatus.SERVICE_UNAVAILABLE, if_expired=_has_own_expiry(name))
 
-        def refusal() -> Response | None:
-            with suppress(StoreUnavailable):
-                if self.head(name).changed == found.changed:
-                    return None
-            return page(HTTPStatus.SERVICE_UNAVAILABLE)
-
-        return refusal
-
-    def if_postponed(self, name: ClientPath, found: NameState) -> BeforeCommit | None:
+    def if_postponed(self, name: ClientPath, found: NameState) -> Check | None:
         """Returns the condition for a write whose timestamp is not its time, and so cannot decide a race."""
         order, is_deletion = Replicating(self.version.time, found.changed), self.version.kind is not VersionKind.OBJECT
-        return None if order.keeps_time(self._store.clock, is_deletion=is_deletion) else self.unchanged(name, found)
+        return None if order.keeps_time(self.store.clock, is_deletion=is_deletion) else self.unchanged(name, found)
 
     # Admitting
 
@@ -116,7 +127,7 @@ class MergeSteps:
             raise OperationRefused(refused)
 
     def admit_removal(self, name: ClientPath, found: NameState) -> str | None:
-        """Also admits the end of a legal hold that the deletion stands for (holds.py). Returns LIFTED_HOLD or None."""
+        """Also admits the end of a legal hold that the deletion stands for (holds.py). Returns that hold or None."""
         stored = self.state(name, found)
         self.admit(VersionEffect.REMOVE, None, stored)
         lifted = self._terms.lifted_hold(found.headers)
@@ -140,13 +151,13 @@ class MergeSteps:
         self.admit(VersionEffect.CREATE, wanted)
         if replaced is not None:
             self.admit(VersionEffect.REMOVE, wanted, replaced)
-        if self._environ["REQUEST_METHOD"] == "POST":
+        if self.request.method == "POST":
             self.outcome = MergeOutcome.MISSING
         return self.outcome is not MergeOutcome.MISSING
 
-    def bypass(self) -> Environ:
-        """Returns the environ entry with which a removal passes governance mode, if the sender may do that."""
-        return {BYPASSES: True} if self.request.info.has_object_lock and self._may_bypass() else {}
+    def bypasses_governance(self) -> bool:
+        """Returns whether a removal passes a retention in governance mode."""
+        return self.request.info.has_object_lock and self._may_bypass()
 
     def _may_bypass(self) -> bool:
         return self._denial(BYPASS_ACTION) is None
@@ -159,22 +170,25 @@ class MergeSteps:
         if self.version.is_modified and (found := self.head(name)).is_there:
             self.merge_attributes(name, found)
 
-    def write(self, name: ClientPath, content: WriteContent, order: Replicating) -> WriteResult:
-        version, environ = self.version, self._environ
-        if not order.keeps_time(self._store.clock, is_deletion=False):
-            environ[environ_key(NULL_WRITTEN)] = version.time.normal
+    def write(
+        self, name: ClientPath, content: WriteContent, order: Replicating, terms: WriteTerms = NO_TERMS
+    ) -> WriteResult:
+        version, headers = self.version, dict(terms.headers)
+        if not order.keeps_time(self.store.clock, is_deletion=False):
+            headers[NULL_WRITTEN] = version.time.normal
         if self._terms.sender:
-            environ[environ_key(SENDER)] = self._terms.sender
-        if version.kind is VersionKind.OBJECT and (lock := self._initial_lock()) != VersionLock():
-            environ[LOCK_KEY] = lock.dump()
-            environ |= {environ_key(header): text for header, text in hold_mark(version, self._terms.sender).items()}
-        return self._store.write(environ, name, content, order)
+            headers[SENDER] = self._terms.sender
+        if version.kind is VersionKind.MARKER:
+            headers[REPLICA] = replica_mark(version)
+        elif (lock := self._initial_lock()) != VersionLock():
+            headers |= {LOCK: lock.dump(), **hold_mark(version, self._terms.sender)}
+        return self.store.write(name, content, order, terms._replace(headers=headers))
 
     def _initial_lock(self) -> VersionLock:
         """Returns the version's lock. The bucket's default retention applies if the source has never set one."""
         version, retention = self.version, self.version.retention.value
         default = DefaultRetention.load(self.request.info.sysmeta.get(BUCKET_LOCK, ""))
-        if self._environ.get(SITE_PEER):
+        if self.request.is_from_paired_site:
             default = None  # Both sites have the same default, so a version without a retention is older than it.
         if (
             default is not None
@@ -206,24 +220,22 @@ class MergeSteps:
 
     # Deleting
 
-    def delete_version(self, version_id: str, facts: Environ) -> SubResponse:
+    def delete_version(self, version_id: str, terms: WriteTerms = NO_TERMS) -> SubResponse:
         """Deletes a version as a client would, with its event, the removal check and the release of its parts."""
-        request = self.request
-        delete = internal_environ(self._environ, "DELETE", path_of(request.path), f"{VERSION_PARAMETER}={version_id}")
-        return self._rules.delete(request._replace(environ=delete | self.bypass() | facts, version_id=version_id))
+        delete = self.request.of_system("DELETE", version_id, f"{VERSION_PARAMETER}={version_id}")
+        delete.add_terms(terms._replace(bypasses_governance=self.bypasses_governance()))
+        return self._rules.delete(delete)
 
     def remove(self, name: ClientPath, found: NameState, at: Timestamp) -> None:
         """Deletes the version with an id, or makes sure that it is never stored."""
         if found.is_there:
-            self.note(self.delete_version(at.normal, {LIFTED_HOLD: self.admit_removal(name, found)}))
+            self.note(self.delete_version(at.normal, WriteTerms(lifted_hold=self.admit_removal(name, found))))
         elif not found.changed.is_set() and not (self.version.is_withdrawn and self._denial(REPLICATE_DELETE)):
             self.leave_tombstone(name, at)
 
-    def leave_tombstone(self, name: ClientPath, after: Timestamp, condition: BeforeCommit | None = None) -> None:
+    def leave_tombstone(self, name: ClientPath, after: Timestamp, condition: Check | None = None) -> None:
         self.admit(VersionEffect.REMOVE, None)
-        check_applied(
-            self._store.delete(self._environ, name, Replicating(self.version.time, after), condition=condition)
-        )
+        check_applied(self.store.delete(name, Replicating(self.version.time, after), WriteTerms(condition)))
         self.outcome = MergeOutcome.APPLIED
 
     # Attributes
@@ -234,7 +246,7 @@ class MergeSteps:
         own = described(version.key, version.id, _replicated_headers(name, found))
         if content_rank(own) != content_rank(version) or own.kind is not VersionKind.OBJECT:
             return True
-        now = partial(self._environ[keys.INFO].replica_time, self._environ, *name[1:3], stored_name(name.obj or ""))
+        now = partial(self.store.replica_time, name)
         wanted = merged(own, version, lambda each: each.objection(now, bypasses=self._may_bypass()) is not None)
         if wanted == own and own.last_change.ticks <= found.changed.ticks:
             return True
@@ -254,31 +266,16 @@ class MergeSteps:
             headers["content-type"] = wsgi_of(wanted.headers.get("content-type", ""))
         if wanted.hold != own.hold:
             headers |= hold_mark(wanted, self._terms.sender)
-        if self.request.info.has_entries:
-            headers[OPEN_EXPIRED] = "true"  # Only the current object expires.
         if _has_own_expiry(name) and DELETE_AT in found.headers:
             # The proxy refuses an expiry time that precedes the timestamp of the request.
             headers[DELETE_AT] = str(max(int(found.headers[DELETE_AT]), int(stamp.seconds) + 1))
-        facts = {
-            keys.CONDITION: self.unchanged(name, found),
-            MERGED_LOCK: VersionLock(wanted.retention.value, wanted.hold.value),
-        }
-        check_applied(self._store.post(self._environ, name, headers, Exactly(stamp), facts))
+        lock = VersionLock(wanted.retention.value, wanted.hold.value)
+        # Of a key's entries, only the current one expires.
+        terms = WriteTerms(
+            self.unchanged(name, found), headers, opens_expired=names_entry(name.obj or ""), merged_lock=lock
+        )
+        check_applied(self.store.post(name, Exactly(stamp), terms))
         self.outcome = MergeOutcome.APPLIED
-
-
-@dataclass(frozen=True, slots=True)
-class ReplicaMarker:
-    """The delete marker that `version` describes. With `is_null`, it has the mark of Swift's format for the id null."""
-
-    version: ObjectVersion
-    is_null: bool = False
-    is_repeatable = True
-
-    def request(self, environ: Environ, name: ClientPath) -> Environ:
-        written = {key: environ[key] for key in map(environ_key, (NULL_WRITTEN, SENDER)) if key in environ}
-        mark = {environ_key(REPLICA): replica_mark(self.version)}
-        return DeleteMarker(self.is_null).request(environ, name) | mark | written
 
 
 def check_applied(result: WriteResult) -> None:

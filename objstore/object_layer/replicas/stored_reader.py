@@ -10,7 +10,7 @@ import json
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace
-from typing import Any
+from typing import Any, Protocol
 
 from objstore.copying.stores import SourceUnavailable
 from objstore.copying.version import ObjectVersion, VersionKind, VersionPart
@@ -29,6 +29,7 @@ from objstore.core.uploads import (
     parts_prefix,
 )
 from objstore.core.version_names import NULL
+from objstore.object_access.bound import BoundStore
 from objstore.object_access.links import EMPTY_ETAG
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import NameState, ObjectStore
@@ -46,11 +47,11 @@ class StoredReader:
     """Reads the objects of the request's key. With `with_bodies`, a small body is read together with its headers."""
 
     def __init__(self, store: ObjectStore, request: ObjectRequest, *, with_bodies: bool) -> None:
-        self.store, self.request = store, request
-        self._environ, self._key, self._with_bodies = request.environ, request.path, with_bodies
+        self.store, self.request = BoundStore.of(store, request), request
+        self._key, self._with_bodies = request.path, with_bodies
 
     def read(self, name: ClientPath) -> NameState:
-        return (self.store.open if self._with_bodies else self.store.head)(self._environ, name)
+        return (self.store.open if self._with_bodies else self.store.head)(name)
 
     def removal(self, at: Timestamp, tombstone: Timestamp) -> ObjectVersion | None:
         """Returns the removal of the version with an id, or None if its name has no tombstone of one."""
@@ -94,7 +95,7 @@ class StoredReader:
     def _listed_parts(self, upload: str) -> dict[tuple[int, str], Checksum]:
         """Returns the checksums of an upload's parts, by number and ETag."""
         hidden, found = self._key._replace(container=hidden_container(self._key.container or "")), {}
-        for row in self.store.rows(self._environ, hidden, parts_prefix(upload)):
+        for row in self.store.rows(hidden, parts_prefix(upload)):
             number, (etag, parameters) = row["name"][len(parts_prefix(upload)) :], split(row["hash"])
             algorithm, _, value = parameters.get(CHECKSUM_PARAMETER, "").partition(":")
             if number.isdigit() and algorithm in SIZES:
@@ -111,7 +112,7 @@ class StoredReader:
                 yield segment
 
     def _manifest(self, name: ClientPath, etag: str) -> list[dict[str, Any]]:
-        state = self.store.open(self._environ, name)
+        state = self.store.open(name)
         with closing(state.response):
             if MANIFEST_FLAG not in state.headers or not etag or state.headers.get(SLO_ETAG) != etag:
                 raise SourceUnavailable("a manifest of the object has been replaced or deleted, or has no ETag")
@@ -119,11 +120,11 @@ class StoredReader:
             return segments
 
     def _with_seal(self, part: VersionPart) -> VersionPart:
-        headers = self.store.head(self._environ, self._at(part.place)).headers if part.size_bytes else {}
+        headers = self.store.head(self._at(part.place)).headers if part.size_bytes else {}
         return replace(part, sealed=headers.get(_SEALED, ""))
 
     def pieces(self, part: VersionPart, span: range) -> Iterator[bytes]:
-        state = self.store.open(self._environ, self._at(part.place), None if len(span) == part.size_bytes else span)
+        state = self.store.open(self._at(part.place), None if len(span) == part.size_bytes else span)
         with closing(state.response):
             found = state.headers.get("etag", "").strip('"'), state.headers.get(_SEALED, "")
             if not state.is_there or found != (part.etag, part.sealed):
@@ -138,3 +139,19 @@ class StoredReader:
     def _at(self, place: str) -> ClientPath:
         container, _, obj = place.partition("/")
         return self._key._replace(container=container, obj=obj)
+
+
+class VersionFinder(Protocol):
+    """Finds the versions of one key in one format."""
+
+    def all(self) -> list[ObjectVersion]:
+        """Returns the objects and delete markers, from the oldest."""
+
+    def null(self) -> ObjectVersion | None:
+        """Returns the unversioned object or the null version, or else the evidence of its deletion."""
+
+    def null_removal(self) -> ObjectVersion | None:
+        """Returns the last removal of a null version."""
+
+    def committed(self, at: Timestamp) -> ObjectVersion | None:
+        """Returns the version with an id, or its removal."""

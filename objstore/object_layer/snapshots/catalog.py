@@ -29,15 +29,15 @@ from objstore.core.snapshots import (
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import versions_container
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import INFO, RESOLVES_IN_DOUBT, Environ
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access.bound import BoundStore
 from objstore.object_access.contents import EmptyRecord
-from objstore.object_access.errors import StoreUnavailable
-from objstore.object_access.pins import OF_OBJECT, has_lost, stored_catalog, unless_changed
-from objstore.object_access.request import info_of, is_enabled
-from objstore.object_access.store import Applied, ObjectStore
-from objstore.object_access.subrequests import internal_environ, list_page, path_of
+from objstore.object_access.errors import OperationRefused, StoreUnavailable
+from objstore.object_access.pins import OF_OBJECT, has_lost, if_pins_are, stored_catalog
+from objstore.object_access.request import is_enabled
+from objstore.object_access.store import Applied
+from objstore.object_access.terms import WriteTerms
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire import container_info
@@ -56,20 +56,15 @@ _FAILED = "The snapshots of the bucket could not be changed."
 class BucketSnapshots:
     """The snapshots of one bucket. The caller has authorized the client."""
 
-    def __init__(self, store: ObjectStore, environ: Environ, bucket: ClientPath) -> None:
+    def __init__(self, store: BoundStore, bucket: ClientPath) -> None:
         self._store = store
-        self._environ = environ
         self._bucket = bucket = bucket._replace(obj=None)
-        self._names = bucket.account or "", bucket.container or ""
         self._published = bucket, bucket._replace(container=versions_container(bucket.container or ""))
         self._hidden = bucket._replace(container=snapshots_container(bucket.container or ""))
         self._name = self._hidden._replace(obj=CATALOG_NAME)
 
     def read(self) -> SnapshotCatalog:
-        return self._stored(self._environ | {RESOLVES_IN_DOUBT: True})
-
-    def _stored(self, environ: Environ) -> SnapshotCatalog:
-        return stored_catalog(self._store, environ, self._bucket)
+        return stored_catalog(self._store.resolving(), self._bucket)
 
     def create(self, name: str) -> BucketSnapshot:
         self._prepare()
@@ -97,7 +92,7 @@ class BucketSnapshots:
 
     def maintain(self, now_s: int) -> SnapshotCatalog:
         """Follows the schedule, and completes interrupted changes. Several nodes may do so at the same time."""
-        if not info_of(self._environ, self._bucket).exists:
+        if not self._store.info(self._bucket).exists:
             return self._change(lambda catalog: SnapshotCatalog(*catalog[:2]))
         try:
             self._finish(self._change(lambda catalog: catalog.adding_due(now_s)))
@@ -105,34 +100,34 @@ class BucketSnapshots:
             catalog = self._change(lambda catalog: catalog.without_outdated(now_s))
             if not self._is_published(catalog):
                 self._publish(catalog)
-        if catalog.latest_seal or (catalog.attempt and info_of(self._environ, self._bucket).has_entries):
-            if not self._environ[INFO].spread_seals(self._environ, *self._names, catalog.latest_seal):
+        if catalog.latest_seal or (catalog.attempt and self._store.info(self._bucket).has_entries):
+            if not self._store.spread_seals(self._bucket, catalog.latest_seal):
                 raise StoreUnavailable("Too few replicas of the bucket's databases can list its snapshots.")
         return catalog
 
     def sweep(self, catalog: SnapshotCatalog, marker: str) -> str:
         """Deletes the obsolete pins in one page of keys. Returns the marker for the next page, or '' after the last."""
-        store, environ = self._store, self._environ
+        store = self._store
 
         def delete(record: tuple[ClientPath, KeyPins]) -> None:
-            store.delete(environ, record[0], condition=partial(unless_changed, store, environ, *record))
+            store.delete(record[0], terms=if_pins_are(store, *record))
 
         query = {"prefix": RESERVED, "marker": marker or CATALOG_NAME, "limit": str(_SWEEP_ROWS)}
-        rows = list_page(store.app, environ, self._hidden, query)
+        rows = store.page(self._hidden, query)
         records = [(self._hidden._replace(obj=row["name"]), KeyPins.load(row["content_type"])) for row in rows]
         bounded_map(_SWEEP_CONCURRENCY, delete, [each for each in records if each[1].is_obsolete(catalog)])
-        if not (rows or marker or info_of(environ, self._bucket).exists):
-            store.delete(environ, self._name, condition=partial(self._unless_changed, catalog))
-            store.delete(environ, self._hidden)
+        if not (rows or marker or store.info(self._bucket).exists):
+            store.delete(self._name, terms=self._if_it_is(catalog))
+            store.delete(self._hidden)
         return rows[-1]["name"] if rows else ""
 
     def _prepare(self) -> None:
         """Checks that the bucket can have snapshots, and creates the hidden container. Raises LockRefused too."""
-        info = info_of(self._environ, self._bucket)
+        info = self._store.info(self._bucket)
         if not is_enabled(info):
             raise SnapshotRefused("InvalidBucketState", "Snapshots need versioning. Enable versioning first.")
-        self._environ[INFO].check_lock_support(info.policy_index, for_snapshots=True)
-        if not info_of(self._environ, self._hidden).exists:
+        self._store.check_snapshot_support(info.policy_index)
+        if not self._store.info(self._hidden).exists:
             self._send("PUT", self._hidden, {POLICY_INDEX: str(info.policy_index)})
 
     def _finish(self, catalog: SnapshotCatalog) -> SnapshotCatalog:
@@ -140,7 +135,7 @@ class BucketSnapshots:
         if all(each.is_ready for each in catalog.snapshots):
             return catalog
         self._publish(catalog)
-        if info_of(self._environ, self._bucket).may_have_entries:
+        if self._store.info(self._bucket).may_have_entries:
             ready = self._sealed(catalog.revision)
         else:
             ready = self._change(lambda later: later.ready_until(catalog.revision))
@@ -153,7 +148,7 @@ class BucketSnapshots:
             started_s = green.monotonic()
             catalog = self._change(lambda later: later.attempting(epoch))
             if not catalog.is_ready_until(epoch):
-                if self._environ[INFO].seal_rows(self._environ, *self._names, catalog.attempt, catalog.latest_seal):
+                if self._store.seal_rows(self._bucket, catalog.attempt, catalog.latest_seal):
                     catalog = self._change(partial(SnapshotCatalog.ready_until, epoch=epoch, seal=catalog.attempt))
             if catalog.is_ready_until(epoch):
                 return catalog
@@ -171,19 +166,19 @@ class BucketSnapshots:
             created = [container_info.put_at(self._send("HEAD", each).headers).ticks for each in self._published]
             new = new._replace(revision=old.revision + 1, stamp_ticks=max(old.stamp_ticks, *created) + 1)
             headers = {OF_OBJECT + name: value for name, value in new.pieces().items()}
-            record = EmptyRecord(headers, partial(self._unless_changed, old))
-            result = self._store.write(self._environ, self._name, record)
+            result = self._store.write(self._name, EmptyRecord(headers), terms=self._if_it_is(old))
             if isinstance(result, Applied):
                 return new
             if not has_lost(result):
                 break
         raise StoreUnavailable(_FAILED)
 
-    def _unless_changed(self, catalog: SnapshotCatalog) -> Response | None:
-        try:
-            return None if self._stored(self._environ) == catalog else Response(HTTPStatus.PRECONDITION_FAILED)
-        except StoreUnavailable as error:
-            return error.response
+    def _if_it_is(self, catalog: SnapshotCatalog) -> WriteTerms:
+        def check() -> None:
+            if stored_catalog(self._store, self._bucket) != catalog:
+                raise OperationRefused(Response(HTTPStatus.PRECONDITION_FAILED))
+
+        return WriteTerms(check)
 
     def _publish(self, catalog: SnapshotCatalog) -> None:
         """Returns when every proxy uses this revision or a later one."""
@@ -199,12 +194,11 @@ class BucketSnapshots:
             raise StoreUnavailable(_FAILED)
 
     def _is_published(self, catalog: SnapshotCatalog) -> bool:
-        infos = [info_of(self._environ, each) for each in self._published]
+        infos = [self._store.info(each) for each in self._published]
         return all(catalog_of(each.sysmeta).revision >= catalog.revision for each in infos if each.exists)
 
     def _send(self, method: str, container: ClientPath, headers: dict[str, str] | None = None) -> SubResponse:
-        response = self._store.forward(internal_environ(self._environ, method, path_of(container), **(headers or {})))
-        response.discard()
+        response = self._store.to_container(method, container, headers or {})
         if not response.is_success and response.status != HTTPStatus.NOT_FOUND:
             raise StoreUnavailable(_FAILED)
         return response

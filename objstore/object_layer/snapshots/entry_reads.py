@@ -55,10 +55,10 @@ class EntrySnapshotReader(SnapshotReader):
         return NextKeys(names, row_of, last)
 
     def _pins(self, key: str) -> KeyPins:
-        return read_pins(self._store, self._environ, self._bucket._replace(obj=key))
+        return read_pins(self._store, self._bucket._replace(obj=key))
 
     def _latest(self, key: str) -> list[ListedEntry]:
-        found = latest_entries(self._store, self._environ, self._bucket._replace(obj=key), [self._seal])
+        found = latest_entries(self._store, self._bucket._replace(obj=key), [self._seal])
         return [each for each in found if each is not None]
 
     def _entry(self, key: str, pins: KeyPins, known: Sequence[ListedEntry]) -> ListedEntry | None:

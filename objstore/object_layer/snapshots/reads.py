@@ -7,7 +7,6 @@ to a write that began before the snapshot and can still take effect, so the read
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from functools import partial
 from typing import NamedTuple
 
 from objstore.core.listing import Selection
@@ -15,7 +14,6 @@ from objstore.core.names import RESERVED, ClientPath, quoted
 from objstore.core.row_etag import split
 from objstore.core.snapshots import (
     ABSENT,
-    READS_SNAPSHOT,
     UNDECIDED,
     KeyPins,
     catalog_of,
@@ -35,11 +33,10 @@ from objstore.core.version_names import (
     version_name,
     versions_container,
 )
-from objstore.http.wsgi.environ import ACCEPTS_ROWS
 from objstore.http.wsgi.listing_rows import Row, is_json_listing
-from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.subrequest import SubResponse, call
-from objstore.object_access.listing_rows import VERSION_PARAMETERS, pop_parameters, send_listing
+from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access.bound import BoundStore
+from objstore.object_access.listing_rows import VERSION_PARAMETERS, pop_parameters
 from objstore.object_access.pins import current_row, pin, plain_states, read_pins, state_of_row
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import ObjectStore
@@ -68,48 +65,46 @@ class NextKeys(NamedTuple):
 def list_snapshot(
     store: ObjectStore, request: ObjectRequest, reader: type[SnapshotReader] | None = None
 ) -> SubResponse:
-    """Lists the objects of the snapshot in READS_SNAPSHOT. Each row also describes its version.
+    """Lists the objects of the snapshot that the request names. Each row also describes its version.
 
     reader: The class for the bucket's format, if that is not Swift's.
     """
-    environ, query = request.environ, Request(request.environ).query
-    response = store.forward({**environ, "QUERY_STRING": "format=json&limit=0", ACCEPTS_ROWS: True})
+    query, response = request.query, store.execute(request.listing({"format": "json", "limit": "0"}))
     if not is_json_listing(response):  # The proxy has refused the client.
         return response
     response.discard()
     prefix, marker, delimiter = (query.get(name, "") for name in ("prefix", "marker", "delimiter"))
     selection = Selection(int(query["limit"]), marker, prefix=prefix, delimiter=delimiter)
-    rows, next_marker = (reader or SnapshotReader)(store, request, environ[READS_SNAPSHOT]).page(selection)
+    rows, next_marker = (reader or SnapshotReader)(store, request, request.snapshot or "").page(selection)
     response.header_list += [(NEXT_MARKER, quoted(next_marker))] if next_marker else []
-    return call(partial(send_listing, response, rows), environ)
+    return request.respond_with_rows(response, rows)
 
 
 class SnapshotReader:
     """Reads one snapshot of the request's bucket with the system's permissions. The bucket has Swift's format."""
 
     def __init__(self, store: ObjectStore, request: ObjectRequest, name: str, reads: PageReads | None = None) -> None:
-        self._store = store
-        self._environ = request.environ
+        self._store = BoundStore.of(store, request)
         self._bucket = request.path._replace(obj=None)
         self._versions = self._bucket._replace(container=versions_container(request.path.container or ""))
         self._catalog = catalog_of(request.info.sysmeta)
         snapshot = self._catalog.readable(name)
         self._epoch, self._seal = snapshot.epoch, snapshot.seal
-        self._reads = reads or PageReads(store, request.environ)
+        self._reads = reads or PageReads(self._store)
 
     def version_id(self, key: str) -> str | None:
         """Returns the id with which S3 reads the snapshot's version of a key, or None if it has none."""
-        store, environ, path = self._store, self._environ, self._bucket._replace(obj=key)
-        current = current_row(store, environ, path)
-        state = read_pins(store, environ, path).state_in(self._epoch)
+        store, path = self._store, self._bucket._replace(obj=key)
+        current = current_row(store, path)
+        state = read_pins(store, path).state_in(self._epoch)
         newest = next(self._version_rows(key), None) if state is None else None
         state = self._settled(path, state, current, newest)
         if not is_plain_state(state):
             return None if state == ABSENT else state
-        found = store.head(environ, path)
+        found = store.head(path)
         if state in plain_states(found) and "x-delete-at" not in found.headers:
             return NULL
-        KeyVersions(store, environ, path).keep_current()  # Unlike the object, its copy does not expire.
+        KeyVersions.of(store, path).keep_current()  # Unlike the object, its copy does not expire.
         row = self._row_of(key, state, ())
         return None if row is None else _id_of(row)
 
@@ -150,7 +145,7 @@ class SnapshotReader:
     def _pinned(self, key: ClientPath) -> str:
         """Pins a key, and returns its state."""
         self._reads.charge(_PIN_REQUESTS)
-        return pin(self._store, self._environ, key, self._catalog, self._epoch).state_in(self._epoch) or ABSENT
+        return pin(self._store, key, self._catalog, self._epoch).state_in(self._epoch) or ABSENT
 
     def _next_keys(self, prefix: str, after: str, size: int) -> NextKeys:
         def page(container: ClientPath, start: str, marker: str) -> list[Row]:
@@ -195,7 +190,7 @@ class SnapshotReader:
         if listed == state or not is_plain_state(listed):
             return listed == state
         self._reads.charge(1)
-        return state in plain_states(self._store.head(self._environ, key, if_expired=True))
+        return state in plain_states(self._store.head(key, if_expired=True))
 
     def _settled(self, key: ClientPath, state: str | None, current: Row | None, newest: Row | None) -> str:
         """Returns a key's state in the snapshot. `state` is that of its pins, which were read after `current`."""
@@ -223,9 +218,7 @@ class SnapshotReader:
     def _version_rows(self, key: str, later_than: str = "") -> Iterator[Row]:
         """Yields a key's versions, newest first, or those that are later than the named one, oldest first."""
         prefix, size = f"{RESERVED}{key}{RESERVED}", _FOLDER_PAGE_ROWS if later_than else 1
-        return self._store.rows(
-            self._environ, self._versions, prefix, after=later_than, expected=size, reverse=bool(later_than)
-        )
+        return self._store.rows(self._versions, prefix, after=later_than, expected=size, reverse=bool(later_than))
 
 
 def _id_of(row: Row) -> str:

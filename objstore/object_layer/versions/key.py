@@ -28,6 +28,7 @@ from objstore.core.version_names import (
     is_plain_time,
     parse_id,
     parse_version_name,
+    version_name,
     versions_container,
 )
 from objstore.http.status import HTTPStatus
@@ -37,6 +38,7 @@ from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import page
+from objstore.object_access.bound import BoundStore
 from objstore.object_access.contents import DeleteMarker, ExactCopy, StoredVersion, VersionLink, WriteContent
 from objstore.object_access.copies import RestoredCopy
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
@@ -56,7 +58,7 @@ from objstore.object_access.store import (
     is_gone,
     written_time,
 )
-from objstore.object_layer.version_history import VersionRow
+from objstore.object_layer.version_history import VersionRow, listed_multipart_names
 from objstore.object_layer.versions.sharing import guard_of_removal
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import WRITTEN
@@ -113,6 +115,14 @@ class KeyVersions:
         self.path = path
         self.began_s = store.clock.monotonic()
 
+    @classmethod
+    def of(cls, store: BoundStore, path: ClientPath) -> KeyVersions:
+        return cls(store.unbound, store.environ, path)
+
+    @property
+    def bound(self) -> BoundStore:
+        return BoundStore(self.store, self.environ)
+
     # Reading
 
     def is_replicated(self) -> bool:
@@ -168,6 +178,13 @@ class KeyVersions:
         if current.is_there:
             return current.version.normal if current.version is not None else NULL
         return row.at.normal if (row := self.newest()) is not None else NO_VERSION
+
+    def multipart_names(self, etag: str, at: Timestamp | None) -> Iterator[ClientPath]:
+        yield self.path  # An object is stored as a version before it leaves its key.
+        hidden, key = self.path._replace(container=versions_container(self.path.container or "")), self.path.obj or ""
+        yield from listed_multipart_names(
+            self.bound, hidden, f"\0{key}\0", etag, "" if at is None else version_name(key, at)
+        )
 
     def locate(self, version_id: str, acl: str | None) -> tuple[Timestamp, bool]:
         """Returns the timestamp for an id of S3, and whether the object itself is that version, the null version.

@@ -14,47 +14,19 @@ The functions raise OperationRefused.
 
 from __future__ import annotations
 
-from contextlib import closing
-from dataclasses import dataclass
-
-from objstore.authz.removal import KEEPS_CONTENT
-from objstore.core.entries import HIDDEN, SHARES_BODIES, SHOWN_HIDDEN
+from objstore.core.entries import SHARES_BODIES
 from objstore.core.names import ClientPath
-from objstore.core.object_lock import LockRefused
 from objstore.core.row_etag import split
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import BODY_OF_PARAMETER
-from objstore.core.version_names import NULL_WRITTEN, follow_up_timestamp, version_name, versions_container
-from objstore.http.wsgi import environ as keys
+from objstore.core.version_names import version_name, versions_container
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.hooks import BeforeCommit
-from objstore.http.wsgi.response import Response
-from objstore.object_access.contents import ExactCopy
-from objstore.object_access.errors import OperationRefused, StoreUnavailable
-from objstore.object_access.order import Exactly
+from objstore.object_access.bound import BoundStore
 from objstore.object_access.request import info_of
-from objstore.object_access.shared_bodies import SHOWN_BODY_OF
 from objstore.object_access.store import ObjectStore, Overtaken, Written
-from objstore.object_access.subrequests import internal_environ, path_of
-from objstore.wire.object_read import WRITTEN
-
-_ATTEMPTS = 5
-_ENCRYPTED = "x-object-sysmeta-crypto-body-meta"
-
-
-def may_share(store: ObjectStore, environ: Environ, key: ClientPath) -> bool:
-    """Flags the bucket and returns True, unless the cluster cannot keep shared bodies."""
-    info = info_of(environ, key)
-    if SHARES_BODIES in info.sysmeta:
-        return True
-    try:  # Like snapshots, shared bodies need strong consistency, and no node of an earlier release.
-        environ[keys.INFO].check_lock_support(info.policy_index, for_snapshots=True)
-    except LockRefused:
-        return False
-    flag = {f"x-container-sysmeta-{SHARES_BODIES}": "true"}
-    response = store.forward(internal_environ(environ, "POST", path_of(key._replace(obj=None)), **flag))
-    response.discard()
-    return response.is_success
+from objstore.object_access.terms import chained
+from objstore.object_layer.body_sharing import store_own_body
 
 
 def confirm_holder(store: ObjectStore, environ: Environ, holder: ClientPath) -> bool:
@@ -78,43 +50,6 @@ def guard_of_removal(
             if row["name"] >= own:
                 break
             if split(row["hash"])[1].get(BODY_OF_PARAMETER) == at.normal:
-                store_own_body(store, environ, hidden._replace(obj=row["name"]))
+                store_own_body(BoundStore(store, environ), hidden._replace(obj=row["name"]))
 
-    def refusal() -> Response | None:
-        try:
-            hand_over()
-        except OperationRefused as refused:
-            return refused.response
-        return None
-
-    return refusal if others is None else lambda: others() or refusal()
-
-
-def store_own_body(store: ObjectStore, environ: Environ, name: ClientPath) -> None:
-    """Stores a version again with the body that it shares. Its id, its time and its metadata stay."""
-    for _ in range(_ATTEMPTS):
-        found = store.open(environ, name)
-        with closing(found.response):
-            if SHOWN_BODY_OF not in found.headers:
-                return
-            if _ENCRYPTED in found.headers:
-                raise StoreUnavailable("A restored version shares this body, and the pipeline cannot decrypt it.")
-            written = found.headers.get(WRITTEN, "").partition("_")[0]
-            is_posted = written != found.changed.normal
-            kept = {NULL_WRITTEN: written} if is_posted else {}
-            kept |= {HIDDEN: "true"} if SHOWN_HIDDEN in found.headers else {}
-            copy = _OwnBody(ExactCopy(found.response, headers=kept))
-            result = store.write(environ, name, copy, Exactly(follow_up_timestamp(found.changed)))
-            if not isinstance(result, Written | Overtaken):
-                break
-    raise StoreUnavailable("The body could not be copied to the restored version that shares it.")
-
-
-@dataclass(frozen=True, slots=True)
-class _OwnBody:
-    copy: ExactCopy
-    is_repeatable = False
-
-    def request(self, environ: Environ, name: ClientPath) -> Environ:
-        # Any condition makes the proxy refuse the write if the version has changed since it was read.
-        return self.copy.request(environ, name) | {KEEPS_CONTENT: True, keys.CONDITION: lambda: None}
+    return chained(others, hand_over)

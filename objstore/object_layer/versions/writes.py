@@ -52,9 +52,10 @@ from objstore.object_access.store import (
     check_before_commit,
 )
 from objstore.object_access.subrequests import redirected, with_version
+from objstore.object_layer.restores import authorized_source
 from objstore.object_layer.versions.commit import commit, new_id
 from objstore.object_layer.versions.key import KeyVersions
-from objstore.object_layer.versions.restore import add_again, authorized_source
+from objstore.object_layer.versions.restore import add_again
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_change import READ_AT, READ_VERSION
 from objstore.wire.object_read import CHANGED, WRITTEN
@@ -113,7 +114,7 @@ def _copy(key: KeyVersions, at: Timestamp, later: Timestamp) -> Timestamp:
 
 def _restore(key: KeyVersions, request: ObjectRequest) -> SubResponse:
     """Makes an existing version current."""
-    environ, at = request.environ, authorized_source(request, partial(at_version, request.environ, key.path))
+    environ, at = request.environ, authorized_source(request, partial(version_of, key.path))
     # A link that is moved does not travel, so a replicated bucket gets a new version.
     is_replicated = REPLICATION in request.info.sysmeta
     if is_replicated and not is_enabled(request.info):

@@ -16,6 +16,7 @@ from objstore.core.snapshots import catalog_of, is_plain_state
 from objstore.core.version_names import parse_version_name
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.response import Response
+from objstore.object_access.bound import BoundStore
 from objstore.object_access.errors import OperationRefused
 from objstore.object_access.pins import pin
 from objstore.object_access.store import ObjectStore
@@ -46,7 +47,7 @@ class SnapshotGuard:
             known_s = self._first_seen_s(name.account, bucket, latest) + LEASE_S
             green.sleep(max(0.0, known_s - self._store.clock.monotonic()))
         try:
-            pins = pin(self._store, environ, key, catalog, latest.epoch)
+            pins = pin(BoundStore(self._store, environ), key, catalog, latest.epoch)
         except OperationRefused as refused:
             return refused.response
         if key is name and any(is_plain_state(state) for _, state in pins.pins):

@@ -12,6 +12,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access.bound import BoundStore
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import ObjectStore
 from objstore.object_layer.service import ObjectService, responding
@@ -114,7 +115,7 @@ def _change(call: S3Call, change: Callable[[BucketSnapshots], object]) -> None:
         call,
         call.account,
         call.bucket,
-        lambda store, request: change(BucketSnapshots(store, request.environ, request.path)),
+        lambda store, request: change(BucketSnapshots(BoundStore.of(store, request), request.path)),
         "POST",  # The filter read_only refuses it.
     )
 

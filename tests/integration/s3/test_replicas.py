@@ -324,7 +324,7 @@ def test_the_version_of_a_refused_write_is_hidden_and_then_withdrawn(pair, monke
 
     def lose_race(key, version, order):
         monkeypatch.undo()
-        monkeypatch.setattr("objstore.object_layer.replicas.source._COMMIT_WAITS_S", ())
+        monkeypatch.setattr("objstore.object_layer.replicas.from_links._COMMIT_WAITS_S", ())
         assert a.source.versions("k") == [first]
         with pytest.raises(SourceUnavailable):
             a.source.version("k", version.at.normal)
@@ -353,11 +353,11 @@ def test_the_source_gives_up_on_a_failed_write_whose_id_is_ahead_of_its_clock(pa
         return InDoubt(call(page(503), key.environ))
 
     monkeypatch.setattr(KeyVersions, "link", fail)
-    monkeypatch.setattr("objstore.object_layer.replicas.source._COMMIT_WAITS_S", ())
+    monkeypatch.setattr("objstore.object_layer.replicas.from_links._COMMIT_WAITS_S", ())
     assert b.s3("PUT", body=b"left over").status == 503
     with pytest.raises(SourceUnavailable):
         b.source.version("k", ids[0])
-    monkeypatch.setattr("objstore.object_layer.replicas.source._COMMIT_S_MAX", 0.0)
+    monkeypatch.setattr("objstore.object_layer.replicas.from_links._COMMIT_S_MAX", 0.0)
     assert b.source.version("k", ids[0]) is None
 
 

@@ -17,6 +17,7 @@ from objstore.http.wsgi.environ import OBJECT_CALL
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access.bound import BoundStore
 from objstore.object_access.errors import OperationRefused
 from objstore.object_access.request import ObjectRequest
 from objstore.object_layer.service import ObjectService
@@ -39,7 +40,7 @@ class SnapshotUpkeep:
         problems: list[str] = []
 
         def maintain(objects: ObjectService, request: ObjectRequest) -> SubResponse:
-            snapshots = BucketSnapshots(objects.store, request.environ, request.path)
+            snapshots = BucketSnapshots(BoundStore.of(objects.store, request), request.path)
             try:
                 catalog = snapshots.maintain(int(now_s))
                 if sweep_day is not None:

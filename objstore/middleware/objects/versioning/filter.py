@@ -45,6 +45,8 @@ _OPERATIONS: dict[str, ObjectCall] = {
     "POST": ObjectService.post,
     "DELETE": ObjectService.delete,
 }
+_NO_INFO = ContainerInfo(HTTPStatus.NOT_FOUND)
+"""The event of a bucket's creation or deletion needs none of its settings."""
 
 
 class VersionedWrites:
@@ -101,7 +103,7 @@ class VersionedWrites:
     ) -> object:
         """Starts the response to a container's PUT or DELETE, after reporting a container that is new or gone."""
         if status.startswith(("201", "204")):
-            self._objects.note_bucket_change(environ, path)
+            self._objects.note_bucket_change(ObjectRequest(environ, path, _NO_INFO))
         return start_response(status, *rest)
 
     def _container(
@@ -126,7 +128,7 @@ class VersionedWrites:
         else:
             response = call(partial(self._containers.delete, path=path) if info.has_versions else self._app, environ)
         if response.is_success and info.sysmeta.get(BUCKET_FLAG):
-            self._objects.clear_uploads(environ, path)
+            self._objects.clear_uploads(ObjectRequest(environ, path, info))
         start_response(response.status_line, response.header_list)
         return response.body
 

@@ -266,7 +266,7 @@ def test_a_version_without_its_link_is_no_failure_and_does_not_hold_the_recovery
         interrupted.append(partial(link, key, version, order))
         return InDoubt(call(page(503), key.environ))
 
-    monkeypatch.setattr("objstore.object_layer.replicas.source._COMMIT_WAITS_S", ())
+    monkeypatch.setattr("objstore.object_layer.replicas.from_links._COMMIT_WAITS_S", ())
     with monkeypatch.context() as patch:
         patch.setattr(KeyVersions, "link", interrupt)
         assert world.s3("PUT", world.name, "k", body=b"x").status == 503

@@ -85,7 +85,7 @@ def site(sites):
 
 @pytest.fixture
 def pair(sources, sites, formats, monkeypatch):
-    monkeypatch.setattr("objstore.object_layer.replicas.source._COMMIT_WAITS_S", ())
+    monkeypatch.setattr("objstore.object_layer.replicas.from_links._COMMIT_WAITS_S", ())
     here, there = formats_of(formats)
     return Pair(sources[here], sites[there])
 

@@ -1,0 +1,215 @@
+"""The store as the rules of the object layer use it: with values, and on behalf of one request.
+
+Every step except execute() has the system's permissions, and belongs to that request in logs, traces and limits.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from objstore.authz.removal import REMOVAL_HEADER, ObjectLockRule, expected_refusal
+from objstore.core.entries import stored_name
+from objstore.core.format_conversion import CHOSEN_FORMAT, CONVERTS
+from objstore.core.info import ContainerInfo
+from objstore.core.names import ClientPath
+from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import CHOSEN_ID
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import DeletionService, Environ, InfoService
+from objstore.http.wsgi.free_space import USES_RESERVE_KEY
+from objstore.http.wsgi.listing_rows import Row
+from objstore.http.wsgi.response import page
+from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access.contents import WriteContent
+from objstore.object_access.errors import OperationRefused
+from objstore.object_access.order import Order
+from objstore.object_access.request import ObjectRequest, check_not_converted, info_of
+from objstore.object_access.store import NameState, ObjectStore, WriteResult
+from objstore.object_access.subrequests import internal_environ, list_page, path_of, with_seal
+from objstore.object_access.terms import NO_TERMS, Check, WriteTerms
+from objstore.runtime.clock import Clock
+
+
+class BoundStore:
+    """The methods work like those of ObjectStore, and raise StoreUnavailable.
+
+    unbound, environ: For Swift's format of versions, which builds its own requests.
+    """
+
+    __slots__ = ("unbound", "environ")
+
+    def __init__(self, store: ObjectStore, environ: Environ) -> None:
+        self.unbound, self.environ = store, environ
+
+    @classmethod
+    def of(cls, store: ObjectStore, request: ObjectRequest) -> BoundStore:
+        return cls(store, request.environ)
+
+    def execute(self, request: ObjectRequest) -> SubResponse:
+        """Executes a client's own request, which the proxy authorizes."""
+        return self.unbound.execute(request)
+
+    # Variants
+
+    def detached(self) -> BoundStore:
+        """Returns a store whose steps inherit neither the keys, the quotas nor the API of the client."""
+        return BoundStore(self.unbound, {key: it for key, it in self.environ.items() if key not in _OF_THE_CLIENT})
+
+    def converting(self, serial: int) -> BoundStore:
+        """Returns a store whose writes belong to one step of a conversion. The proxy refuses them after that."""
+        return BoundStore(self.unbound, self.environ | {CONVERTS: serial})
+
+    def using_reserve(self) -> BoundStore:
+        """Returns a store whose writes may use the space that drives keep for deletions."""
+        return BoundStore(self.unbound, self.environ | {USES_RESERVE_KEY: "yes"})
+
+    def resolving(self) -> BoundStore:
+        """Returns a store whose reads first commit or abort the conditional writes that are in doubt."""
+        return BoundStore(self.unbound, self.environ | {keys.RESOLVES_IN_DOUBT: True})
+
+    def sealed(self, seal: int) -> BoundStore:
+        """Returns a store that lists from a replica with this seal instead of a quorum, unless it is 0."""
+        return BoundStore(self.unbound, with_seal(self.environ, seal))
+
+    # Time
+
+    @property
+    def clock(self) -> Clock:
+        return self.unbound.clock
+
+    def next_id(self, after: Timestamp, lead_s: float = 0.0) -> Timestamp:
+        return self.unbound.next_id(after, lead_s)
+
+    def first_time_after(self, change: Timestamp) -> Timestamp:
+        return self.unbound.first_time_after(change)
+
+    def stamp_of(self, order: Order, method: str) -> Timestamp | None:
+        return self.unbound.stamp_of(order, method)
+
+    def new_upload_id(self) -> str:
+        return self.unbound.new_upload_id()
+
+    def replica_time(self, name: ClientPath) -> float:
+        """Returns the Unix time that a majority of an object's replicas has reached. Raises ClocksUnavailable."""
+        return self._infos.replica_time(self.environ, *_container(name), stored_name(name.obj or ""))
+
+    # Objects
+
+    def head(self, name: ClientPath, *, is_newest: bool = True, if_expired: bool = False) -> NameState:
+        return self.unbound.head(self.environ, name, is_newest=is_newest, if_expired=if_expired)
+
+    def open(self, name: ClientPath, span: range | None = None, *, if_expired: bool = False) -> NameState:
+        return self.unbound.open(self.environ, name, span, if_expired=if_expired)
+
+    def write(
+        self, name: ClientPath, content: WriteContent, order: Order = None, terms: WriteTerms = NO_TERMS
+    ) -> WriteResult:
+        return self.unbound.write(self.environ, name, content, order, terms=terms)
+
+    def post(self, name: ClientPath, order: Order, terms: WriteTerms) -> WriteResult:
+        """Replaces an object's metadata with the headers of the terms."""
+        return self.unbound.post(self.environ, name, {}, order, terms.apply({}))
+
+    def touch(
+        self, name: ClientPath, found: NameState, *, renews_row: bool = False, more: Mapping[str, str] | None = None
+    ) -> WriteResult:
+        return self.unbound.touch(self.environ, name, found, renews_row=renews_row, more=more)
+
+    def delete(self, name: ClientPath, order: Order = None, terms: WriteTerms = NO_TERMS) -> WriteResult:
+        return self.unbound.delete(self.environ, name, order, terms=terms)
+
+    def delete_later(self, container: ClientPath, names: Sequence[str], newest: Timestamp | None = None) -> bool:
+        """Queues objects for the expirer, and returns whether that has worked. `newest` may be ahead of the clock."""
+        environ = self.environ if newest is None else self.environ | {keys.DELETE_AFTER: newest}
+        deletions: DeletionService = self.environ[keys.DELETIONS]
+        return deletions.delete_later(environ, *_container(container), names)
+
+    def unchanged(self, name: ClientPath, found: NameState, status: int, *, if_expired: bool = False) -> Check:
+        """Returns the condition that a name is still as it was `found`. It fails with this status."""
+
+        def check() -> None:
+            if self.head(name, if_expired=if_expired).changed != found.changed:
+                raise OperationRefused(page(status))
+
+        return check
+
+    def is_locked(self, name: ClientPath, terms: WriteTerms) -> bool:
+        """Returns whether an object's lock would refuse a DELETE with these terms. Raises OperationRefused."""
+        removal = terms.apply(internal_environ(self.environ, "DELETE", path_of(name)))
+        refused = expected_refusal(removal, [ObjectLockRule()])
+        if refused is not None and REMOVAL_HEADER not in refused.headers:
+            raise OperationRefused(refused)
+        return refused is not None
+
+    # Listings
+
+    @property
+    def page_rows(self) -> int:
+        return self.unbound.page_rows
+
+    def rows(
+        self,
+        container: ClientPath,
+        prefix: str,
+        *,
+        after: str = "",
+        expected: int = 0,
+        delimiter: str = "",
+        reverse: bool = False,
+        more: Mapping[str, str] | None = None,
+    ) -> Iterator[Row]:
+        return self.unbound.rows(
+            self.environ, container, prefix, after=after, expected=expected, delimiter=delimiter, reverse=reverse,
+            more=more,
+        )  # fmt: skip
+
+    def page(self, container: ClientPath, query: Mapping[str, str]) -> list[Row]:
+        """Returns one page of a listing. A missing container has no rows."""
+        return list_page(self.unbound.app, self.environ, container, query)
+
+    # Containers
+
+    def info(self, path: ClientPath) -> ContainerInfo:
+        """Returns the current settings of a path's container, with the format of its key."""
+        return info_of(self.environ, path)
+
+    def check_not_converted(self, key: ClientPath, began: ContainerInfo) -> None:
+        check_not_converted(self.environ, key, began)
+
+    def to_container(self, method: str, container: ClientPath, headers: Mapping[str, str] = {}) -> SubResponse:
+        """Sends a request without a body to a container. The response has none either."""
+        path = path_of(container._replace(obj=None))
+        response = self.unbound.forward(internal_environ(self.environ, method, path, **headers))
+        response.discard()
+        return response
+
+    def set_sysmeta(self, container: ClientPath, items: Mapping[str, str], stamp: Timestamp | None = None) -> bool:
+        """Changes a container's system metadata. Returns True once every proxy knows that, and False on failure."""
+        headers = {f"x-container-sysmeta-{name}": value for name, value in items.items()}
+        headers |= {"x-timestamp": stamp.internal} if stamp else {}
+        return self.to_container("POST", container, headers).is_success
+
+    def keeps_entries(self, policy_index: int | None) -> bool:
+        return self._infos.keeps_entries(policy_index)
+
+    def check_snapshot_support(self, policy_index: int | None) -> None:
+        """Raises LockRefused unless a policy has strong consistency, and no node of an earlier release."""
+        self._infos.check_lock_support(policy_index, for_snapshots=True)
+
+    def seal_rows(self, bucket: ClientPath, seal: int, earlier: int) -> bool:
+        return self._infos.seal_rows(self.environ, *_container(bucket), seal, earlier)
+
+    def spread_seals(self, bucket: ClientPath, seal: int) -> bool:
+        return self._infos.spread_seals(self.environ, *_container(bucket), seal)
+
+    @property
+    def _infos(self) -> InfoService:
+        infos: InfoService = self.environ[keys.INFO]
+        return infos
+
+
+_OF_THE_CLIENT = (keys.S3_REQUEST, keys.READ_KEY, keys.WRITE_KEY, keys.QUOTAS, keys.SYNCED, CHOSEN_FORMAT, CHOSEN_ID)
+
+
+def _container(path: ClientPath) -> tuple[str, str]:
+    return path.account or "", path.container or ""

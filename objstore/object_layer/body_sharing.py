@@ -1,0 +1,56 @@
+"""The steps for shared bodies (object_access/shared_bodies.py) that are the same in both formats.
+
+entries/sharing.py and versions/sharing.py keep a body from being deleted. The functions raise OperationRefused.
+"""
+
+from __future__ import annotations
+
+from contextlib import closing
+
+from objstore.core.entries import HIDDEN, SHARES_BODIES, SHOWN_HIDDEN
+from objstore.core.names import ClientPath
+from objstore.core.object_lock import LockRefused
+from objstore.core.version_names import NULL_WRITTEN, follow_up_timestamp
+from objstore.object_access.bound import BoundStore
+from objstore.object_access.contents import ExactCopy
+from objstore.object_access.errors import StoreUnavailable
+from objstore.object_access.order import Exactly
+from objstore.object_access.shared_bodies import SHOWN_BODY_OF
+from objstore.object_access.store import Overtaken, Written
+from objstore.object_access.terms import WriteTerms, as_read
+from objstore.wire.object_read import WRITTEN
+
+_ATTEMPTS = 5
+_ENCRYPTED = "x-object-sysmeta-crypto-body-meta"
+
+
+def may_share(store: BoundStore, key: ClientPath) -> bool:
+    """Flags the bucket and returns True, unless the cluster cannot keep shared bodies."""
+    info = store.info(key)
+    if SHARES_BODIES in info.sysmeta:
+        return True
+    try:  # Like snapshots, shared bodies need strong consistency, and no node of an earlier release.
+        store.check_snapshot_support(info.policy_index)
+    except LockRefused:
+        return False
+    return store.set_sysmeta(key, {SHARES_BODIES: "true"})
+
+
+def store_own_body(store: BoundStore, name: ClientPath) -> None:
+    """Stores a version again with the body that it shares. Its id, its time and its metadata stay."""
+    for _ in range(_ATTEMPTS):
+        found = store.open(name)
+        with closing(found.response):
+            if SHOWN_BODY_OF not in found.headers:
+                return
+            if _ENCRYPTED in found.headers:
+                raise StoreUnavailable("A restored version shares this body, and the pipeline cannot decrypt it.")
+            written = found.headers.get(WRITTEN, "").partition("_")[0]
+            is_posted = written != found.changed.normal
+            kept = {NULL_WRITTEN: written} if is_posted else {}
+            kept |= {HIDDEN: "true"} if SHOWN_HIDDEN in found.headers else {}
+            copy, order = ExactCopy(found.response, headers=kept), Exactly(follow_up_timestamp(found.changed))
+            result = store.write(name, copy, order, WriteTerms(as_read, keeps_content=True))
+            if not isinstance(result, Written | Overtaken):
+                break
+    raise StoreUnavailable("The body could not be copied to the restored version that shares it.")

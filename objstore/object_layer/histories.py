@@ -1,0 +1,15 @@
+"""Selects the VersionHistory of a key. formats.py does the same for the operations that build on it."""
+
+from __future__ import annotations
+
+from objstore.core.info import ContainerInfo
+from objstore.core.names import ClientPath
+from objstore.object_access.bound import BoundStore
+from objstore.object_layer.entries.key import KeyEntries
+from objstore.object_layer.version_history import VersionHistory
+from objstore.object_layer.versions.key import KeyVersions
+
+
+def history_of(store: BoundStore, key: ClientPath, info: ContainerInfo) -> VersionHistory:
+    """Returns the history of a key in a bucket with versions. `info` has the format of that key."""
+    return KeyEntries(store, key) if info.has_entries else KeyVersions.of(store, key)
