@@ -9,6 +9,9 @@ POST, and later POSTs carry both headers forward (object/handlers/post.py).
 
 A POST of the S3 API repeats the metadata of the body that its READ_AT names. It has no effect on a later body, which
 can arrive after it and still have an earlier timestamp.
+
+A server adds its own S3 attributes, such as the ACL, to a POST that does not set them. If it had missed a PUT, these
+belong to the replaced body. CARRIED therefore names them and their body, and a later body keeps its own instead.
 """
 
 from __future__ import annotations
@@ -23,8 +26,10 @@ _SYSMETA = "x-object-sysmeta-"
 _CONTENT_TYPE = "content-type"
 MANIFEST = "x-object-manifest"
 MANIFEST_AT = "x-object-transient-sysmeta-objstore-manifest-at"
+S3_ATTRIBUTES = "x-object-transient-sysmeta-s3-"
+CARRIED = "x-object-transient-sysmeta-objstore-carried"
 _TIMESTAMP = "x-timestamp"
-_LEFT_OUT = frozenset({_TIMESTAMP, "content-type-timestamp", MANIFEST_AT, READ_AT})
+_LEFT_OUT = frozenset({_TIMESTAMP, "content-type-timestamp", MANIFEST_AT, READ_AT, CARRIED})
 _MERGED_SEPARATELY = _LEFT_OUT | {MANIFEST}
 
 
@@ -42,6 +47,8 @@ def merged(
     """
     if is_replaced_since_read(meta.get, data_at, data):
         meta = data
+    elif CARRIED in meta:
+        meta = _with_attributes_of(data, meta, data_at)
     result = {
         name: value for name, value in meta.items() if name not in _MERGED_SEPARATELY and not stays_with_data(name)
     }
@@ -53,6 +60,22 @@ def merged(
     else:
         result[_CONTENT_TYPE] = effective
     return result
+
+
+def carried_attributes(stored: Mapping[str, str], sent: Mapping[str, str], data_at: Timestamp) -> dict[str, str]:
+    """Returns the S3 attributes of a stored object that a POST does not set, and the CARRIED that describes them."""
+    kept = {name: value for name, value in stored.items() if name.startswith(S3_ATTRIBUTES) and name not in sent}
+    return kept | {CARRIED: " ".join([data_at.normal, *(name.removeprefix(S3_ATTRIBUTES) for name in kept)])}
+
+
+def _with_attributes_of(data: Mapping[str, str], meta: Mapping[str, str], data_at: Timestamp) -> Mapping[str, str]:
+    """Replaces the attributes that a POST has carried over from an earlier body than this one."""
+    carried_from, *names = meta[CARRIED].split(" ")
+    if data_at.normal <= carried_from:
+        return meta
+    outdated = {S3_ATTRIBUTES + name for name in names}
+    own = {name: value for name, value in data.items() if name.startswith(S3_ATTRIBUTES)}
+    return own | {name: value for name, value in meta.items() if name not in outdated}
 
 
 def _manifest(data: Mapping[str, str], meta: Mapping[str, str], data_at: Timestamp) -> dict[str, str]:

@@ -31,7 +31,7 @@ from objstore.object.updates.container_updates import (
 )
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, Absent, StoredObject
-from objstore.storage.metadata_merge import MANIFEST, MANIFEST_AT
+from objstore.storage.metadata_merge import MANIFEST, MANIFEST_AT, carried_attributes
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.container_update import ContainerUpdate, listing_values
 from objstore.wire.header_values import Header
@@ -40,7 +40,6 @@ from objstore.wire.object_lock import UNCHECKED, is_unchecked
 from objstore.wire.object_read import WRITTEN, not_found_headers, opens_expired
 
 _SYSMETA = "x-object-sysmeta-"
-_S3_PREFIX = "x-object-transient-sysmeta-s3-"
 
 
 class PostHandler:
@@ -133,7 +132,7 @@ class MetadataChange(NamedTuple):
     @classmethod
     def of(cls, stored: StoredObject, timestamp: Timestamp, header: Header, sent: dict[str, str]) -> MetadataChange:
         """`header` returns the headers of the POST, and `sent` are those to be stored. Raises BadRequest."""
-        headers = _preserved_headers(header, stored) | sent | _manifest(header, stored, timestamp)
+        headers = sent | _preserved_headers(header, stored, sent) | _manifest(header, stored, timestamp)
         return cls(stored, timestamp, headers, *_content_type(header, stored, timestamp))
 
     def write(self, post: Callable[..., None], address: ObjectAddress, order: WriteOrder) -> None:
@@ -180,14 +179,12 @@ def _content_type(header: Header, stored: StoredObject, timestamp: Timestamp) ->
     return stored.headers.get(CONTENT_TYPE, ""), stored.content_type_timestamp
 
 
-def _preserved_headers(header: Header, stored: StoredObject) -> dict[str, str]:
+def _preserved_headers(header: Header, stored: StoredObject, sent: dict[str, str]) -> dict[str, str]:
     """Returns the S3 metadata, such as the object's ACL, which survives a POST that does not set it.
 
     Swift API clients do not know this metadata, and must not change access to an object by setting unrelated metadata.
     """
-    if is_replicated(header):
-        return {}
-    return {name: value for name, value in stored.headers.items() if name.startswith(_S3_PREFIX)}
+    return {} if is_replicated(header) else carried_attributes(stored.headers, sent, stored.data_timestamp)
 
 
 def _manifest(header: Header, stored: StoredObject, timestamp: Timestamp) -> dict[str, str]:

@@ -65,3 +65,25 @@ def test_a_post_and_facts_of_s3(node, posted, expected):
     """Or a client that gives an object a colour opens it again, or closes it."""
     play(node, ("PUT", 1, None, {ACL: "first"}), ("POST", 2, None, posted))
     assert node.call("HEAD", PATH).headers.get(ACL) == expected
+
+
+TAGS = "x-object-transient-sysmeta-s3-tags"
+LATE_BODIES = {
+    "the old body's are dropped": ({ACL: "public"}, {}, {}, {}),
+    "the new body's stay": ({}, {}, {ACL: "new", TAGS: "a=b"}, {ACL: "new", TAGS: "a=b"}),
+    "the new body's replace the old": ({ACL: "public", TAGS: "old="}, {}, {ACL: "new"}, {ACL: "new"}),
+    "those of the POST win": ({ACL: "public"}, {TAGS: "posted="}, {TAGS: "new="}, {TAGS: "posted="}),
+}
+
+
+@pytest.mark.parametrize(("old", "posted", "new", "expected"), LATE_BODIES.values(), ids=LATE_BODIES)
+@pytest.mark.parametrize("post_count", [1, 2])
+def test_a_replica_that_has_missed_a_put_ends_with_the_attributes_of_the_others(
+    node, old, posted, new, expected, post_count
+):
+    posts = [("POST", 3 + number, None, posted) for number in range(post_count)]
+    play(node, ("PUT", 1, None, old), *posts, ("PUT", 2, None, new))
+    for further in ([], [("POST", 9, None)]):
+        play(node, *further)
+        found = node.call("HEAD", PATH).headers
+        assert {name: value for name, value in found.items() if "transient" in name} == expected
