@@ -23,9 +23,10 @@ from objstore.object_access.request import ObjectRequest, version_of
 from objstore.object_access.store import ObjectStore, Overtaken, Refused
 from objstore.object_access.subrequests import internal_environ, path_of
 from objstore.object_layer import events, legacy, locks
+from objstore.object_layer.formats import format_of
 from objstore.object_layer.parts import PartCleanup, UploadedObject, uploaded_object
 from objstore.object_layer.service import Operation, responding
-from objstore.object_layer.versions import commit, deletions, reads, writes
+from objstore.object_layer.versions import commit
 from objstore.object_layer.versions.key import CurrentObject, KeyVersions
 from objstore.object_layer.versions.original_time import imported_id
 from objstore.runtime.clock import Clock, SystemClock
@@ -36,7 +37,7 @@ NEW_VERSION = "objstore.new_version"
 
 
 class _Handler:
-    _OPERATIONS: ClassVar[dict[str, Operation]] = {"PUT": writes.put, "POST": writes.post, "DELETE": deletions.delete}
+    _RULES: ClassVar[object] = None
     _store: ObjectStore
     _is_s3 = False
 
@@ -44,8 +45,8 @@ class _Handler:
         self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo
     ) -> Iterable[bytes]:
         request = ObjectRequest.of(environ, path, info)._replace(is_s3=self._is_s3, is_expiry=EXACT_DELETE in environ)
-        method = environ["REQUEST_METHOD"]
-        operation = self._OPERATIONS.get(method) or self._OPERATIONS.get("GET", reads.get)
+        name = request.method.lower() if request.method in ("PUT", "POST", "DELETE") else "get"
+        operation: Operation = getattr(self._RULES or format_of(info), name)
         return _sent(responding(operation, self._store, request), start_response)
 
 
@@ -101,9 +102,7 @@ class S3ObjectVersions(_Handler):
 
 
 class LockedObjects(_Handler):
-    _OPERATIONS: ClassVar[dict[str, Operation]] = {
-        "GET": locks.get, "PUT": locks.put, "POST": locks.post, "DELETE": locks.delete
-    }  # fmt: skip
+    _RULES = locks
 
     def __init__(self, app: WSGIApp, steps: ObjectVersions, versions: Handler, clock: Clock) -> None:
         self._store = ObjectStore(app, clock)
