@@ -1441,7 +1441,8 @@ NAMES: dict[str, dict[str, str]] = {
     "objstore.proxy.consistency.conditional_write": {
         "Comparison": "ConditionalWrite",
         "PATIENCE_S": "CONTENTION_TIMEOUT_S",
-        "TURNS": "WRITE_ATTEMPTS",
+        "TURNS": "ATTEMPTS",
+        "WRITE_ATTEMPTS": "ATTEMPTS",
         "Turn": "WriteAttempt",
     },
     "objstore.proxy.consistency.container_deletion": {"PATIENCE_S": "OUTCOME_TIMEOUT_S"},

@@ -16,6 +16,7 @@ This package:
 
     quorum              the number of replicas that form a quorum
     write_quorum        the status of a write, from the statuses of its replicas
+    conflicts           the outcome of a write that meets another one
     read_quorum         the version that an object read returns, and the repairs that it needs first
     fragment_quorum     the same for an erasure-coded object, whose writes are prepared and then committed
     joint_quorum        replica slots, and majorities while a replica moves

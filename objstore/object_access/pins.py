@@ -18,6 +18,9 @@ from datetime import UTC, datetime
 from functools import cache, partial
 from itertools import tee
 
+from objstore.consistency.conflicts import (
+    REREADS,
+)
 from objstore.core.entries import null_name
 from objstore.core.entry_bounds import after_entries
 from objstore.core.entry_rows import ListedEntry, in_order
@@ -49,8 +52,6 @@ from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.header_values import headers_with_prefix
 from objstore.wire.object_read import WRITTEN
 
-_ATTEMPTS = 10
-"""How often a pin is attempted while other requests change it."""
 _FIRST_ROWS = 10
 OF_OBJECT = "x-object-sysmeta-"
 
@@ -62,7 +63,7 @@ def read_pins(store: BoundStore, key: ClientPath) -> KeyPins:
 def pin(store: BoundStore, key: ClientPath, catalog: SnapshotCatalog, epoch: int) -> KeyPins:
     """Returns the key's pins, after adding one for the snapshot `epoch` if that is necessary."""
     name, opened = record_of(key), None
-    for _ in range(_ATTEMPTS):
+    for _ in range(REREADS):
         pins = pins_in(store.head(name))
         if pins.state_in(epoch) not in (None, UNDECIDED):
             return pins

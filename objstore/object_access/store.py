@@ -16,6 +16,11 @@ from typing import NamedTuple
 from objstore.authz.object_lock import ROLLS_BACK
 from objstore.authz.original_time import take_original_time
 from objstore.authz.removal import KEEPS_CONTENT
+from objstore.consistency.conflicts import (
+    ID_ATTEMPTS,
+    ConflictOutcome,
+    WriteAttempts,
+)
 from objstore.core import uploads
 from objstore.core.encryption import ENCRYPTION
 from objstore.core.http.headers import environ_key
@@ -43,8 +48,6 @@ from objstore.runtime.clock import Clock
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED, OPEN_EXPIRED, WRITTEN
 
-_ID_ATTEMPTS = 3
-"""How many ids a new version tries if other writes have chosen the same ones."""
 _ORIGINAL_IDS = 10
 """How many consecutive ids an imported version tries if versions with those ids have been deleted."""
 _RESPONSE_BYTES_MAX = 65536
@@ -114,6 +117,10 @@ Written = Applied | Superseded
 """The write has its place in the order of the name's writes."""
 Overtaken = Superseded | Conflicted
 """Readers do not see the write because of another one."""
+
+
+def is_unopposed(result: WriteResult) -> bool:
+    return not isinstance(result, Overtaken)
 
 
 def is_gone(result: WriteResult) -> bool:
@@ -237,13 +244,14 @@ class ObjectStore:
         self, environ: Environ, key: ClientPath, content: WriteContent, at: Timestamp
     ) -> tuple[Timestamp, WriteResult]:
         """Stores a version of `key` with the id `at`, or a later one if that is taken. Returns the id, too."""
-        for attempts_left in reversed(range(_ID_ATTEMPTS)):
+        attempts = WriteAttempts(ID_ATTEMPTS)
+        while True:
             environ.get(CHOSEN_ID, [])[:] = [at]
             result = self.write(environ, version_of(key, at), content, AsNewVersion(at))
-            if not (isinstance(result, Overtaken) and content.is_repeatable and attempts_left):
-                break
+            outcome = attempts.decide(stands=partial(is_unopposed, result), has_fixed_time=not content.is_repeatable)
+            if outcome is not ConflictOutcome.RETRIED:
+                return at, result
             at = self.next_id(at)
-        return at, result
 
     def new_id(
         self, environ: Environ, after: Timestamp, original: Timestamp | None, *, is_marker: bool

@@ -6,6 +6,9 @@ from contextlib import closing
 from functools import partial
 from http import HTTPStatus
 
+from objstore.consistency.conflicts import (
+    REREADS,
+)
 from objstore.core.bucket_replication.rules import REPLICATION
 from objstore.core.entries import HIDDEN, LATEST_MARKER, SHOWN_HIDDEN
 from objstore.core.errors import BadRequest
@@ -29,7 +32,6 @@ from objstore.wire.entries import CURRENT_ID, REMOVED_MARKER
 from objstore.wire.object_read import CHANGED
 
 _WITHOUT_CONTENT = (HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED, HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE)
-_NULL_ATTEMPTS = 10
 
 
 _OF_ANY_ENTRY = WriteTerms(opens_expired=True)
@@ -182,7 +184,7 @@ def _remove(key: KeyEntries, request: ObjectRequest, at: Timestamp | None) -> Su
 def _remove_replicated_null(key: KeyEntries, removal: ObjectRequest) -> SubResponse:
     """Leaves a tombstone with the time of the removed version. Another cluster keeps any null version that is later."""
     store, name = key.store, key.name_of(None)
-    for _ in range(_NULL_ATTEMPTS):
+    for _ in range(REREADS):
         null = store.head(name, if_expired=True)
         if not null.is_there:
             return removal.respond(owner_denial(removal) or page(HTTPStatus.NOT_FOUND))

@@ -6,6 +6,9 @@ from contextlib import closing
 from functools import partial
 from http import HTTPStatus
 
+from objstore.consistency.conflicts import (
+    REREADS,
+)
 from objstore.core.names import ClientPath
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import IF_LATEST, MADE_PRIVATE
@@ -27,8 +30,6 @@ from objstore.object_layer.restore_terms import check_quotas
 from objstore.object_layer.restores import CHANGED_SINCE, authorized_source, may_share_body, no_version, with_parts
 from objstore.object_layer.upload_copy import UploadCopy
 from objstore.wire.object_read import CHANGED
-
-_ATTEMPTS = 10
 
 
 def with_latest_condition(key: KeyEntries, request: ObjectRequest) -> None:
@@ -64,14 +65,14 @@ def _add(
     parts: UploadCopy | None,
 ) -> SubResponse:
     store, taken = key.store, source
-    for attempt in range(_ATTEMPTS):
+    for attempt in range(REREADS):
         is_there, headers, response = store.open(name)
         with closing(response):
             if not is_there or is_deleted(headers.get("content-type", "")):
                 raise no_version()
             holder = at = None
             # The null entry can be replaced. After some attempts, a copy ends the race with other writes for an id.
-            if may_share_body(store, request, headers) and name == key.name_of(source) and attempt < _ATTEMPTS // 2:
+            if may_share_body(store, request, headers) and name == key.name_of(source) and attempt < REREADS // 2:
                 holder = Timestamp.parse(headers.get(SHOWN_BODY_OF, source.normal))
                 at = store.next_id(taken, 0.02 * attempt)
                 if not sharing.announce(key, holder, at):

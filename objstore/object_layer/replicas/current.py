@@ -6,6 +6,9 @@ versions until they agree, as after a promotion. The functions raise OperationRe
 
 from __future__ import annotations
 
+from objstore.consistency.conflicts import (
+    REREADS,
+)
 from objstore.core.timestamp import Timestamp
 from objstore.object_access.contents import StoredVersion, VersionLink
 from objstore.object_access.errors import StoreUnavailable, contended
@@ -15,13 +18,11 @@ from objstore.object_layer.versions import promotion
 from objstore.object_layer.versions.key import CurrentObject, KeyVersions
 from objstore.object_layer.versions.replicated import note_unversioned_past
 
-_ATTEMPTS = 10
-
 
 def settle_link(key: KeyVersions, version: StoredVersion, *, is_suspended: bool) -> None:
     """Makes a stored version or delete marker current, unless the key has a newer one."""
     at = version.at
-    for _ in range(_ATTEMPTS):
+    for _ in range(REREADS):
         current = key.current()
         if not current.is_there:
             note_unversioned_past(key, current)

@@ -17,7 +17,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 
+from objstore.consistency.conflicts import (
+    REREADS,
+    ConflictOutcome,
+    WriteAttempts,
+)
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -29,8 +35,6 @@ from objstore.object_layer.versions.key import IMPORTED_ID, CurrentObject, KeyVe
 from objstore.object_layer.versions.original_time import imported_id
 from objstore.object_layer.versions.replicated import note_unversioned_past, renominate_if_slow
 
-_ATTEMPTS = 10
-"""The maximum number of ids that one write tries while other requests change the object."""
 _MARGIN_S = 0.01
 """The margin in the lead of a new id, which doubles with each attempt."""
 
@@ -68,23 +72,25 @@ def _commit(
     change_link: Callable[[Timestamp], WriteResult],
     store_again: Callable[[Timestamp, Timestamp], Timestamp],
 ) -> tuple[Timestamp, Applied | InDoubt | None]:
-    clock, started_s = key.store.clock, 0.0
-    for attempt in range(_ATTEMPTS):
+    clock, started_s, attempts = key.store.clock, 0.0, WriteAttempts(REREADS)
+    while True:
         try:
             result = change_link(at)
             if isinstance(result, Refused):
                 raise result.as_error()
             if not isinstance(result, Overtaken):
                 return at, _checked(key, at, result)
-            if attempt == _ATTEMPTS - 1:
-                break
             current = key.current()
-            if keys.CONDITION not in key.environ and current.version is not None:
-                if current.version == at or (current.version > at and current.is_unconditional):
-                    return at, None
+            outcome = attempts.decide(is_superseded=partial(_is_overwritten, key, at, current))
+            if outcome is ConflictOutcome.SUPERSEDED:
+                return at, None
+            if outcome is not ConflictOutcome.RETRIED:
+                raise contended()
             note_unversioned_past(key, current)
             # The id leads the clock by more than the last attempt took, so that faster writers cannot always win.
-            lead_s = clock.monotonic() - started_s + _MARGIN_S * 2**attempt if attempt else 0.0
+            lead_s = (
+                clock.monotonic() - started_s + _MARGIN_S * 2 ** (attempts.count - 1) if attempts.count > 1 else 0.0
+            )
             started_s = clock.monotonic()
             later = store_again(at, key.store.next_id(max(current.stamp, at), lead_s))
         except OperationRefused:
@@ -92,8 +98,12 @@ def _commit(
             raise
         roll_back(key, at)
         at = later
-    roll_back(key, at)
-    raise contended()
+
+
+def _is_overwritten(key: KeyVersions, at: Timestamp, current: CurrentObject) -> bool:
+    if keys.CONDITION in key.environ or current.version is None:
+        return False
+    return current.version == at or (current.version > at and current.is_unconditional)
 
 
 def _checked(key: KeyVersions, at: Timestamp, result: Applied | InDoubt) -> Applied | InDoubt:

@@ -14,13 +14,13 @@ object that does not exist comes back if that is its newest version.
 
 from __future__ import annotations
 
+from objstore.consistency.conflicts import (
+    REREADS,
+)
 from objstore.core.timestamp import Timestamp
 from objstore.object_access.contents import StoredVersion
 from objstore.object_access.errors import contended
 from objstore.object_layer.versions.key import CurrentObject, KeyVersions
-
-_ATTEMPTS = 10
-"""The maximum number of times that one request moves the link while other requests change the object."""
 
 
 def before_removal(key: KeyVersions, at: Timestamp, *, revives: bool, is_plain: bool = False) -> bool:
@@ -28,7 +28,7 @@ def before_removal(key: KeyVersions, at: Timestamp, *, revives: bool, is_plain: 
 
     is_plain: The version is an unversioned object, and `at` is the id that a copy of it would have.
     """
-    for _ in range(_ATTEMPTS):
+    for _ in range(REREADS):
         current = key.current()
         if not (current.version == at or (is_plain if current.is_plain else revives and not current.is_there)):
             return False
@@ -42,7 +42,7 @@ def before_removal(key: KeyVersions, at: Timestamp, *, revives: bool, is_plain: 
 
 def after_removal(key: KeyVersions, at: Timestamp, *, revives: bool = False, has_moved: bool = False) -> None:
     """Corrects the link for the changes of concurrent requests. `has_moved` says whether this one has changed it."""
-    for _ in range(_ATTEMPTS):
+    for _ in range(REREADS):
         current = key.current()
         if current.is_plain or not (has_moved or current.version == at or (revives and not current.is_there)):
             return

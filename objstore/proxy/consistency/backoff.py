@@ -8,6 +8,9 @@ from __future__ import annotations
 
 import random
 
+from objstore.consistency.conflicts import WriteAttempts
+from objstore.runtime import green
+
 _ROUND_S_MIN = 0.02
 _DOUBLINGS_MAX = 4
 PAUSE_S_MAX = 8.0
@@ -18,3 +21,13 @@ def backoff_s(retry_count: int, round_s: float) -> float:
     """Returns the pause after a round of promises that took round_s. retry_count is the number of earlier pauses."""
     window_s = max(round_s, _ROUND_S_MIN) * (1 << min(retry_count, _DOUBLINGS_MAX))
     return random.uniform(0, min(window_s, PAUSE_S_MAX))
+
+
+def pause_before_retry(attempts: WriteAttempts, started_s: float) -> None:
+    """Pauses after every second attempt. The next one may have an outdated timestamp, so its successor follows at once.
+
+    started_s: The monotonic time at which the last attempt began.
+    """
+    if attempts.count % 2 == 0:
+        pause_s = backoff_s(attempts.count // 2 - 1, green.monotonic() - started_s)
+        green.sleep(max(0.0, min(pause_s, attempts.remaining_s)))

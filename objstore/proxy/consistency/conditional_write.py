@@ -23,6 +23,12 @@ from functools import partial
 from itertools import count
 from typing import NamedTuple
 
+from objstore.consistency.conflicts import (
+    ATTEMPTS,
+    CONTENTION_TIMEOUT_S,
+    ConflictOutcome,
+    WriteAttempts,
+)
 from objstore.core.http.conditional import WRITE_CONDITIONS
 from objstore.core.http.headers import title
 from objstore.core.timestamp import ZERO, Timestamp
@@ -47,10 +53,6 @@ from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.consistency.times import NOTHING, ReplicaTimes, timestamp_in
 from objstore.wire.object_read import CHANGED
 
-CONTENTION_TIMEOUT_S = 20.0
-"""How long a write waits for competing writes. This exceeds the life of a failed proxy's promises."""
-WRITE_ATTEMPTS = 5
-"""How often a write is attempted if it arrives too late for its promises each time."""
 EXCLUSIVE_S = 7.5
 """How long promises certainly exclude competitors once requested. It is less than HELD_S in storage/promises.py."""
 TOO_LATE = frozenset({HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED})
@@ -110,19 +112,27 @@ def write_under_promises(
     write: Sends that attempt.
     end_attempt: Is called after each write, and returns whether a server may have stored it.
     """
-    for _ in range(WRITE_ATTEMPTS):
+    attempts = WriteAttempts(ATTEMPTS)
+    while True:
         attempt = admit()
         if isinstance(attempt, Response):
             return attempt
         written = write(attempt)
-        is_possibly_stored = end_attempt(written)
-        if attempt.may_have_lost(written):
-            break
-        if not attempt.is_promised or written.status not in TOO_LATE:
+        outcome = _decided(attempts, attempt, written, is_possibly_stored=end_attempt(written))
+        if outcome is ConflictOutcome.STANDS:
             return Sent(attempt.stamp, written)
-        if is_possibly_stored:
-            break  # The write is in doubt, and another read could fail the condition because of this very write.
-    return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        if outcome is not ConflictOutcome.RETRIED:
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+
+
+def _decided(
+    attempts: WriteAttempts, attempt: WriteAttempt, written: ReplicatedWrite, *, is_possibly_stored: bool
+) -> ConflictOutcome:
+    """A write that may be stored is not retried, because another read could fail its condition on that very write."""
+    may_have_lost, is_late = attempt.may_have_lost(written), attempt.is_promised and written.status in TOO_LATE
+    return attempts.decide(
+        stands=lambda: not (may_have_lost or is_late), may_be_read=lambda: may_have_lost or is_possibly_stored
+    )
 
 
 class PromisedWrite(ABC):

@@ -16,6 +16,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from objstore.consistency.conflicts import (
+    ATTEMPTS,
+)
 from objstore.core.http.headers import title
 from objstore.core.info import ContainerInfo
 from objstore.core.timestamp import Timestamp
@@ -28,7 +31,6 @@ from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.responses import failure, write_response
 from objstore.proxy.shards.deletion import deletion_refusal, shard_refusal
 from objstore.proxy.write.replicated_write import ReplicatedWrite
-from objstore.proxy.write.timestamps import ATTEMPTS
 from objstore.proxy.write.update_targets import Headers
 from objstore.runtime import green
 from objstore.wire.container_change import CLOSED, OF_METADATA, OPEN, confirmed

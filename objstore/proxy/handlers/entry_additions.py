@@ -1,13 +1,9 @@
 """Adds an entry to a key, after all entries that the key has had.
 
 The write is that of a plain object, with one wider check: a server refuses an id unless it follows every entry,
-tombstone and promise of the key. The first row that applies to an attempt decides:
-
-    a quorum has it                       It stands. If another write has had its id, it is stored again above that.
-    no server has refused it              It is in doubt, or has failed as a plain write would.
-    it cannot be aborted                  It is in doubt, because a read may have returned it.
-    another write may have won its id     It is retried once that write has replaced it everywhere.
-    otherwise                             Its id gets a tombstone, and it is retried with a later one.
+tombstone and promise of the key. Conflicts follow the table in consistency/conflicts.py. An attempt that stands is
+stored again if another write has had its id. One that is retried is first aborted, and its id gets a tombstone, unless
+another write may have won that id. The retry then waits until that write has replaced it everywhere.
 
 A conditional write first reads the latest entry, and obtains the key's promises (entries/promises.py). So does every
 write while the bucket is moved, from both policies.
@@ -17,9 +13,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from http import HTTPStatus
-from itertools import count
 from random import randrange
 
+from objstore.consistency.conflicts import (
+    CONTENTION_TIMEOUT_S,
+    ConflictOutcome,
+    WriteAttempts,
+)
 from objstore.consistency.entry_quorum import Position
 from objstore.core.entries import BODY_OF, entry_name
 from objstore.core.http.conditional import WRITE_CONDITIONS
@@ -32,9 +32,8 @@ from objstore.http.status import is_success
 from objstore.http.wsgi.environ import CONDITION
 from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.response import Response, page
-from objstore.proxy.consistency.backoff import backoff_s
+from objstore.proxy.consistency.backoff import pause_before_retry
 from objstore.proxy.consistency.conditional_write import (
-    CONTENTION_TIMEOUT_S,
     TOO_LATE,
     WriteAttempt,
     is_conditional,
@@ -125,23 +124,25 @@ class EntryAddition:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
 
     def _execute(self, write: Callable[[WriteAttempt], ReplicatedWrite], check: BeforeCommit) -> Sent | Response:
-        give_up_s = green.monotonic() + CONTENTION_TIMEOUT_S
-        for retry_count in count():
+        attempts = WriteAttempts(timeout_s=CONTENTION_TIMEOUT_S, monotonic=green.monotonic)
+        while True:
             started_s = green.monotonic()
-            attempt = (check() if retry_count else None) or self._next_attempt(retry_count)
+            attempt = (check() if attempts.count else None) or self._next_attempt(attempts.count)
             if isinstance(attempt, Response):
                 return attempt
-            if attempt is not None:
+            if attempt is None:
+                outcome = attempts.decide()
+            else:
                 self._change.request.environ.get(CHOSEN_ID, [])[:] = [attempt.stamp]
-                if (outcome := self._outcome(attempt, write(attempt), write)) is not None:
-                    return outcome
-            if green.monotonic() > give_up_s:
-                break
-            pause_count, is_paused = divmod(retry_count, 2)
-            if is_paused:
-                # The attempt after a pause may have an outdated id, so the next one follows it at once.
-                green.sleep(backoff_s(pause_count, green.monotonic() - started_s))
-        raise EntriesUnavailable
+                written = write(attempt)
+                outcome = self._decided(attempts, attempt, written)
+                if outcome is ConflictOutcome.STANDS:
+                    if _needs_repeating(attempt, written):
+                        write(WriteAttempt(follow_up_timestamp(attempt.stamp)))
+                    return Sent(attempt.stamp, written)
+            if outcome is not ConflictOutcome.RETRIED:
+                raise EntriesUnavailable
+            pause_before_retry(attempts, started_s)
 
     def _next_attempt(self, retry_count: int) -> WriteAttempt | Response | None:
         """Returns the attempt, a final response, or None if the promises were refused."""
@@ -163,39 +164,35 @@ class EntryAddition:
 
     # The outcome of an attempt
 
-    def _outcome(
-        self, attempt: WriteAttempt, written: ReplicatedWrite, write: Callable[[WriteAttempt], ReplicatedWrite]
-    ) -> Sent | Response | None:
-        """Applies the table of this module. Returns None if the write is to be retried."""
-        stamp, own = attempt.stamp, self._change.policy_index
-        for promises in self._promises if attempt.is_promised else ():
-            if promises.survey.policy_index != own:
-                promises.release(stamp)
-        refusals = [reply for reply in written.replies if reply.status in TOO_LATE]
-        rivals = [reply for reply in refusals if _is_rival(reply, stamp)]
-        copy_count = sum(reply.is_primary and SAME_WRITE in reply.headers for reply in written.counted_replies)
-        if (
-            written.prepare_replies
-            or written.quorum.success_count + attempt.is_promised * copy_count >= written.quorum.quorum
-        ):
-            if rivals and not written.fragment_quorum:
-                write(WriteAttempt(follow_up_timestamp(stamp)))
-            return Sent(stamp, written)
-        if not refusals:
-            return Sent(stamp, written)
+    def _decided(self, attempts: WriteAttempts, attempt: WriteAttempt, written: ReplicatedWrite) -> ConflictOutcome:
+        """Without a refusal, an attempt that lacks a quorum fails as a plain write would."""
+        self._release(attempt, of_own_policy=False)
+        return attempts.decide(
+            stands=lambda: (
+                _has_quorum(attempt, written) or not any(each.status in TOO_LATE for each in written.replies)
+            ),
+            may_be_read=lambda: not self._is_withdrawn(attempt, written),
+        )
+
+    def _is_withdrawn(self, attempt: WriteAttempt, written: ReplicatedWrite) -> bool:
+        """Aborts a refused attempt. Returns whether no reader has seen it or will."""
+        stamp, refusals = attempt.stamp, [reply for reply in written.replies if reply.status in TOO_LATE]
         self._met = max(self._met, stamp, *(timestamp_in(reply.headers, CHANGED) for reply in refusals))
         entry = self._changes.of_attempt(self._change, stamp)
         if may_be_stored(written) or written.replicas.unanswered:
             # Another write that replaces a null stub deletes its body, so that is never stored with two timestamps.
             is_final = self._terms.is_null and _STUB_KEY in entry.request.environ
             if is_final or not self._changes.is_withdrawn(entry, stamp, written):
-                raise EntriesUnavailable
+                return False
             if not self._terms.is_null:
                 self._remove_copies(entry, written)
+        self._release(attempt, of_own_policy=True)
+        return True
+
+    def _release(self, attempt: WriteAttempt, *, of_own_policy: bool) -> None:
         for promises in self._promises if attempt.is_promised else ():
-            if promises.survey.policy_index == own:
-                promises.release(stamp)
-        return None
+            if (promises.survey.policy_index == self._change.policy_index) == of_own_policy:
+                promises.release(attempt.stamp)
 
     def _remove_copies(self, entry: ObjectChange, written: ReplicatedWrite) -> None:
         """Makes sure that an aborted attempt never appears as a version."""
@@ -320,6 +317,19 @@ class EntryAddition:
             return True
         self._change, self._promises = self._changes.with_current_move(later), []
         return False
+
+
+def _has_quorum(attempt: WriteAttempt, written: ReplicatedWrite) -> bool:
+    """A replica that has received a promised write from another replica counts too."""
+    if written.prepare_replies or written.quorum.has_success:
+        return True
+    copy_count = sum(reply.is_primary and SAME_WRITE in reply.headers for reply in written.counted_replies)
+    return attempt.is_promised and written.quorum.success_count + copy_count >= written.quorum.quorum
+
+
+def _needs_repeating(attempt: WriteAttempt, written: ReplicatedWrite) -> bool:
+    """Returns whether a replica has another write under the attempt's id. Fragments differ in their metadata."""
+    return not written.fragment_quorum and any(_is_rival(reply, attempt.stamp) for reply in written.replies)
 
 
 def _is_rival(reply: WriteReply, stamp: Timestamp) -> bool:

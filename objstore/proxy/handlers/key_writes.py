@@ -19,6 +19,9 @@ from http import HTTPStatus
 
 from objstore.authz.original_time import take_original_time
 from objstore.authz.removal import KEEPS_CONTENT, REMOVAL_HEADER, expected_refusal
+from objstore.consistency.conflicts import (
+    REREADS,
+)
 from objstore.consistency.entry_quorum import Position
 from objstore.core.entries import HIDDEN, HIDES_VERSIONS, entry_id, null_name, null_position
 from objstore.core.http.conditional import WRITE_CONDITIONS
@@ -55,7 +58,6 @@ from objstore.wire.entries import CURRENT_ID, KEY_PROMISE
 from objstore.wire.object_change import READ_VERSION, if_delete_at
 from objstore.wire.object_read import CHANGED, ETAG_IS_AT, OPEN_EXPIRED, WRITTEN
 
-_ATTEMPTS = 10
 _NO_TERMS = EntryTerms()
 _VERSION_ID = VERSION_ID.lower()
 _NONCE_KEY = environ_key(NONCE)
@@ -83,7 +85,7 @@ class KeyWrites:
 
     def post(self, change: ObjectChange) -> Response:
         try:
-            for _ in range(_ATTEMPTS):
+            for _ in range(REREADS):
                 latest = self._latest(change)
                 if not latest.exists(self.services.clock.now()):
                     return failure(HTTPStatus.NOT_FOUND)
@@ -158,7 +160,7 @@ class KeyWrites:
             if CHANGED not in self._stored(change).headers:
                 return failure(HTTPStatus.NOT_FOUND)
             change = change._replace(stamp=timestamp_after(self.services.clock, Timestamp.parse(text)))
-        for _ in range(_ATTEMPTS):
+        for _ in range(REREADS):
             response = self.delete_object(change._replace(is_keyed=True))
             if KEY_PROMISE not in response.headers:
                 return response
@@ -189,7 +191,7 @@ class KeyWrites:
 
     def _unlink(self, change: ObjectChange) -> Response:
         """Deletes the current object if it is the null entry, and otherwise hides it."""
-        for _ in range(_ATTEMPTS):
+        for _ in range(REREADS):
             latest = self._latest(change)
             if not latest.exists(None):
                 is_conditional = change.request.header("if-match") is not None
@@ -208,7 +210,7 @@ class KeyWrites:
 
         Any other entry loses its expiry time. The response is then 409, as for an object that has been overwritten.
         """
-        for _ in range(_ATTEMPTS):
+        for _ in range(REREADS):
             found, latest = self._stored(change), self._latest(change)
             if not found.is_found:
                 # The expirer repeats its own DELETE to send the row again.
@@ -231,7 +233,7 @@ class KeyWrites:
     # Hiding entries
 
     def _hide_previous(self, change: ObjectChange, position: Position, *, is_hidden: bool) -> None:
-        for _ in range(_ATTEMPTS):
+        for _ in range(REREADS):
             previous = key_reader(self.services, change).previous(position)
             found = previous.found
             if not found.is_found or bool(found.headers.get(HIDDEN)) == is_hidden or previous.is_marker:

@@ -8,10 +8,16 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
-from functools import lru_cache, partial
+from functools import cache, lru_cache, partial
 from typing import NamedTuple
 
 from objstore.authz.removal import is_guarded
+from objstore.consistency.conflicts import (
+    ATTEMPTS,
+    CONTENTION_TIMEOUT_S,
+    ConflictOutcome,
+    WriteAttempts,
+)
 from objstore.consistency.quorum import quorum_size
 from objstore.consistency.write_quorum import is_done
 from objstore.core.bucket_move import only_announces
@@ -27,9 +33,8 @@ from objstore.http.wsgi.environ import ON_CONFLICT, ConflictRule
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.peers.exchange import BackendRequest
-from objstore.proxy.consistency.backoff import backoff_s
+from objstore.proxy.consistency.backoff import pause_before_retry
 from objstore.proxy.consistency.conditional_write import (
-    CONTENTION_TIMEOUT_S,
     ConditionalWrite,
     WriteAttempt,
     is_conditional,
@@ -53,7 +58,6 @@ from objstore.proxy.shards.write_rule import WriteRule
 from objstore.proxy.write.batched_write import BatchablePlan
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import (
-    ATTEMPTS,
     Overwritten,
     Sent,
     WriteConflict,
@@ -256,44 +260,50 @@ class ObjectChanges:
         return change._replace(stamp=stamp, is_keyed=True)
 
     def _write_in_order(self, change: ObjectChange, write: Callable[[WriteAttempt], ReplicatedWrite]) -> WriteOutcome:
-        """Writes so that no reader sees this write, then another, and then this one again.
-
-        After a conflict, the first row that applies decides:
-
-            a majority has accepted it          It stands, and passes a later write that only a minority has.
-            a PUT has had ATTEMPTS              It is superseded, if a read has reached it.
-            it cannot be aborted                It is superseded or in doubt (unabortable_outcome()).
-            a filter has chosen its timestamp   It is refused with 409, and the filter retries.
-            otherwise                           It is retried, for up to CONTENTION_TIMEOUT_S.
-        """
-        method, started_s = change.request.method, green.monotonic()
-        give_up_s = started_s + CONTENTION_TIMEOUT_S
-        is_ordered = False
+        """Writes so that no reader sees this write, then another, and then this one again."""
+        method, attempts = (
+            change.request.method,
+            WriteAttempts(timeout_s=CONTENTION_TIMEOUT_S, monotonic=green.monotonic),
+        )
+        started_s, is_ordered = green.monotonic(), False
 
         def resolve(conflict: WriteConflict) -> WriteOutcome | None:
             nonlocal is_ordered, started_s
             attempt, stamp, written, retry_at = conflict
             if not is_done_by_quorum(written, method) and (blocked := key_promise_refusal(written)) is not None:
                 return blocked
-            if is_done_by_quorum(written, method):
-                again = self.if_unchanged(change, stamp, retry_at, write)
-                return Sent(retry_at, again) if again is not None and is_success(again.status) else Sent(stamp, written)
-            if is_ordered and attempt >= ATTEMPTS and method == "PUT":
-                if (superseded := self._superseded(change, stamp, written)) is not None:
-                    return superseded
-            if not self.is_withdrawn(change, stamp, written):
-                # A conditional write may have missed this one. Only a POST cannot have changed its condition.
-                return self.unabortable_outcome(change, stamp, written, is_ordered=is_ordered and method == "POST")
-            if change.is_tentative:
-                # The filter may count the write as overwritten, so listings must include the write that it met.
-                is_settled = self._has_met_only_posts(change, stamp) or self.is_successor_listed(change, stamp, written)
-                return failure(HTTPStatus.CONFLICT if is_settled else HTTPStatus.SERVICE_UNAVAILABLE)
+            may_yield = is_ordered and attempt >= ATTEMPTS and method == "PUT"
+            overwritten = cache(partial(self._superseded, change, stamp, written))
+            match attempts.decide(
+                stands=partial(is_done_by_quorum, written, method),
+                is_superseded=lambda: may_yield and overwritten() is not None,
+                may_be_read=lambda: not self.is_withdrawn(change, stamp, written),
+                has_fixed_time=change.is_tentative,
+            ):
+                case ConflictOutcome.STANDS:  # It also passes a later write that only a minority has.
+                    again = self.if_unchanged(change, stamp, retry_at, write)
+                    return (
+                        Sent(retry_at, again)
+                        if again is not None and is_success(again.status)
+                        else Sent(stamp, written)
+                    )
+                case ConflictOutcome.SUPERSEDED:
+                    return overwritten()
+                case ConflictOutcome.IN_DOUBT:
+                    # A conditional write may have missed this one. Only a POST cannot have changed its condition.
+                    return self.unabortable_outcome(change, stamp, written, is_ordered=is_ordered and method == "POST")
+                case ConflictOutcome.REFUSED:
+                    # The filter may count the write as overwritten, so listings must include the write that it met.
+                    is_settled = self._has_met_only_posts(change, stamp) or self.is_successor_listed(
+                        change, stamp, written
+                    )
+                    return failure(HTTPStatus.CONFLICT if is_settled else HTTPStatus.SERVICE_UNAVAILABLE)
+                case ConflictOutcome.GIVEN_UP:
+                    return failure(HTTPStatus.SERVICE_UNAVAILABLE)
             is_ordered = is_ordered or meets_every_majority(written, written.counted_replies)
-            if attempt % 2 == 0:
-                # The attempt after a pause may have an outdated timestamp, so the next one follows it at once.
-                green.sleep(backoff_s(attempt // 2 - 1, green.monotonic() - started_s))
+            pause_before_retry(attempts, started_s)
             started_s = green.monotonic()
-            return failure(HTTPStatus.SERVICE_UNAVAILABLE) if started_s > give_up_s else None
+            return None
 
         return write_after(
             change.stamp,

@@ -8,6 +8,9 @@ from functools import partial
 from objstore.authz.check import denial
 from objstore.authz.removal import is_unavailable
 from objstore.authz.snapshot_checks import post_refusal
+from objstore.consistency.conflicts import (
+    ATTEMPTS,
+)
 from objstore.core.constraints import check_metadata, check_name
 from objstore.core.entries import HIDDEN, key_of, names_entry, stored_name
 from objstore.core.errors import BadRequest, BodyTooLarge
@@ -44,7 +47,7 @@ from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.responses import failure, removed_marker, replaced_stub, replaced_upload, write_response
 from objstore.proxy.services import Services, uses_replication
 from objstore.proxy.write.replicated_write import ReplicatedWrite
-from objstore.proxy.write.timestamps import ATTEMPTS, Overwritten, timestamp_after, timestamp_of
+from objstore.proxy.write.timestamps import Overwritten, timestamp_after, timestamp_of
 from objstore.proxy.write.update_targets import Headers
 from objstore.runtime.concurrency import cohorts
 from objstore.runtime.media_types import guess_media_type

@@ -16,6 +16,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from objstore.consistency.conflicts import (
+    ATTEMPTS,
+)
 from objstore.consistency.object_forms import follow_up_above_copies, original_timestamp
 from objstore.consistency.write_quorum import is_done
 from objstore.core.bucket_move import BucketMove
@@ -28,7 +31,6 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.conditional_write import (
-    WRITE_ATTEMPTS,
     PromisedWrite,
     WriteAttempt,
     is_conditional,
@@ -241,7 +243,7 @@ class SpanningWrite(PromisedWrite):
 
     def _reopen(self) -> Response | None:
         """Makes sure that a PUT may end in its policy. Returns an error response if it may not."""
-        for _ in range(WRITE_ATTEMPTS):
+        for _ in range(ATTEMPTS):
             if self._request.method != "PUT" or self._move.admits(self._policy_index):
                 return None
             if not self._records.admit(self._request.environ, *self._names[:2], self._policy_index):

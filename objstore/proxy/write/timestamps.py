@@ -4,17 +4,22 @@ A write gets its timestamp from the clock of the proxy that accepts it. If a lat
 the two clocks is wrong. For a client that saw the stored write acknowledged, the new write came after it, so the proxy
 retries with a later timestamp. A write may be ordered before a stored one only if the two were certainly concurrent.
 
-write_after() is the one loop that does so, for small writes, uploads, containers and accounts. Its caller says only
-whether a write that has met a later one may be repeated. With strong consistency, it may have been read, and would then
-reappear after the write that has since replaced it (proxy/handlers/object_change.py).
+write_after() is the one loop that does so, for small writes, uploads, containers and accounts. Its caller resolves
+each conflict by the table in consistency/conflicts.py.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from random import randrange
 from typing import NamedTuple, TypeVar
 
+from objstore.consistency.conflicts import (
+    ATTEMPTS,
+    ConflictOutcome,
+    WriteAttempts,
+)
 from objstore.consistency.quorum import majority
 from objstore.consistency.write_quorum import is_done
 from objstore.core.http.headers import LATER
@@ -27,8 +32,6 @@ from objstore.runtime.clock import Clock
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED
 
-ATTEMPTS = 5
-"""How many timestamps a write tries before it may count as overwritten. Other clients may write continuously."""
 JITTER_TICKS = 10_000
 """The most by which a retry's timestamp exceeds the stored one when the clock is behind: 0.1 s."""
 
@@ -118,12 +121,18 @@ def write_with_retries(
 ) -> Sent:
     """Runs write_after() for a write that needs no abort. The X-Timestamp of an internal client is never replaced."""
 
+    attempts, is_fixed = WriteAttempts(ATTEMPTS), request.header("x-timestamp") is not None
+
+    def was_concurrent(conflict: WriteConflict) -> bool:
+        """If a majority had the write and now has a later one, the two were concurrent."""
+        if is_fixed or not (conflict.write.quorum.is_strong and is_done_by_quorum(conflict.write, request.method)):
+            return False
+        return not is_done_by_quorum(write(conflict.stamp), request.method)
+
     def resolve(conflict: WriteConflict) -> Sent | None:
-        is_final = conflict.attempt >= ATTEMPTS or request.header("x-timestamp") is not None
-        if not is_final and conflict.write.quorum.is_strong and is_done_by_quorum(conflict.write, request.method):
-            # If a majority had the write and now has a later one, the two were concurrent.
-            is_final = not is_done_by_quorum(write(conflict.stamp), request.method)
-        return Sent(conflict.stamp, conflict.write) if is_final else None
+        """Unless the write is retried, the responses of the replicas decide its status."""
+        outcome = attempts.decide(is_superseded=partial(was_concurrent, conflict), has_fixed_time=is_fixed)
+        return None if outcome is ConflictOutcome.RETRIED else Sent(conflict.stamp, conflict.write)
 
     return write_after(stamp, clock, write, resolve, replies_of)
 
