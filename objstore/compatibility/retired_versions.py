@@ -102,7 +102,7 @@ class S3ObjectVersions(_Handler):
 
 
 class LockedObjects(_Handler):
-    _RULES = locks
+    _RULES: ClassVar[object] = locks
 
     def __init__(self, app: WSGIApp, steps: ObjectVersions, versions: Handler, clock: Clock) -> None:
         self._store = ObjectStore(app, clock)
