@@ -161,5 +161,9 @@ class Corrupt(DomainError):
         self.reason = reason
 
 
+class RetryNeeded(DomainError):
+    """A request has failed for a passing reason. The message tells the client of either API what that was."""
+
+
 class ClocksUnavailable(DomainError):
     """Too few servers have reported their time to decide whether a deadline has passed."""

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from objstore.core.errors import DomainError
-from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.response import Response, plain
+from objstore.http.wsgi.response import Response, retry_needed
 
 
 class OperationRefused(DomainError):
@@ -24,7 +23,7 @@ class StoreUnavailable(OperationRefused):
 
 
 def unavailable(why: str) -> Response:
-    return plain(HTTPStatus.SERVICE_UNAVAILABLE, f"{why} Nothing has been changed; please try again.")
+    return retry_needed(f"{why} Nothing has been changed; please try again.")
 
 
 def contended() -> OperationRefused:

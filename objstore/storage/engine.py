@@ -415,8 +415,8 @@ class CachedReader(Protocol):
 class CachedKeyReader(Protocol):
     """An optional capability of a CachedReader."""
 
-    def latest_entry(self, null: ObjectAddress) -> LatestEntry:
-        """Works like KeyEngine.latest_entry()."""
+    def latest_entry(self, null: ObjectAddress, opens: bool) -> tuple[LatestEntry, StoredObject | Absent | None]:
+        """Works like KeyEngine.latest_entry(). With `opens`, it also opens that entry if there is a settled one."""
 
 
 class Engine(Protocol):

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from html import escape
 
-from objstore.core.errors import BadRequest, DomainError
+from objstore.core.errors import BadRequest, DomainError, RetryNeeded
 from objstore.core.http.headers import title
 from objstore.http.status import HTTPStatus, reason, status_line
 from objstore.http.wsgi.environ import ERRORS, Environ, StartResponse
@@ -73,6 +73,11 @@ def response_for_error(status: int, error: DomainError, content_type: str = "tex
     except UnicodeEncodeError:
         body = str(error).encode("utf-8", "replace")
     return Response(status, {"content-type": content_type}, body, error=error)
+
+
+def retry_needed(why: str) -> Response:
+    """Returns a 503 in plain text, whose reason also reaches S3 clients."""
+    return response_for_error(HTTPStatus.SERVICE_UNAVAILABLE, RetryNeeded(why), TEXT)
 
 
 def bad_request(why: str) -> Response:

@@ -36,7 +36,7 @@ from objstore.core.reference_limits import (
     combined,
     permits,
 )
-from objstore.core.version_names import LINK_TARGET, VERSION_ID, VERSION_LINK, with_id
+from objstore.core.version_names import LINK_TARGET, NULL, VERSION_ID, VERSION_LINK, with_id
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi import environ as keys
@@ -69,6 +69,7 @@ from objstore.object_access.shared_bodies import read_joined
 SOURCE = "SYM"
 _SYS_TITLE = LINK_TARGET.title()
 DEFAULT_TYPE = "application/symlink"
+_SHOWN_ID = VERSION_ID.lower()
 _HOPS_MAX = 10
 """The limit on all hops, including the system's links, which do not count towards symloop_max."""
 _ROW_PARAMETERS = ("symlink_target", "symlink_target_account", "symlink_target_etag", "symlink_target_bytes")
@@ -155,6 +156,8 @@ class Symlink:
                 response.discard()
                 raise _Refused(_text(HTTPStatus.CONFLICT, "The target of the symlink is not a valid name.")) from None
             if link is None:
+                if location and not version_headers and (entry := response.headers.get(_SHOWN_ID, NULL)) != NULL:
+                    location = with_id("/{}/{}/{}/{}".format(*path), entry)
                 limited = [(OF_LINKS, limits)] if limits else []
                 return response, [("Content-Location", location), *version_headers, *limited] if location else []
             response.discard()

@@ -172,7 +172,9 @@ def _remove(key: KeyEntries, request: ObjectRequest, at: Timestamp | None) -> Su
             response.discard()
             response = key.store.execute(request.for_name(key.name_of(None), terms))
     if not request.is_s3:
-        return _for_swift(response, request, key.current_id() if is_promoting else "")
+        if not response.is_success and write_denial(request.with_terms()) is not None:
+            return response  # Only a client that may write the key learns its current id.
+        return _for_swift(response, request, key.current_id() if is_promoting or not response.is_success else "")
     if response.status == HTTPStatus.NOT_FOUND and at is not None and not request.is_expiry:
         response.discard()
         response = request.respond(Response(HTTPStatus.NO_CONTENT, {CHANGED: response.headers.get(CHANGED, "")}))

@@ -234,15 +234,14 @@ class LocalObjects:
         try:
             if not (hasattr(reader, "latest_entry") and drive.is_in_sync(null)):
                 return None
-            generation, latest = reader.generation, cast(CachedKeyReader, reader).latest_entry(null)
+            generation = reader.generation
+            latest, stored = cast(CachedKeyReader, reader).latest_entry(null, method != TIMES)
+            if stored is not None:
+                response = self._response(stored, method, opens_files and drive.gate.is_local, wanted)
+            else:
+                response = _times(latest.live) if latest.head.position else _not_found(Absent(latest.last_removal))
             if latest.head.is_unsettled or (reader.generation != generation and not drive.is_in_sync(null)):
                 return None
-            if not latest.head.position:
-                response = _not_found(Absent(latest.last_removal))
-            elif method == TIMES:
-                response = _times(latest.live)
-            else:
-                response = self._read(reader, latest.address(null), method, opens_files and drive.gate.is_local, wanted)
         except (OSError, DomainError, DamagedObject, NameMismatch):
             return None
         if response is None:
@@ -275,7 +274,11 @@ class LocalObjects:
     ) -> LocalResponse | None:
         if method == TIMES:
             return _times(reader.live(address))
-        stored = reader.open(address)
+        return self._response(reader.open(address), method, opens_files, wanted)
+
+    def _response(
+        self, stored: StoredObject | Absent, method: str, opens_files: bool, wanted: str
+    ) -> LocalResponse | None:
         if isinstance(stored, Absent):
             return _not_found(stored)
         if opens_files and method == "GET" and stored.size > BODY_BYTES_AT_MOST and (found := _found(stored, False)):

@@ -11,8 +11,7 @@ from objstore.core.entries import key_of
 from objstore.core.format_conversion import CHOSEN_FORMAT, CONVERTS
 from objstore.core.names import VERSIONS_PREFIX
 from objstore.core.version_names import parse_version_name
-from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.response import Response, plain
+from objstore.http.wsgi.response import Response, retry_needed
 from objstore.proxy.handlers.object_change import ObjectChange
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.object_policy import names_policy
@@ -37,4 +36,4 @@ def conversion_refusal(infos: InfoCache, change: ObjectChange) -> Response | Non
         is_allowed = not (is_held or is_unavailable(info)) and (len(formats) == 1 or names_policy(environ))
     if is_allowed:
         return None
-    return plain(HTTPStatus.SERVICE_UNAVAILABLE, "The bucket's settings have changed during the request. Try again.")
+    return retry_needed("The bucket's settings have changed during the request. Try again.")

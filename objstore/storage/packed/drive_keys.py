@@ -50,7 +50,7 @@ class DriveKeys:
         path, earlier = self._layout.promise(whole), self._layout.earlier_promise(whole)
         fs.make_directories(self._layout.temporary(null.policy_index))
         with self._log.begin() as transaction:
-            key = self._key(null, transaction.view)
+            key = self._key(null, lambda: transaction.view)
             latest, now = keys.latest_entry(key), self._now()
             keys.check_promise(null.name, stamp, latest, seen, touched)
             found = keys.open_promise(Promise.read(fs, path), key)
@@ -87,7 +87,7 @@ class DriveKeys:
         is_addition = address.is_keyed and not is_removal
         if promise is None and not is_addition:
             return admission, None
-        key = self._key(address if own is None else self._null_of(address), view, written, has_files)
+        key = self._key(address if own is None else self._null_of(address), lambda: view, written, has_files)
         promise = keys.open_promise(promise, key)
         if not is_addition:
             position = null_position(stamp).ticks if own is None and not is_removal else own
@@ -107,10 +107,14 @@ class DriveKeys:
         return entry._replace(hash_hex=self._secrets.hash_path(account, container, key_of(name)))
 
     def _look(self, null: ObjectAddress) -> DriveKey:
-        return self._key(null, self._log.view())
+        return self._key(null, self._log.view)
 
     def _key(
-        self, null: ObjectAddress, view: LogView | None, written: Mapping[bytes, bytes] = {}, has_files: bool = True
+        self,
+        null: ObjectAddress,
+        view: Callable[[], LogView | None],
+        written: Mapping[bytes, bytes] = {},
+        has_files: bool = True,
     ) -> DriveKey:
         suffixes = self._places.suffixes(null) if has_files else ()
         return DriveKey(view, bytes.fromhex(null.hash_hex), suffixes, written)

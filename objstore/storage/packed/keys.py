@@ -13,9 +13,11 @@ from operator import itemgetter
 from typing import TypeVar
 
 from objstore.core.hashing import WHOLE_KEY_TICKS, entry_digest, entry_ticks
+from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import is_hash
 from objstore.storage.files.relinking import file_names
-from objstore.storage.keys import KeyRecords, LatestEntry, latest_entry, tombstone_digest
+from objstore.storage.keys import LatestEntry, latest_entry, tombstone_digest
+from objstore.storage.packed.objects import ObjectParts
 from objstore.storage.packed.rows import ENTRY_BYTES, NAME_SIZE_AT, names_of
 from objstore.storage.packed.view import LogView
 from objstore.storage.resolve import LiveSet, resolve
@@ -33,6 +35,7 @@ _PREFIX_DIGITS = 16
 class DriveKey:
     """The KeyRecords of a key on a drive. Unless the caller holds the log's lock, it may mix several moments.
 
+    view: Returns a current view. The files are listed before that, so an entry that moves into the log is not missed.
     null_key: The hash of the null entry.
     suffixes: The suffix directories that may have files of the key.
     written: Rows that take precedence over the view, because an open transaction has changed them.
@@ -51,17 +54,21 @@ class DriveKey:
     )
 
     def __init__(
-        self, view: LogView | None, null_key: bytes, suffixes: Sequence[str], written: Mapping[bytes, bytes] = {}
+        self,
+        view: Callable[[], LogView | None],
+        null_key: bytes,
+        suffixes: Sequence[str],
+        written: Mapping[bytes, bytes] = {},
     ) -> None:
-        self._view = view
         self._null_key, self._null_ticks = null_key, entry_ticks(null_key)
         self._suffixes = suffixes
         self._written = {key: row for key, row in written.items() if row and self._is_own(key)}
         self._null: LiveSet | None = None
         self.directories = self.list_directories()
         """The hashes that have a directory."""
-        self._ticket = None if view is None else view.ticket()
-        self._top = ([], None) if view is None else self._rows_down(0, WHOLE_KEY_TICKS, _FIRST_ROWS)
+        self._view = view()
+        self._ticket = None if self._view is None else self._view.ticket()
+        self._top = ([], None) if self._view is None else self._rows_down(0, WHOLE_KEY_TICKS, _FIRST_ROWS)
         """The first rows of the key's range, which are usually all that is needed, and the key below which more are."""
 
     def list_directories(self) -> set[bytes]:
@@ -78,6 +85,12 @@ class DriveKey:
     def entry(self, ticks: int) -> LiveSet:
         key = entry_digest(self._null_key, ticks)
         return self._live(key, self._row(key))
+
+    def parts(self, fs: Fs, key: bytes, directory: str) -> ObjectParts | None:
+        """Returns the parts of an entry that has no files, which saves a second lookup, and otherwise None."""
+        if self._view is None or key in self.directories:
+            return None
+        return ObjectParts(fs, key, self._row(key), self._view.read, directory, (), None, self._view)
 
     def below(self, ticks: int) -> Iterator[tuple[int, LiveSet]]:
         rows: Iterable[tuple[bytes, bytes]] = self._records(0, ticks - 1)
@@ -152,7 +165,7 @@ class DriveKey:
         return resolve({*names_of(row), *files})
 
 
-def consistently(look: Callable[[], DriveKey], use: Callable[[KeyRecords], T]) -> tuple[LatestEntry, T]:
+def consistently(look: Callable[[], DriveKey], use: Callable[[DriveKey], T]) -> tuple[LatestEntry, T]:
     """Returns the latest entry of a key and the result of use(), as of one moment, without a lock.
 
     A lookup that has missed a new entry could still see the later removal of the previous one. It therefore counts

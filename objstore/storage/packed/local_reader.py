@@ -6,6 +6,7 @@ import errno
 import os
 import weakref
 from collections.abc import Callable
+from functools import partial
 from typing import TypeVar
 
 from objstore.runtime.disk.cached_fs import CachedFs
@@ -99,12 +100,22 @@ class PackedReader:
     def open(self, address: ObjectAddress) -> StoredObject | Absent:
         return self._in_place(address, self._open, close_object)
 
-    def latest_entry(self, null: ObjectAddress) -> LatestEntry:
-        return self._in_place(null, self._latest_entry, id)
+    def latest_entry(self, null: ObjectAddress, opens: bool) -> tuple[LatestEntry, StoredObject | Absent | None]:
+        return self._in_place(
+            null,
+            partial(self._latest_entry, opens=opens),
+            lambda found: None if found[1] is None else close_object(found[1]),
+        )
 
-    def _latest_entry(self, null: ObjectAddress) -> LatestEntry:
+    def _latest_entry(self, null: ObjectAddress, opens: bool) -> tuple[LatestEntry, StoredObject | Absent | None]:
         key, suffixes = bytes.fromhex(null.hash_hex), [f"{self._top}/{null.partition}/{null.suffix}"]
-        return consistently(lambda: DriveKey(self._view(), key, suffixes), id)[0]
+        latest, found = consistently(partial(DriveKey, self._view, key, suffixes), lambda found: found)
+        if not (opens and latest.head.position) or latest.head.is_unsettled:
+            return latest, None
+        address = latest.address(null)
+        return latest, self._open(
+            address, found.parts(self._fs, bytes.fromhex(address.hash_hex), self._directory_of(address))
+        )
 
     def _in_place(self, address: ObjectAddress, read: Callable[[ObjectAddress], T], close: Callable[[T], object]) -> T:
         """Reads an object if its files can be nowhere but in the partition of its address (files/places.py)."""
@@ -131,14 +142,14 @@ class PackedReader:
                 return resolve(names)
         return self._look(address).live
 
-    def _open(self, address: ObjectAddress) -> StoredObject | Absent:
+    def _open(self, address: ObjectAddress, parts: ObjectParts | None = None) -> StoredObject | Absent:
         if self._has_no_log():
             found = open_object(self._fs, self._directory_of(address), address)
             if self._has_no_log():
                 return found
             close_object(found)
         try:
-            return self._look(address).open(address, None, never_read)
+            return (parts or self._look(address)).open(address, None, never_read)
         except BadMetadata as error:
             raise DamagedObject(error.reason) from None
 

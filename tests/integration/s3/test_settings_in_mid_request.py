@@ -107,7 +107,8 @@ def test_an_object_is_kept_from_the_moment_that_versioning_is_enabled(world, cha
     send = WRITES[write](world.s3, bucket)
     during_the_next_write(world, bucket, change)
 
-    assert send().status == 503
+    refused = send()
+    assert refused.status == 503 and b"Too few" not in refused.body
     assert send().status < 300
     assert old_version(world, bucket) == b"old"
 

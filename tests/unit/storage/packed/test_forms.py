@@ -10,6 +10,7 @@ from objstore.core.errors import DeviceUnavailable
 from objstore.storage import inspection
 from objstore.storage.engine import Absent
 from objstore.storage.files.engine import DiskEngine
+from objstore.storage.packed import keys
 from objstore.storage.packed.local_reader import PackedReader
 from objstore.storage.packed.records import BODY_BYTES_MAX
 from objstore.storage.packed.tail import LogTail
@@ -169,6 +170,27 @@ def test_another_process_reads_both_forms_without_a_lock(engine, tmp_path):
             with reader.open(address(name)) as stored:
                 assert stored.body.pread(stored.size, 0) == body_of(engine, name)
     assert reader.open(address("small")) == Absent(ts(NOW + 9))
+
+
+@pytest.mark.parametrize(("old", "new"), [(LARGE, b"small"), (b"small", LARGE)], ids=["into the log", "out of it"])
+@pytest.mark.parametrize("is_after_listing", [False, True])
+def test_another_process_finds_a_null_entry_that_changes_its_form_meanwhile(
+    engine, tmp_path, monkeypatch, old, new, is_after_listing
+):
+    store(engine, "other", b"creates the log")
+    store(engine, "o", old)
+    reader, list_directories = PackedReader(str(tmp_path / "sda"), 0), keys.DriveKey.list_directories
+
+    def interleaved(key):
+        monkeypatch.undo()
+        listed = list_directories(key)
+        store(engine, "o", new, NOW + 1)
+        return listed if is_after_listing else list_directories(key)
+
+    monkeypatch.setattr(keys.DriveKey, "list_directories", interleaved)
+    latest, stored = reader.latest_entry(address("o"), True)
+    with stored:
+        assert (latest.head.position, stored.size) == (ts(NOW + 1).ticks, len(new))
 
 
 def test_another_process_does_not_trust_a_head_that_a_power_failure_has_set_back(engine, start, tmp_path):
