@@ -17,9 +17,10 @@ from objstore.authz.operation import NULL_VERSION_MARK, S3Request, Values
 from objstore.authz.policy.condition_keys import CREATES_OBJECT, EXISTING_TAG, applies_to
 from objstore.authz.policy.document import ANONYMOUS
 from objstore.authz.s3_acl import arn_of
+from objstore.core.entries import stored_name
 from objstore.core.object_tags import stored_tags
 from objstore.http.server.gateways import TLS_VERSION
-from objstore.http.wsgi.environ import IS_FORM_UPLOAD, REGION, S3_REQUEST, SESSION, Environ
+from objstore.http.wsgi.environ import IS_FORM_UPLOAD, REGION, S3_REQUEST, SESSION, Environ, client_path_of
 
 _DEFAULT_REGION = "us-east-1"
 
@@ -61,7 +62,13 @@ class ConditionValues:
             wanted = key.removeprefix(EXISTING_TAG)
             return tuple(value for name, value in stored_tags(self.stored().get) if name.lower() == wanted)
         values = self.of_operation.get(key, ("true",) if key == CREATES_OBJECT else ())
-        return ("null",) if key == "s3:versionid" and values and NULL_VERSION_MARK in self.stored() else values
+        return ("null",) if key == "s3:versionid" and values and self._is_null_version() else values
+
+    def _is_null_version(self) -> bool:
+        """The operation has the id that the client has sent, which may be the null version's timestamp."""
+        path = client_path_of(self.environ)
+        name = "" if path is None else path.obj or ""
+        return stored_name(name) != name or NULL_VERSION_MARK in self.stored()
 
     @property
     def user(self) -> str | None:
