@@ -12,6 +12,7 @@ from contextlib import closing, suppress
 
 from objstore.admin.check.drives import ClusterDrives
 from objstore.admin.configuration.catalog import SettingRefused
+from objstore.admin.configuration.node_files import NodeFiles
 from objstore.admin.fan_out import query_other_nodes
 from objstore.admin.native_buckets import native_buckets, refuse_native
 from objstore.admin.reloads import THIS_MACHINE
@@ -43,7 +44,7 @@ Values = Mapping[str, str | None]
 
 def check_upgraded(directory: ClusterDirectory, values: Values) -> None:
     """Refuses to confirm the format unless every node and every server in the rings is known to read it."""
-    if _format_in(values) < ENTRIES_FORMAT:
+    if not _confirms_format(directory, values):
         return
     others = query_other_nodes(directory, _release_of, REQUEST_TIMEOUT_S)
     releases = {**_own_release(directory), **others.good}
@@ -83,6 +84,11 @@ def check_none_native(directory: ClusterDirectory, change: str) -> None:
         if all(drive.is_dir() and not any((drive / CONTAINERS).glob("*")) for drive in drives):
             return
     refuse_native(native_buckets(load_cluster(directory.etc), has_had_entries=True), change)
+
+
+def _confirms_format(directory: ClusterDirectory, values: Values) -> bool:
+    """An unset does so too if it restores the line with which the cluster was created."""
+    return _FORMAT in values and int(NodeFiles(directory).value_after(values, _FORMAT) or 0) >= ENTRIES_FORMAT
 
 
 def _format_in(values: Values) -> int:
