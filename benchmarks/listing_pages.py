@@ -81,7 +81,10 @@ def _histories(count: int, stdout: TextIO) -> bool:
     }
     took: dict[str, list[float]] = {}
     for shape in shapes.values():
-        with tempfile.TemporaryDirectory(prefix="listing-pages-") as folder, StorageNodes(Path(folder)) as nodes:
+        with (
+            tempfile.TemporaryDirectory(prefix="listing-pages-") as folder,
+            StorageNodes(Path(folder), stored_format=4) as nodes,
+        ):
             with closing(Replicas(nodes, "container")) as databases:
                 bucket = LongHistory(Site(nodes.proxy()), databases, *shape)
             for title, request in bucket.requests().items():

@@ -7,7 +7,7 @@ import sys
 import pytest
 from hypothesis import HealthCheck, settings
 
-from tests.support import idle_clock, ports, records, small_shards, tiers
+from tests.support import idle_clock, ports, records, small_shards, stored_formats, tiers
 from tests.support.packages import programs
 
 idle_clock.install()
@@ -53,6 +53,7 @@ def pytest_addoption(parser, pluginmanager):
     parser.addoption("--erasure", default="", metavar="K+M", help="make that cluster's policies erasure-coded")
     pluginmanager.register(records)
     pluginmanager.register(small_shards)
+    pluginmanager.register(stored_formats)
 
 
 def pytest_configure(config):

@@ -47,7 +47,10 @@ def output(command, *arguments):
 @pytest.fixture(scope="module")
 def store(tmp_path_factory):
     """The history's bucket, and what the drivers of the clients need of a cluster."""
-    with StorageNodes(tmp_path_factory.mktemp("nodes")) as nodes, socket.create_server(("127.0.0.1", 0)) as listener:
+    with (
+        StorageNodes(tmp_path_factory.mktemp("nodes"), stored_format=4) as nodes,
+        socket.create_server(("127.0.0.1", 0)) as listener,
+    ):
         proxy = nodes.proxy()
         site = Site(proxy, USERS | {"user_admin_admin": f"{_SECRET} .admin {ACCOUNT}"})
         with closing(ShardWorld(nodes, proxies=[proxy])) as world, closing(Replicas(nodes, "container")) as databases:

@@ -24,7 +24,7 @@ def page(default, complete):
     """Returns the text of the page. default, complete: The PartRecord of each part of these two runs."""
     tests = {}
     for record in (*default, *complete):
-        variant = record.part.name if record.part.name in parts.VARIANTS else ""
+        variant = record.part.name if record.part.name in parts.REPEATING else ""
         tests |= {(variant or name.split("/")[1], name): test for name, test in record.latest().items()}
     passed = [test for test in tests.values() if test["outcome"] == "passed"]
     sections = [

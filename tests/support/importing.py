@@ -17,7 +17,7 @@ from tests.s3.client import Client, quoted
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster, objstore
 from tests.support.quiet_daemons import quiet_daemons
-from tests.support.storage_nodes import STORED_FORMAT
+from tests.support.stored_formats import STORED_FORMAT
 
 KEY = "secret-of-the-test-0123456789"
 OLD, NEW, READER = "old:user", "new:user", "new:reader"

@@ -1,4 +1,7 @@
-"""A versioned bucket with a long history, whose rows are written directly into the databases of StorageNodes."""
+"""A versioned bucket with a long history, whose rows are written directly into the databases of StorageNodes.
+
+The rows are those of Swift's format, so the nodes need stored_format=4.
+"""
 
 from __future__ import annotations
 

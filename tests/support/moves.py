@@ -16,6 +16,7 @@ from dataclasses import replace
 from objstore.container.passes.move.daemon import ContainerMover
 from objstore.container.passes.move.settings import ContainerMoverSettings
 from objstore.core.bucket_move import hidden_containers
+from objstore.core.entries import HAS_ENTRIES, names_entry, null_name
 from objstore.core.names import wsgi_of
 from objstore.daemon.pass_ import EVERYTHING
 from objstore.db.container.broker import KIND
@@ -130,9 +131,14 @@ class MoveWorld:
         ]
 
     def stored(self, bucket):
-        """Returns the policies that have each listed object of a bucket and of its hidden containers."""
+        """Returns the policies that have each listed object or entry of a bucket and of its hidden containers."""
         found = {}
         for container in (bucket, *hidden_containers(bucket)):
-            for page in self.client.pages(f"/v1/{ACCOUNT}/{container}"):
-                found |= {(container, row["name"]): self.holders(container, row["name"]) for row in page.rows}
+            path = f"/v1/{ACCOUNT}/{container}"
+            has_entries = f"x-container-sysmeta-{HAS_ENTRIES}" in self.proxy.head(path, _AS_STORED).headers
+            for page in self.client.pages(path, is_of_versions=has_entries):
+                for name in (row["name"] for row in page.rows):
+                    # A request for a key would find its current entry, whereas the row is that of the null entry.
+                    is_null = has_entries and not names_entry(name)
+                    found[container, name] = self.holders(container, null_name(name) if is_null else name)
         return found

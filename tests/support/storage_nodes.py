@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import itertools
 import logging
-import os
 import shutil
 import socket
 import tempfile
@@ -37,6 +36,7 @@ from objstore.runtime import green
 from tests.support import idle_clock
 from tests.support.pipeline import make_environ
 from tests.support.rings import make_device
+from tests.support.stored_formats import STORED_FORMAT
 
 _numbers = itertools.count()
 _CONNECTED_PROXIES = 4
@@ -68,8 +68,6 @@ class _Service:
     task: object = None
 
 
-STORED_FORMAT = int(os.environ.get("OBJSTORE_TEST_FORMAT", "4"))
-"""The format of the tests that do not choose one."""
 PATIENT = {"lend_timeout": "10", "post_quorum_timeout": "10", "concurrency_timeout": "10", "conn_timeout": "10"}
 """The default timeouts of the proxy. Tests with unresponsive nodes use shorter ones."""
 

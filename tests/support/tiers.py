@@ -11,6 +11,8 @@ from collections import defaultdict
 
 import pytest
 
+from tests.support.stored_formats import without_format
+
 SAMPLE_ONE_IN = 8
 
 
@@ -27,7 +29,7 @@ def mark_long_cases(items):
         if hasattr(item, "callspec"):
             tests[item.nodeid.partition("[")[0]].append(item)
     for name, cases in tests.items():
-        ids = [case.callspec.id for case in cases]
+        ids = [without_format(case.callspec.id) for case in cases]
         if marker := cases[0].get_closest_marker("long_except"):
             default = set(marker.args)
             if unknown := default - set(ids):
@@ -36,6 +38,6 @@ def mark_long_cases(items):
             default = {ids[0], *(each for each in ids if zlib.crc32(each.encode()) % SAMPLE_ONE_IN == 0)}
         else:
             continue
-        for case in cases:
-            if case.callspec.id not in default:
+        for case, case_id in zip(cases, ids, strict=True):
+            if case_id not in default:
                 case.add_marker(pytest.mark.long)

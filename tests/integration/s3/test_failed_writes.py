@@ -12,6 +12,8 @@ from tests.integration.s3.test_restored_by_id import REPLACEMENTS, Key, world  #
 from tests.support.lifecycle import DAY_S, noncurrent, rule
 from tests.support.object_filters import fails
 
+pytestmark = pytest.mark.swift_format
+
 
 def fail(key, method, days=0.0):
     """Sends a write that stores its version or delete marker, and gets 503 for the change of the key itself."""

@@ -1,9 +1,13 @@
 """A key has at most one null version, whichever API writes it."""
 
+import json
+
 import pytest
 
 from tests.support.lifecycle import LifecycleWorld
 from tests.support.object_lock import versioning
+
+pytestmark = pytest.mark.both_formats
 
 
 @pytest.mark.parametrize("null_is_marker", [False, True])
@@ -18,4 +22,18 @@ def test_a_swift_put_replaces_the_null_version_while_versioning_is_suspended(nod
         world.s3("DELETE", bucket, "k")
 
     assert world.s3.swift.put(f"/v1/AUTH_a/{bucket}/k", body=b"new").status == 201
-    assert world.s3("GET", bucket, query={"versions": ""}).texts("VersionId") == ["null", kept]
+    listed = world.s3("GET", bucket, query={"versions": ""}).texts("VersionId")
+    if nodes.stored_format == 5 and not null_is_marker:  # The native format keeps a noncurrent one under its timestamp.
+        assert world.s3("GET", bucket, "k", query={"versionId": listed.pop()}).body == b"from before versioning"
+    assert listed == ["null", kept]
+
+
+def test_a_condition_applies_to_the_null_version_under_its_timestamp(nodes):
+    world = LifecycleWorld(nodes)
+    bucket, swift = world.bucket(), world.s3.swift
+    world.put(bucket, "k", b"old")
+    world.set_versioning(bucket, "Enabled")
+    world.put(bucket, "k", b"new")
+    old = json.loads(swift.get(f"/v1/AUTH_a/{bucket}", query="versions&format=json").body)[-1]
+    path, query = f"/v1/AUTH_a/{bucket}/k", f"version-id={old['version_id']}"
+    assert [swift.get(path, {"if-match": etag}, query=query).status for etag in (old["hash"], "0" * 32)] == [200, 412]

@@ -13,6 +13,8 @@ from objstore.runtime import green
 from tests.support.s3_site import S3Site
 from tests.support.storage_nodes import FILES, PACKED, StorageNodes, eventually
 
+pytestmark = pytest.mark.both_formats
+
 TAGS = b"<Tagging><TagSet><Tag><Key>scanned</Key><Value>yes</Value></Tag></TagSet></Tagging>"
 ENABLED = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 OLD = {"x-amz-meta-name": "old", "content-encoding": "gzip"}

@@ -17,6 +17,8 @@ from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import Upload
 from tests.support.storage_nodes import FILES, StorageNodes
 
+pytestmark = pytest.mark.both_formats
+
 BODY = b"0123456789" * 100
 TAGS = b"<Tagging><TagSet><Tag><Key>later</Key><Value>tag</Value></Tag></TagSet></Tagging>"
 METADATA = {
@@ -208,6 +210,7 @@ def test_a_restore_leaves_history_as_it_was_and_needs_no_repetition(key):
     assert {len(row["hash"]) for row in rows} == {32}
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 @pytest.mark.parametrize("when", ["before the request", "before the link"])
 def test_a_stale_plan_does_not_replace_a_clients_write(key, when):
@@ -224,6 +227,7 @@ def test_a_stale_plan_does_not_replace_a_clients_write(key, when):
     assert (key.get().body, len(key.versions())) == (b"client", 3)
 
 
+@pytest.mark.swift_format
 @pytest.mark.sampled
 @pytest.mark.parametrize("step", ["PUT", "POST"])
 def test_a_deletion_during_a_restore_leaves_no_version_without_a_body(key, step):
@@ -275,6 +279,7 @@ def test_a_pipeline_without_keys_does_not_delete_an_encrypted_body_that_is_share
     assert (s3("DELETE", key.bucket, "k", query={"versionId": old}).status, key.get().body) == (503, BODY)
 
 
+@pytest.mark.swift_format
 def test_the_old_version_stays_if_its_body_cannot_be_copied(key):
     old = key.put()
     key.restore(old)

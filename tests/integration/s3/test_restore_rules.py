@@ -13,6 +13,8 @@ from tests.support.encryption import encrypting
 from tests.support.iam import Iam, allow, deny, policy
 from tests.support.replicas import OWNER, ReplicaBucket, site_with_own_secrets, texts
 
+pytestmark = pytest.mark.both_formats
+
 ENCRYPTION, KEY_ID = "x-amz-server-side-encryption", "x-amz-server-side-encryption-aws-kms-key-id"
 AES256, KMS = (
     "<SSEAlgorithm>AES256</SSEAlgorithm>",
@@ -52,11 +54,12 @@ def stored_bodies(nodes, container):
     return [proxy.get(f"{path}/{row['name']}", allowed).body for row in json.loads(proxy.get(path, allowed).body)]
 
 
-def test_restores_stay_within_a_quota_also_after_the_old_version_is_deleted(site, bucket):
+def test_restores_stay_within_a_quota_also_after_the_old_version_is_deleted(nodes, site, bucket):
     old = bucket.put(BODY)
     site.swift(OWNER, "POST", f"/{bucket.name}", x_container_meta_quota_bytes=str(len(BODY) * 5 // 2))
     assert [restore(bucket, old) for _ in range(3)] == [201, 413, 413]
-    assert restore(bucket, old, query="") == 201
+    # Only Swift's format can make a version current without adding one.
+    assert restore(bucket, old, query="") == (201 if nodes.stored_format == 4 else 413)
     bucket.delete(old)
     assert site.swift(OWNER, "HEAD", f"/{bucket.name}").headers["x-container-bytes-used"] == str(len(BODY))
 
@@ -81,6 +84,7 @@ def test_a_restored_version_has_the_stronger_of_its_own_and_the_default_encrypti
     assert (found.body, found.headers[ENCRYPTION], found.headers.get(KEY_ID)) == (BODY, *expected)
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 def test_a_proxy_that_encrypts_everything_encrypts_a_restored_version(nodes, bucket):
     old = bucket.put(BODY)

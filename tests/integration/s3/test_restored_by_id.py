@@ -1,5 +1,6 @@
 """A version that Swift's PUT ?version-id has made current again counts as current from then until it is replaced.
 
+In the native format, that request adds a version, which must have the same effects.
 The daemons' clocks only run ahead, so each test writes the old versions with their original times.
 """
 
@@ -14,6 +15,8 @@ from tests.support.encryption import encrypting
 from tests.support.lifecycle import DAY_S, LifecycleWorld, noncurrent, rule
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import Upload
+
+pytestmark = pytest.mark.both_formats
 
 ACCOUNT = "/v1/AUTH_a"
 
@@ -40,7 +43,8 @@ class Key:
 
     def make_current(self, version, headers=()):
         reply = self.swift.put(self.path, dict(headers), query=f"version-id={version}")
-        assert (reply.status, reply.headers["x-object-version-id"]) == (201, version)
+        keeps_id = self.world.nodes.stored_format == 4
+        assert (reply.status, reply.headers["x-object-version-id"] == version) == (201, keeps_id)
 
     def bodies(self):
         versions = [each for each in self.world.versions(self.bucket) if each != "marker"]
@@ -132,6 +136,7 @@ def test_it_outlasts_an_expiry_time_that_came_with_it(world):
     assert key.bodies_after(6)[0] == b"good" and key.changes("now", "trash") == [b"good"]
 
 
+@pytest.mark.swift_format
 def test_earlier_states_find_it_in_a_long_history(world, monkeypatch):
     monkeypatch.setattr("objstore.object_layer.versions.history._FEW_ROWS", 2)
     key = Key(world)
@@ -169,6 +174,7 @@ def test_a_version_that_is_current_again_after_a_deletion_by_id_needs_no_copy(wo
     assert (key.bodies_after(6), key.changes("now", "trash")) == ([b"good"], [b"good"])
 
 
+@pytest.mark.swift_format
 @pytest.mark.parametrize("reading", [{}, CUSTOMER_KEY], ids=["encrypted", "customer key"])
 def test_an_encrypted_version_is_kept_only_by_a_pipeline_with_keys(world, reading):
     key = History(S3Site(world.nodes.proxy(), inside=encrypting, allow_sse_c_over_http="true"))
@@ -183,6 +189,7 @@ def test_an_encrypted_version_is_kept_only_by_a_pipeline_with_keys(world, readin
     assert described(key.get(lost["version_id"], reading)) == before
 
 
+@pytest.mark.swift_format
 def test_a_refused_write_adds_no_version(world):
     key = Key(world)
     key.make_current(key.good)
@@ -190,6 +197,7 @@ def test_a_refused_write_adds_no_version(world):
     assert key.bodies() == [b"bad", b"good"]
 
 
+@pytest.mark.swift_format
 def test_an_imported_version_stays_the_newest(world):
     key = Key(world)
     key.make_current(key.good)

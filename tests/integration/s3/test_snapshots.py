@@ -23,7 +23,7 @@ from tests.support.moves import MoveWorld
 from tests.support.object_filters import FilteredClient
 from tests.support.object_lock import NodesWithClocks
 from tests.support.s3_site import Reply
-from tests.support.storage_nodes import StorageNodes
+from tests.support.storage_nodes import FILES, PACKED, StorageNodes
 
 ACCOUNT = "/v1/AUTH_main"
 FORMATS = [pytest.param(4, id="swift"), pytest.param(5, id="native")]
@@ -75,7 +75,8 @@ class Bucket:
 
 @pytest.fixture(scope="module", params=FORMATS)
 def nodes(request, tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), stored_format=request.param) as running:
+    silver = PACKED if request.param == 5 else FILES
+    with StorageNodes(tmp_path_factory.mktemp("nodes"), stored_format=request.param, silver_engine=silver) as running:
         yield running
 
 
@@ -371,15 +372,15 @@ def test_a_restored_version_outlives_the_version_whose_body_it_shares(bucket):
 
 @pytest.mark.long
 def test_snapshots_move_with_their_bucket(nodes, bucket):
-    if nodes.stored_format == 5:
-        pytest.skip("MoveWorld.stored() reads Swift's format")
     bucket.put("k", b"first")
     bucket.snapshot()
     bucket.put("k", b"second")
     with closing(MoveWorld(nodes)) as world, pytest.MonkeyPatch.context() as patch:
         patch.setattr(moves, "ACCOUNT", "AUTH_main")
+        before = world.stored(bucket.name)
+        assert len(before) > 2 and before == dict.fromkeys(before, ["gold"])
         world.move(bucket.name, "silver")
-        assert {tuple(each) for each in world.stored(bucket.name).values()} == {("silver",)}
+        assert world.stored(bucket.name) == dict.fromkeys(before, ["silver"])
     bucket.put("k", b"third")
     assert bucket.contents() == {"k": b"first"}
 

@@ -15,15 +15,17 @@ from tests.support.object_lock import HELD, WITH_LOCK
 from tests.support.s3_site import S3Site
 from tests.support.storage_nodes import StorageNodes
 
-pytestmark = pytest.mark.usefixtures("low_threshold")
+pytestmark = [pytest.mark.usefixtures("low_threshold"), pytest.mark.both_formats]
 
 HIDDEN = "\0versions\0"
 LARGE = "x" * 70_000
 
 
 @pytest.fixture(scope="module", params=["strong", pytest.param("available", marks=pytest.mark.long)])
-def nodes(request, tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), consistency=request.param) as running:
+def nodes(request, tmp_path_factory, stored_format):
+    with StorageNodes(
+        tmp_path_factory.mktemp("nodes"), consistency=request.param, stored_format=stored_format
+    ) as running:
         yield running
 
 
@@ -198,6 +200,7 @@ def test_a_legacy_delete_marker_follows_an_object_from_a_fast_clock(site, fast_c
 # Writes that are overtaken
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 @pytest.mark.parametrize("body", ["slow", LARGE], ids=["small", "large"])
 def test_an_upload_follows_a_conditional_write_that_did_not_see_it(key, body):
@@ -208,6 +211,7 @@ def test_an_upload_follows_a_conditional_write_that_did_not_see_it(key, body):
     assert key("HEAD").headers.items() >= {"x-amz-version-id": version, "x-amz-meta-colour": "red"}.items()
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 def test_an_upload_may_precede_a_concurrent_unconditional_one(key):
     key.during_upload(lambda: key.write("quick"))
@@ -215,6 +219,7 @@ def test_an_upload_may_precede_a_concurrent_unconditional_one(key):
     assert key.history() == ["quick", "slow"]
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 @pytest.mark.parametrize("headers", [{}, matching("a")], ids=["unconditional", "if-match"])
 def test_an_upload_is_current_although_a_marker_came_and_went(key, headers):
@@ -224,6 +229,7 @@ def test_an_upload_is_current_although_a_marker_came_and_went(key, headers):
     assert key.history() == ["b", "a"]
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 def test_an_overtaken_multipart_upload_keeps_its_parts_and_its_etag(s3, key):
     complete = key.upload_in_parts("parts")
@@ -233,6 +239,7 @@ def test_an_overtaken_multipart_upload_keeps_its_parts_and_its_etag(s3, key):
     assert (key.entries()[0].findtext("ETag"), key.entries()[0].findtext("Size"), s3.deleted_later) == (etag, "5", [])
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 @pytest.mark.parametrize("nodes", ["strong"], indirect=True)
 def test_an_overtaken_upload_keeps_its_lock(s3):
@@ -244,6 +251,7 @@ def test_an_overtaken_upload_keeps_its_lock(s3):
     assert key("DELETE", versionId=version).status == 403
 
 
+@pytest.mark.swift_format
 def test_an_overtaken_upload_keeps_the_key_of_its_client(nodes):
     s3, secret = S3Site(nodes.proxy(), inside=encrypting), bytes(range(32))
     key, prefix = Key(s3, s3.bucket()).switch("Enabled"), "x-amz-server-side-encryption-customer-"
@@ -256,6 +264,7 @@ def test_an_overtaken_upload_keeps_the_key_of_its_client(nodes):
     assert key("GET").status == 400
 
 
+@pytest.mark.swift_format
 def test_an_overtaken_delete_is_current(key):
     key.write("a")
     key.before("DELETE", key.path, lambda: key.write("b", matching("a")))
@@ -288,6 +297,7 @@ def test_a_conditional_delete_that_is_overtaken_after_its_promises_leaves_a_mark
 # Refused writes
 
 
+@pytest.mark.swift_format
 @pytest.mark.sampled
 @pytest.mark.parametrize(("other", "code"), [("-", "NoSuchKey"), ("b", "PreconditionFailed")])
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
@@ -302,12 +312,14 @@ def test_a_refused_write_leaves_no_version(key, method, other, code):
     assert key.history() == ["a"]
 
 
+@pytest.mark.swift_format
 def test_a_write_whose_version_cannot_be_removed_is_not_reported_as_refused(site, key):
     key.write("a")
     key.during_upload(lambda: (key.write("b"), site.faults.append(fails("DELETE", HIDDEN))))
     assert key("PUT", "refused", matching("a")).status == 503
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 def test_a_version_that_may_still_be_refused_is_not_promoted(key):
     key.write("a")
@@ -317,6 +329,7 @@ def test_a_version_that_may_still_be_refused_is_not_promoted(key):
     assert (seen, key.history()) == ([b"a"], ["a"])
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 def test_a_refused_legacy_delete_leaves_no_marker(s3, site):
     archive = site.new_container()
@@ -330,6 +343,7 @@ def test_a_refused_legacy_delete_leaves_no_marker(s3, site):
 # Concurrent deletions
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 @pytest.mark.parametrize("steps", ["a - -", "a - b", "a b -"])
 @pytest.mark.parametrize("first", [1, 2])
@@ -340,6 +354,7 @@ def test_two_concurrent_deletions_of_versions_leave_the_oldest_current(key, step
     assert key.history() == ["a"]
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 @pytest.mark.parametrize("step", ["b", "-"])
 def test_a_version_that_is_deleted_before_it_is_current_leaves_the_previous_one(key, step):
@@ -349,6 +364,7 @@ def test_a_version_that_is_deleted_before_it_is_current_leaves_the_previous_one(
     assert key.history() == ["a"]
 
 
+@pytest.mark.swift_format
 def test_a_read_survives_the_deletion_of_the_version_that_it_has_found(key):
     key.write("a")
     newest = key.write("b")
@@ -356,6 +372,7 @@ def test_a_read_survives_the_deletion_of_the_version_that_it_has_found(key):
     assert key("GET").body == b"a"
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 def test_concurrent_deletes_leave_one_null_marker(key):
     key.write("a")
@@ -365,6 +382,7 @@ def test_concurrent_deletes_leave_one_null_marker(key):
     assert key.history() == ["-", "a"]
 
 
+@pytest.mark.swift_format
 def test_a_null_version_that_is_deleted_while_it_is_replaced_stays_deleted(s3, bucket):
     key = Key(s3, bucket)
     key.write("null")
@@ -377,6 +395,7 @@ def test_a_null_version_that_is_deleted_while_it_is_replaced_stays_deleted(s3, b
 # The latest version
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 def test_a_key_has_one_latest_version_while_its_first_upload_commits(key):
     flags = []
@@ -385,6 +404,7 @@ def test_a_key_has_one_latest_version_while_its_first_upload_commits(key):
     assert flags == ["true"]
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 @pytest.mark.parametrize(("current", "page_size"), [("a", "1000"), ("a", "1"), ("-", "1000")])
 def test_the_version_of_a_failed_upload_is_not_the_latest(site, key, current, page_size):
@@ -399,6 +419,7 @@ def test_the_version_of_a_failed_upload_is_not_the_latest(site, key, current, pa
     assert listed == [(False, "false"), (True, "true")]
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 def test_a_delete_keeps_a_null_version_that_overtakes_it(key):
     key.write("a")

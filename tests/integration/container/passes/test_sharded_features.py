@@ -39,9 +39,9 @@ BY_BOTH = pytest.mark.parametrize("split", ["objstore", pytest.param("swift", ma
 
 
 @pytest.fixture
-def nodes(tmp_path):
+def nodes(tmp_path, stored_format):
     write_realms(tmp_path)
-    with StorageNodes(tmp_path, nodes=3) as found:
+    with StorageNodes(tmp_path, nodes=3, stored_format=stored_format) as found:
         yield found
 
 
@@ -231,6 +231,7 @@ def test_the_audit_of_an_account_finds_the_objects_of_shards(nodes, split):
     assert (code, found["containers"], found["objects"], found["problems"]) == (0, 1, 3, [])
 
 
+@pytest.mark.both_formats
 def test_a_bucket_with_versions_is_kept_although_its_root_still_counts_a_deleted_object(mover, nodes, sharder):
     swift = mover.s3.swift
     assert swift.put(PATH, {"X-Versions-Enabled": "true"}).status == 201
@@ -240,7 +241,8 @@ def test_a_bucket_with_versions_is_kept_although_its_root_still_counts_a_deleted
     nodes.refuses = lambda kind, node, environ: environ.get("HTTP_USER_AGENT", "").startswith("container-server")
     assert [swift.delete(f"{PATH}/{name}").status for name in "az"] == [204, 204]
     assert swift.delete(PATH).status == 409
-    assert len(mover.stored("c")) == 4 and {name for name, _ in mover.stored("c")} == {versions_container("c")}
+    container = "c" if nodes.stored_format == 5 else versions_container("c")
+    assert len(mover.stored("c")) == 4 and {name for name, _ in mover.stored("c")} == {container}
 
 
 @pytest.mark.long

@@ -6,10 +6,10 @@ from tests.support.sync_world import write_realms
 
 
 @pytest.fixture(scope="module")
-def running_nodes(tmp_path_factory):
+def running_nodes(tmp_path_factory, stored_format):
     directory = tmp_path_factory.mktemp("lock")
     write_realms(directory)
-    with NodesWithClocks(directory) as running:
+    with NodesWithClocks(directory, stored_format=stored_format) as running:
         yield running
 
 

@@ -8,7 +8,7 @@ from tests.support.object_lock import HELD, WITH_LOCK, LockedBucket, hold, retai
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import Upload
 
-pytestmark = [pytest.mark.cluster, pytest.mark.long]
+pytestmark = [pytest.mark.cluster, pytest.mark.long, pytest.mark.both_formats]
 
 
 def crash_points(nodes, prepare, operation):

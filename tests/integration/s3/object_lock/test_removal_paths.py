@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 
 from objstore.container.passes.reconcile.plan import ReconcileStep
+from objstore.core.entries import entry_name
 from objstore.core.names import wsgi_of
 from objstore.core.object_lock import LOCK
 from objstore.core.timestamp import Timestamp
@@ -41,21 +42,25 @@ from tests.support.s3_uploads import ACCOUNT, Upload, to_go
 from tests.support.storage_nodes import FILES, Away, StorageNodes
 from tests.support.sync_world import SyncWorld
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.both_formats]
 
 RESERVED = {"x-backend-allow-reserved-names": "true"}
 
 
-def stored_names(locked, version):
+def stored_names(nodes, locked, version):
+    if nodes.stored_format == 5:
+        return "AUTH_a", locked.name, entry_name("k", Timestamp.parse(version))
     return "AUTH_a", versions_container(locked.name), version_name("k", Timestamp.parse(version))
 
 
-def stored_path(locked, version):
-    return wsgi_of("/v1/" + "/".join(stored_names(locked, version)))
+def stored_path(nodes, locked, version):
+    return wsgi_of("/v1/" + "/".join(stored_names(nodes, locked, version)))
 
 
 def replicas_of(nodes, locked, version):
-    return [node.id for node in nodes.proxy().app._services.object_place(0, *stored_names(locked, version)).primaries]
+    return [
+        node.id for node in nodes.proxy().app._services.object_place(0, *stored_names(nodes, locked, version)).primaries
+    ]
 
 
 def once(s3, matches, action):
@@ -70,7 +75,11 @@ def once(s3, matches, action):
 
 
 def is_version_deletion(environ):
-    return environ["REQUEST_METHOD"] == "DELETE" and "\0versions" in environ["PATH_INFO"]
+    return environ["REQUEST_METHOD"] == "DELETE" and names_version(environ)
+
+
+def names_version(environ):
+    return "\0versions" in environ["PATH_INFO"] or "/k\0" in environ["PATH_INFO"]
 
 
 # The two APIs
@@ -111,11 +120,11 @@ def test_the_swift_api_removes_no_protected_version(nodes, site, locked):
 
 @pytest.mark.long
 @pytest.mark.parametrize("header", ["x-object-meta-a", "x-object-manifest", "content-type"])
-def test_a_swift_post_changes_neither_the_metadata_nor_the_content(site, locked, header):
+def test_a_swift_post_changes_neither_the_metadata_nor_the_content(nodes, site, locked, header):
     version, path = locked.put(HELD | {"x-amz-meta-a": "1"}), f"{ACCOUNT}/{locked.name}"
     before = site.get(path, query="format=json").body
     assert site.post(f"{path}/k", {header: "other/x"}).status == 403
-    assert site.post(stored_path(locked, version), {header: "other/x", **RESERVED}).status == 403
+    assert site.post(stored_path(nodes, locked, version), {header: "other/x", **RESERVED}).status == 403
     assert (locked.get().body, locked.get().headers["x-amz-meta-a"]) == (b"kept", "1")
     assert site.get(path, query="format=json").body == before
 
@@ -261,8 +270,8 @@ def test_expiry_cannot_be_set_in_a_locked_bucket(s3, site, locked):
 
 
 @pytest.mark.long
-def test_an_earlier_expiry_time_neither_removes_nor_hides_a_protected_version(tmp_path):
-    with NodesWithClocks(tmp_path) as nodes:
+def test_an_earlier_expiry_time_neither_removes_nor_hides_a_protected_version(tmp_path, stored_format):
+    with NodesWithClocks(tmp_path, stored_format=stored_format) as nodes:
         expiry, s3 = Expiry(nodes), S3Site(nodes.proxy())
         locked = LockedBucket(s3, "c")
         assert s3("PUT", "c", query={"versioning": ""}, body=versioning("Enabled")).status == 200
@@ -307,11 +316,11 @@ def test_the_account_reaper_keeps_protected_versions_and_their_parts(tmp_path):
 
 
 @pytest.mark.long
-def test_the_reconciler_moves_a_protected_version_with_its_lock(tmp_path):
-    with NodesWithClocks(tmp_path) as nodes:
+def test_the_reconciler_moves_a_protected_version_with_its_lock(tmp_path, stored_format):
+    with NodesWithClocks(tmp_path, stored_format=stored_format) as nodes:
         misplaced, locked = Misplacement(nodes), LockedBucket(S3Site(nodes.proxy()))
         version = misplaced.at.normal
-        path = stored_path(locked, version)
+        path = stored_path(nodes, locked, version)
         misplaced.stray(b"kept", path, **RESERVED, **{LOCK: "- - ON"})
         wrong = {"x-backend-storage-policy-index": "2", **RESERVED}
         assert misplaced.proxy.delete(path, wrong).status == 403
@@ -380,7 +389,7 @@ def test_a_replica_that_missed_the_lock_does_not_lose_it_with_new_tags(nodes, s3
     nodes.seen.clear()
     tags = b"<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>"
     assert s3("PUT", locked.name, "k", query={"tagging": ""}, body=tags).status == 200
-    posts = [each for each in nodes.asked("object", "POST") if "\0versions" in each["PATH_INFO"]]
+    posts = [each for each in nodes.asked("object", "POST") if names_version(each)]
     assert {each.get("HTTP_X_OBJECT_TRANSIENT_SYSMETA_S3_LOCK") for each in posts} == {"- - ON"}
 
 
@@ -389,7 +398,7 @@ def test_servers_refuse_a_proxy_that_does_not_know_of_the_lock(nodes, locked, mo
     version, proxy = locked.put(HELD), nodes.proxy()
     current = proxy.app.infos.container
     monkeypatch.setattr(proxy.app.infos, "container", lambda *names, **more: replace(current(*names), sysmeta={}))
-    path = stored_path(locked, version)
+    path = stored_path(nodes, locked, version)
     assert proxy.delete(path, RESERVED).status == proxy.post(path, RESERVED).status == 403
     assert locked.get(version).body == b"kept"
 
@@ -434,7 +443,7 @@ def test_one_machines_clock_set_forward_ends_no_retention(nodes, locked, monkeyp
 @pytest.mark.long
 def test_a_far_future_timestamp_overtakes_no_protected_version(nodes, locked):
     version = locked.put(retained())
-    proxy, path, future = nodes.proxy(), stored_path(locked, version), {"x-timestamp": "9000000000", **RESERVED}
+    proxy, path, future = nodes.proxy(), stored_path(nodes, locked, version), {"x-timestamp": "9000000000", **RESERVED}
     assert proxy.put(path, future, body=b"other").status == proxy.delete(path, future).status == 403
     assert proxy.put(path, {"x-timestamp": version, **RESERVED}, body=b"other").status == 202
     assert locked.get(version).body == b"kept"

@@ -15,8 +15,12 @@ from tests.support.pipeline import make_environ
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import ACCOUNT, Upload, wanted
 
+pytestmark = pytest.mark.both_formats
+
 SHOWN = ("x-amz-version-id", "x-amz-server-side-encryption", "x-amz-expiration")
 TAGGED = {"x-amz-tagging": "kind=log"}
+VERSION_PUT = "PUT", "\0versions\0"
+"""The write of a version, which goes to the key itself in the native format."""
 
 
 @pytest.fixture
@@ -34,11 +38,13 @@ def bucket(s3):
 
 
 @pytest.fixture
-def slowly(s3, monkeypatch):
+def slowly(nodes, s3, monkeypatch):
     """Returns a function that sends a request, and stalls it at a subrequest until its response has begun."""
 
     def send(method, path, query, headers, body, stalls_at, meanwhile=lambda: None):
         stalled, resumed = green.Future(), green.Future()
+        if stalls_at == VERSION_PUT and nodes.stored_format == 5:
+            stalls_at = "PUT", path
 
         def stall(environ):
             if (
@@ -76,7 +82,7 @@ def shown(headers):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("stalls_at", [("PUT", "\0versions\0"), ("PUT", "\0done\0"), ("GET", "\0uploads\0")], ids=str)
+@pytest.mark.parametrize("stalls_at", [VERSION_PUT, ("PUT", "\0done\0"), ("GET", "\0uploads\0")], ids=str)
 def test_a_slow_completion_reports_its_object(s3, bucket, slowly, stalls_at):
     upload = Upload(s3, bucket, headers=TAGGED | {"x-amz-server-side-encryption": "AES256"})
     upload.put(1, b"xxxx")
@@ -88,7 +94,7 @@ def test_a_slow_completion_reports_its_object(s3, bucket, slowly, stalls_at):
     assert {name: headers[name] for name in SHOWN if name in headers} == expected
 
 
-@pytest.mark.parametrize("stalls_at", [("GET", "/source"), ("PUT", "\0versions\0")], ids=str)
+@pytest.mark.parametrize("stalls_at", [("GET", "/source"), VERSION_PUT], ids=str)
 def test_a_slow_copy_reports_its_object_and_its_source(s3, bucket, slowly, stalls_at):
     source = s3("PUT", bucket, "source", headers=TAGGED, body=b"x").headers["x-amz-version-id"]
     copying = {"x-amz-copy-source": f"{bucket}/source", "content-length": "0"}

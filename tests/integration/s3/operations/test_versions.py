@@ -12,6 +12,8 @@ from tests.support.object_filters import fails
 from tests.support.pipeline import make_environ
 from tests.support.s3_site import S3Site
 
+pytestmark = pytest.mark.both_formats
+
 
 def switch(s3, bucket, state):
     body = f"<VersioningConfiguration><Status>{state}</Status></VersioningConfiguration>".encode()
@@ -156,6 +158,7 @@ def meanwhile(site, method, mark, action):
     site.faults.append(fault)
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 def test_an_upload_that_ends_while_the_version_before_is_uncovered_wins(site, s3, bucket):
     *_, newest = play(s3, bucket, ["Enabled", "a", "b"])
@@ -164,6 +167,7 @@ def test_an_upload_that_ends_while_the_version_before_is_uncovered_wins(site, s3
     assert found(s3, bucket) == "c"
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 def test_versions_that_go_at_the_same_time_leave_the_newest_that_is_left(site, s3, bucket):
     _, second, third = play(s3, bucket, ["Enabled", "a", "b", "c"])
@@ -172,6 +176,7 @@ def test_versions_that_go_at_the_same_time_leave_the_newest_that_is_left(site, s
     assert found(s3, bucket) == "a"
 
 
+@pytest.mark.swift_format
 def test_a_version_that_became_current_while_it_went_uncovers_the_one_before(site, s3, bucket):
     _, second, third = play(s3, bucket, ["Enabled", "a", "b", "c"])
     hidden = "\0versions\0"
@@ -180,6 +185,7 @@ def test_a_version_that_became_current_while_it_went_uncovers_the_one_before(sit
     assert found(s3, bucket) == "a"
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 @pytest.mark.parametrize("broken", [("HEAD", "/o"), ("GET", "\0versions\0"), ("PUT", "/o"), ("DELETE", "\0versions\0")])
 def test_a_version_that_cannot_go_safely_stays(site, s3, bucket, broken):
@@ -302,6 +308,7 @@ def test_metadata_of_each_version_can_be_changed(site, s3, bucket):
     assert site.post(path, query="version-id=1234567890.12345", environ=fact).status == 404
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 def test_versions_that_cannot_be_listed_fail_nothing_that_is_done_or_sure(site, s3, bucket):
     play(s3, bucket, ["a", "Enabled", "b", "Suspended"])

@@ -17,8 +17,10 @@ long = pytest.mark.long
 
 
 @pytest.fixture(scope="module", params=["strong", pytest.param("available", marks=long)])
-def nodes(request, tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("events"), consistency=request.param) as running:
+def nodes(request, tmp_path_factory, stored_format):
+    with StorageNodes(
+        tmp_path_factory.mktemp("events"), consistency=request.param, stored_format=stored_format
+    ) as running:
         yield running
 
 
@@ -74,6 +76,7 @@ def test_an_imported_version_after_a_delete_marker_has_a_greater_sequencer(world
     assert events[0]["sequencer"] < events[1]["sequencer"] < events[2]["sequencer"]
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 def test_a_write_whose_condition_fails_at_its_commit_has_no_event(world, method):

@@ -12,6 +12,8 @@ from objstore.runtime.clock import SystemClock
 from tests.support.object_filters import FilteredClient
 from tests.support.storage_nodes import ProxyClient
 
+pytestmark = pytest.mark.both_formats
+
 
 def released(module, name):
     with pytest.deprecated_call():

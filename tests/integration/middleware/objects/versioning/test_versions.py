@@ -9,7 +9,7 @@ from objstore.http.wsgi.subrequest import IteratorInput
 from objstore.object_layer import legacy
 from tests.support.object_filters import FilteredClient, fails
 
-pytestmark = pytest.mark.usefixtures("low_threshold")
+pytestmark = [pytest.mark.usefixtures("low_threshold"), pytest.mark.both_formats]
 
 
 @pytest.fixture
@@ -26,6 +26,7 @@ def kept(site):
     return site.new_container({"x-versions-enabled": "true"})
 
 
+@pytest.mark.swift_format
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 @pytest.mark.parametrize("broken", [("PUT", "\0versions\0"), ("GET", "/o")])
 def test_a_first_object_that_cannot_be_kept_is_not_replaced(site, method, broken):
@@ -38,6 +39,7 @@ def test_a_first_object_that_cannot_be_kept_is_not_replaced(site, method, broken
     assert site.get(f"{c}/o").body == b"before"
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 def test_two_uploads_may_both_keep_the_first_object(site):
     c = site.new_container()
@@ -55,6 +57,7 @@ def test_two_uploads_may_both_keep_the_first_object(site):
     assert bodies == [b"second", b"first", b"before"]
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 def test_a_version_whose_link_failed_stays(site, kept):
     site.put(f"{kept}/o", body=b"one")
@@ -84,6 +87,7 @@ def test_a_type_is_guessed_by_the_name_that_the_client_knows(site, kept, headers
     assert json.loads(site.get(kept, query="format=json").body)[0]["content_type"] == expected
 
 
+@pytest.mark.swift_format
 def test_a_marker_that_cannot_be_stored_deletes_nothing(site, kept):
     site.put(f"{kept}/o", body=b"one")
     site.faults.append(fails("PUT", "\0versions\0"))
@@ -92,6 +96,7 @@ def test_a_marker_that_cannot_be_stored_deletes_nothing(site, kept):
     assert site.get(f"{kept}/o").body == b"one"
 
 
+@pytest.mark.swift_format
 @pytest.mark.long
 def test_a_version_is_not_removed_while_its_link_is_there(site, kept):
     version = site.put(f"{kept}/o", body=b"one").headers["x-object-version-id"]
@@ -103,6 +108,7 @@ def test_a_version_is_not_removed_while_its_link_is_there(site, kept):
     assert site.get(f"{kept}/o").body == b"one"
 
 
+@pytest.mark.swift_format
 def test_what_is_current_is_known_before_a_version_goes(site, kept):
     version = site.put(f"{kept}/o", body=b"one").headers["x-object-version-id"]
     site.faults.append(fails("HEAD", f"{kept}/o"))
@@ -111,6 +117,7 @@ def test_what_is_current_is_known_before_a_version_goes(site, kept):
     assert site.get(f"{kept}/o").body == b"one"
 
 
+@pytest.mark.swift_format
 def test_a_container_is_switched_on_only_with_a_place_for_versions(site):
     c = site.new_container()
     site.faults.append(fails("PUT", "\0versions\0"))
@@ -119,6 +126,7 @@ def test_a_container_is_switched_on_only_with_a_place_for_versions(site):
     assert "x-versions-enabled" not in site.head(c).headers
 
 
+@pytest.mark.swift_format
 def test_expiry_is_of_what_is_current_and_never_of_a_version(site):
     c = site.new_container()
     site.put(f"{c}/o", {"x-delete-at": "4000000000"}, body=b"one")
