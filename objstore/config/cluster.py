@@ -139,7 +139,8 @@ class OwnSettings(Settings):
         "4",
         number(4, 5),
         "The newest format in which servers store data. With 5, buckets on packed policies keep their versions in the "
-        "native format, which release 0.4 cannot read. Raise it with `objstore config set`, which checks all nodes.",
+        "native format, which Swift and release 0.4 cannot read. A new cluster with a packed policy has 5. Change it "
+        "with `objstore config set`, which checks all nodes and buckets.",
         advanced=True,
     )
     prefer: str = setting(

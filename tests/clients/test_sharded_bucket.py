@@ -9,6 +9,7 @@ from urllib.parse import unquote_plus
 import pytest
 
 from objstore.core.bucket_move import hidden_containers
+from objstore.core.version_names import versions_container
 from objstore.wire.shard_range import ShardState
 from tests.clients import s3, tools
 from tests.clients.drivers import Command
@@ -82,7 +83,8 @@ def test_a_bucket_keeps_every_feature_through_splits_and_merges(tmp_path):
         command("snapshot", "create", "photos", "monday")
         command("bucket", "move", "photos", "--to", "cold", "--yes", "--no-wait")
         boto3("change")
-        wait(lambda: shard_counts(cluster).keys() == {"photos", *hidden_containers("photos")}, "all are split")
+        split = {"photos", *hidden_containers("photos")} - {versions_container("photos")}  # Entries are in the bucket.
+        wait(lambda: shard_counts(cluster).keys() == split, "all are split")
         wait(lambda: json.loads(command("bucket", "move", "photos", "--json"))["move"] is None, "the move has ended")
         boto3("read_snapshot", "photos--monday-s3alias")
         wait(lambda: boto3("read_copy", remote) == "True", "MinIO has each version once")

@@ -3,6 +3,7 @@
 Each case has a bucket of its own in one cluster. All are planted first, so that a few checks serve all tests.
 """
 
+import itertools
 import os
 from pathlib import Path
 from types import SimpleNamespace
@@ -17,6 +18,7 @@ from tests.support.store_check import check_store, data_left, line_of
 
 pytestmark = pytest.mark.cluster
 REPLICATED = ("packed", "files")
+BOTH_FORMATS = ("native", "swift")
 
 
 class Case(NamedTuple):
@@ -28,19 +30,25 @@ class Case(NamedTuple):
     left: list
     key: str
     needs_reading: bool
+    has_swift_format: bool
 
 
 CASES = {}
 
 
-def case(found, *, left=None, policies=("packed",), key="key", needs_reading=False):
-    """Registers a function of a Bucket and the Drives. By default, a repair changes nothing."""
+def case(found, *, left=None, policies=("packed",), key="key", needs_reading=False, formats=("native",)):
+    """Registers a function of a Bucket and the Drives. By default, a repair changes nothing.
+
+    formats: Those of the bucket's versions. The policy `files` has Swift's format in any case.
+    """
 
     def register(plant):
-        for policy in policies:
+        for policy, version_format in itertools.product(policies, formats):
+            is_swift = version_format == "swift"
             remaining = found if left is None else left
-            name = f"{plant.__name__.replace('_', '-')}-{policy}"
-            CASES[name] = Case(plant, policy, found.split(), remaining.split(), key, needs_reading)
+            name = f"{plant.__name__.replace('_', '-')}-{policy}" + "-swift" * is_swift
+            CASES[name] = Case(plant, policy, found.split(), remaining.split(), key, needs_reading, is_swift)
+        return plant
 
     return register
 
@@ -49,6 +57,7 @@ def case(found, *, left=None, policies=("packed",), key="key", needs_reading=Fal
 
 
 @case("", policies=POLICIES)
+@case("", policies=("packed", "coded"), formats=("swift",))
 def every_feature(bucket, drives):
     bucket.put("before é %41/")
     bucket.put("tagged")
@@ -232,20 +241,20 @@ def bucket_deleted(bucket, drives):
 # References
 
 
-@case("lost", policies=("packed", "coded"))
+@case("lost", policies=("packed", "coded"), formats=BOTH_FORMATS)
 def old_version_lost(bucket, drives):
     bucket.keep_versions()
     first, _ = bucket.put(), bucket.put()
     drives.lose(bucket.version(first))
 
 
-@case("broken_reference")
+@case("broken_reference", formats=("swift",))
 def current_version_erased(bucket, drives):
     bucket.keep_versions()
     drives.erase(bucket.version(bucket.put()))
 
 
-@case("broken_reference")
+@case("broken_reference", formats=BOTH_FORMATS)
 def shared_body_erased(bucket, drives):
     bucket.keep_versions()
     first, _ = bucket.put(body=BODY * 100), bucket.put()
@@ -253,7 +262,7 @@ def shared_body_erased(bucket, drives):
     drives.erase(bucket.version(first))
 
 
-@case("broken_reference")
+@case("broken_reference", formats=BOTH_FORMATS)
 def snapshot_version_erased(bucket, drives):
     bucket.keep_versions()
     first = bucket.put()
@@ -329,13 +338,13 @@ def class_body_leaked(bucket, drives):
     drives.erase(bucket.path())
 
 
-@case("unlisted", left="")
+@case("unlisted", left="", formats=BOTH_FORMATS)
 def parts_of_unlisted_version(bucket, drives):
     bucket.keep_versions()
     bucket.upload(server_side_encryption="AES256")
-    (name,) = drives.listed(f"\0versions\0{bucket.name}")
+    first = bucket.ask("HEAD", "key").headers["x-amz-version-id"]
     bucket.put()
-    drives.lose_row(f"\0versions\0{bucket.name}/{name}")
+    drives.lose_row(bucket.version(first))
 
 
 @case("unlisted", left="")
@@ -370,6 +379,7 @@ ESSENTIAL = (
     "row-lost-packed", "one-database-lost-packed", "old-version-lost-packed", "part-erased-coded",
     "nested-segment-corrupt-packed",
     "parts-leaked-packed", "parts-of-unlisted-version-packed", "parts-of-lost-manifest-packed",
+    "old-version-lost-packed-swift", "parts-of-unlisted-version-packed-swift",
 )  # fmt: skip
 with_all_cases = pytest.mark.parametrize("checked", [pytest.param("all", marks=pytest.mark.long)], indirect=True)
 with_any_cases = pytest.mark.parametrize(
@@ -386,7 +396,10 @@ def checked(request, tmp_path_factory):
     cluster.start("--no-daemons")
     try:
         drives, etc = Drives(cluster), cluster.directory.etc
-        buckets = {name: Bucket(cluster, name, each.policy) for name, each in cases.items()}
+        buckets = {
+            name: Bucket(cluster, name, each.policy, has_swift_format=each.has_swift_format)
+            for name, each in cases.items()
+        }
         for name, each in cases.items():
             each.plant(buckets[name], drives)
         for path in STRAYS:
@@ -470,9 +483,11 @@ def test_repair_removes_only_leaks(checked):
 
 @with_any_cases
 def test_a_damaged_version_is_named_by_its_id(checked):
-    (finding,) = findings_of(checked.read, "old-version-lost-packed")
-    versions = checked.buckets["old-version-lost-packed"].ask("GET", query="?versions").texts("Version/VersionId")
-    assert finding["version_id"] == versions[1]
+    for name in ("old-version-lost-packed", "old-version-lost-packed-swift"):
+        (finding,) = findings_of(checked.read, name)
+        assert (
+            finding["version_id"] == checked.buckets[name].ask("GET", query="?versions").texts("Version/VersionId")[1]
+        )
 
 
 @with_any_cases

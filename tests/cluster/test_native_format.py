@@ -87,6 +87,7 @@ def killed_after(*words):
 
 def test_a_bucket_is_converted_both_ways_despite_kills_and_is_moved_to_swifts_layout(cluster):
     root = cluster.directory.root
+    succeed("config", "set", root, "stored_format=4")
     written = fill(cluster, "many", KEYS)
     succeed("config", "set", root, "stored_format=5")
     for wanted, phase in ("native", ConversionPhase.COPY), ("swift", ConversionPhase.CLEAN):
@@ -114,7 +115,6 @@ def test_a_bucket_is_converted_both_ways_despite_kills_and_is_moved_to_swifts_la
 
 def test_the_native_buckets_of_all_accounts_are_converted_before_the_engine(cluster):
     root, account = cluster.directory.root, features.Features(cluster)
-    succeed("config", "set", root, "stored_format=5")
     written = fill(cluster, "few", 10)
     account.fill_0_3()
     secret = account.send("PUT", "/versions/secret", b"plain text", {"x-amz-server-side-encryption": "AES256"})
@@ -151,7 +151,6 @@ def test_the_native_buckets_of_all_accounts_are_converted_before_the_engine(clus
 
 def test_separate_services_are_not_converted_while_buckets_are_native_or_may_become_so(tmp_path):
     with Cluster(tmp_path / "c", nodes=1, replicas=1) as cluster:
-        succeed("config", "set", cluster.directory.root, "stored_format=5")
         fill(cluster, "few", 1)
         etc = tmp_path / "machine" / "etc"
         shutil.copytree(cluster.directory.etc, etc)

@@ -10,7 +10,6 @@ pytestmark = pytest.mark.cluster
 @pytest.mark.parametrize("policy", ["gold:3", pytest.param("gold:2+2", marks=pytest.mark.long)])
 def test_the_body_of_an_object_is_not_taken_for_a_page_of_entries(tmp_path, policy):
     cluster = Cluster(tmp_path / "c", nodes=4, policies=(policy,), reads_drives=True, combines_daemons=True)
-    cluster.configure_cluster("objstore", "stored_format", 5)
     with cluster:
         assert cluster.request("PUT", "/b", None, {"X-Versions-Enabled": "true"})[0] == 201
         for key, body in (("/b/plain", "new"), ("/b/like-a-page", '["0000000000.00000/0",[],0,[],0]')):

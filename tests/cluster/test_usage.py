@@ -16,7 +16,7 @@ pytestmark = pytest.mark.cluster
 PARTS = (5 << 20, 1000)
 SIZE = sum(PARTS)
 KEY = "secret-0123456789"
-USERS = [f"user{number}:owner" for number in range(4)]
+USERS = [f"user{number}:owner" for number in range(5)]
 VERSIONING = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 _numbers = itertools.count()
 
@@ -94,6 +94,15 @@ def test_a_multipart_object_is_one_object_of_its_real_size(bucket):
 
 def test_a_multipart_version_has_its_real_size(bucket):
     assert bucket.s3.ask("PUT", f"/{bucket.name}?versioning", VERSIONING).status == 200
+    bucket.upload()
+    bucket.check(SIZE, listed_count=1, account_count=1)
+    bucket.upload()
+    bucket.check(2 * SIZE, listed_count=1, account_count=1)
+
+
+def test_a_multipart_version_in_swifts_format_has_its_real_size(bucket):
+    assert bucket.s3.ask("PUT", f"/{bucket.name}?versioning", VERSIONING).status == 200
+    assert bucket.command("bucket", "convert", bucket.name, "--to", "swift")["format"] == "swift"
     bucket.upload()
     # As in Swift, the account counts the container of versions, and the link to the current version as an object.
     bucket.check(SIZE, listed_count=1, account_count=2, container_count=2)

@@ -55,3 +55,5 @@ def test_a_directory_of_an_earlier_release_opens_whole(name, tmp_path, directory
         until(lambda: cluster.request("GET", "/new")[2] == b"object\n", "the new object is listed")
         assert cluster.request("GET", "/new/object")[2] == b"today"
         until(lambda: all(read_copy(cluster.device_path(node)) for node in cluster.nodes), "the drives gain copies")
+    # The release that wrote the directory would refuse this setting, so only the operator may add it.
+    assert "stored_format" not in cluster.directory.swift_conf.read_text()

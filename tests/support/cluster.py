@@ -133,6 +133,7 @@ class Cluster:
         reads_drives: bool = False,
         engine: str = "",
         combines_daemons: bool = False,
+        stored_format: int | None = None,
     ) -> None:
         """Stores the options.
 
@@ -142,6 +143,7 @@ class Cluster:
         engine: "files" for tests that rely on Swift's layout, or "" for the default of a new cluster.
         combines_daemons: Whether the daemons of all nodes share a process, as in a new cluster. Otherwise freezing or
         killing a node leaves the daemons of the others alone.
+        stored_format: 4 for tests that rely on Swift's format of versions, or None for the default of a new cluster.
         """
         self.directory = ClusterDirectory(directory.resolve())
         self._arguments: list[object] = ["--nodes", nodes, "--replicas", replicas, "--part-power", part_power]
@@ -152,6 +154,7 @@ class Cluster:
         self.within = tuple(within)
         self.program = program
         self._consistency = consistency
+        self._stored_format = stored_format
         self._reads_drives = reads_drives
         self._combines_daemons = combines_daemons
         # Earlier releases do not have this option.
@@ -186,6 +189,8 @@ class Cluster:
             assert code == 0, error
             if self._consistency:
                 self.configure_cluster("objstore", "consistency", self._consistency)
+            if self._stored_format:
+                self.configure_cluster("objstore", "stored_format", self._stored_format)
             if not self._reads_drives and self.program == TODAY:
                 self.configure("app:proxy-server", "read_local_drives", "no")
             if not self._combines_daemons and self.program == TODAY:

@@ -12,6 +12,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 from objstore.cluster.local.servers import read_servers
+from objstore.core.entries import entry_name
 from objstore.core.stubs import BODIES_ACCOUNT
 from objstore.core.timestamp import Timestamp
 from objstore.db.connection import connect
@@ -48,10 +49,11 @@ def prepared(directory, **options):
 
 
 class Bucket:
-    """A new bucket, and the requests that fill it."""
+    """A new bucket, and the requests that fill it. With `has_swift_format`, its versions are not native."""
 
-    def __init__(self, cluster, name, policy):
+    def __init__(self, cluster, name, policy, *, has_swift_format=False):
         self.cluster, self.name, self.policy = cluster, name, policy
+        self.has_swift_format = has_swift_format
         self.s3 = Client(cluster.address, Signer("admin:admin", cluster.key()))
         assert cluster.request("PUT", f"/{name}", headers={"X-Storage-Policy": policy})[0] == 201
 
@@ -66,6 +68,8 @@ class Bucket:
 
     def keep_versions(self):
         self.ask("PUT", query="?versioning", body=_VERSIONING)
+        if self.has_swift_format:
+            self.command("bucket", "convert", self.name, "--to", "swift")
 
     def snapshot(self, name="monday"):
         self.ask("PUT", query=f"?snapshots&name={name}")
@@ -100,7 +104,8 @@ class Bucket:
         return f"{self.name}/{key}"
 
     def version(self, version_id, key="key"):
-        return f"\0versions\0{self.name}/\0{key}\0{Timestamp.parse(version_id).inverted().internal}"
+        entry = entry_name(key, Timestamp.parse(version_id))
+        return f"\0versions\0{self.name}/\0{entry}" if self.has_swift_format else self.path(entry)
 
     def part(self, upload, number=1):
         return f"\0uploads\0{self.name}/\0part\0{upload}\0{number:05}"
@@ -122,7 +127,7 @@ class Drives:
 
     def copies(self, path):
         """Returns the policy, the partition, the hash and the place of each copy of an object."""
-        hash_hex = self.disks.cluster.secrets.hash_path(_full(path))
+        hash_hex = self.disks.cluster.secrets.hash_path(*_full(path).split("/", 2))
         found = []
         for index, ring in self.disks.object_rings.items():
             partition = ring.partition(bytes.fromhex(hash_hex))

@@ -14,6 +14,7 @@ from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.traffic_settings import TrafficSettings, networks_text, write_settings
 from objstore.config.cluster import load_cluster
+from objstore.core.entries import ENTRIES_FORMAT
 from objstore.core.errors import DomainError
 from objstore.core.traffic import HostNetwork, TrafficMode
 from objstore.ring.formats.ring_file import RingFileError
@@ -89,9 +90,20 @@ def _run_on_cluster(arguments: argparse.Namespace, terminal: Terminal) -> NodeSe
             terminal.say(f"first stage: {stage.settings.mode} on {', '.join(stage.nodes)}")
 
     admin.change(current, target, report)
+    if {*target.exempt} - {host for own in current.values() if own is not None for host in own.exempt}:
+        _warn_of_native_format(directory, terminal)
     exempt = ["--exempt", *networks_text(target.exempt).split()] if target.exempt else []
     journal.note(directory, journal.current_author(terminal.environ), "traffic", target.mode, *exempt)
     return admin.read()
+
+
+def _warn_of_native_format(directory: ClusterDirectory, terminal: Terminal) -> None:
+    """A new exempt host usually runs Swift, which no check of the format has seen."""
+    if load_cluster(directory.etc).stored_format >= ENTRIES_FORMAT:
+        terminal.report_problem(
+            "Swift's servers cannot serve buckets with the native format of versions; if an exempt host runs them, "
+            f"first run: objstore config set {directory.root} stored_format=4"
+        )
 
 
 def _run_on_conf(arguments: argparse.Namespace) -> NodeSettings:

@@ -14,7 +14,8 @@ from objstore.cluster.local.engine_settings import EngineStage
 from objstore.cluster.local.policy_settings import erasure_lines
 from objstore.config.factories import DAEMON_GROUP, installed
 from objstore.config.filters import default_pipeline, filters_of
-from objstore.core.policy import ErasureScheme
+from objstore.core.entries import ENTRIES_FORMAT
+from objstore.core.policy import PACKED_ENGINE, ErasureScheme
 
 _WIDTH = 96
 
@@ -120,6 +121,12 @@ consistency = strong
 cluster_traffic = {traffic}
 """
 
+_STORED_FORMAT = f"""\
+# Buckets keep their versions in the native format, which needs strong consistency. Do not edit either line: run
+# objstore config set DIR NAME=VALUE, which first checks that no bucket depends on it.
+stored_format = {ENTRIES_FORMAT}
+"""
+
 
 @dataclass(frozen=True, slots=True)
 class Admin:
@@ -141,19 +148,23 @@ def swift_conf(
     encrypts_traffic: bool = False,
     engines: Sequence[str] = (),
     schemes: Sequence[ErasureScheme | None] = (),
+    readable_format: int = ENTRIES_FORMAT,
 ) -> str:
     """Returns the text of swift.conf.
 
     policy_names: The names in index order. The first policy is the default.
     engines: The storage engine of each policy. If it is empty, all policies use Swift's layout.
     schemes: The erasure coding scheme of each policy, or None. If it is empty, all policies are replicated.
+    readable_format: The highest stored_format that all first nodes support.
     """
     text = _SWIFT_CONF.format(pointer=_pointer("swift"), prefix=prefix, suffix=suffix)
     for index, name in enumerate(policy_names):
         text += _POLICY.format(index=index, name=name, default="yes" if index == 0 else "no")
         text += erasure_lines(schemes[index]) if schemes else ""
         text += EngineStage(engines[index]).lines() if engines else ""
-    return text + _OWN.format(traffic="encrypted" if encrypts_traffic else "authenticated")
+    text += _OWN.format(traffic="encrypted" if encrypts_traffic else "authenticated")
+    # A cluster without a packed policy would gain nothing from the line, which excludes the nodes of release 0.4.
+    return text + (_STORED_FORMAT if PACKED_ENGINE in engines and readable_format >= ENTRIES_FORMAT else "")
 
 
 def proxy_conf(

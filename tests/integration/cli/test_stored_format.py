@@ -1,19 +1,83 @@
-"""objstore config and the setting stored_format, in a directory that is not running."""
+"""The setting stored_format of a new cluster, and its changes, in a directory that is not running."""
 
 import pytest
 
 from objstore.admin.configuration import format_rules
 from objstore.admin.native_buckets import NativeBucket, refuse_native
+from objstore.cluster.agent.admission import Applicant
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.formation.founding import found_cluster
+from objstore.cluster.setup.drives import prepare_drives
+from objstore.cluster.setup.init import InitPlan
 from objstore.cluster.status.engines import engine_lines
+from objstore.cluster.trust import certificate
 from objstore.config.cluster import load_cluster
+from objstore.runtime.disk.fs import Fs
 from tests.support.cluster import objstore
 
 
 @pytest.fixture
 def confirmed(tmp_path):
     assert objstore("init", tmp_path, "--dev", "--port", 0, "--part-power", 2)[0] == 0
-    assert objstore("config", "set", tmp_path, "stored_format=5")[0] == 0
     return tmp_path
+
+
+def written_format(root):
+    """Returns None if swift.conf lacks the setting, as release 0.4 requires."""
+    has_line = "stored_format" in (root / "etc" / "swift.conf").read_text()
+    return load_cluster(root / "etc").stored_format if has_line else None
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        ("", 5),
+        ("--dev", 5),
+        ("--drives {0}/a {0}/b", 5),
+        ("--policy cold:2+2", 5),
+        ("--policy gold:3:files --policy tin:2", 5),
+        ("--engine files --policy gold:3:packed", 5),
+        ("--engine files", None),
+        ("--policy gold:3:files", None),
+    ],
+)
+def test_a_new_cluster_has_the_native_format_if_a_policy_is_packed(tmp_path, options, expected):
+    code, _, error = objstore("init", tmp_path / "c", "--port", 0, "--part-power", 2, *options.format(tmp_path).split())
+    assert (code, written_format(tmp_path / "c")) == (0, expected), error
+
+
+@pytest.mark.parametrize(("readable", "expected"), [((5, 5), 5), ((5, 4), None)], ids=["same release", "release 0.4"])
+def test_peers_found_a_cluster_with_a_format_that_all_can_read(tmp_path, readable, expected):
+    directory, ports = ClusterDirectory(tmp_path / "c"), {"object": 6200, "container": 6201, "account": 6202}
+    directory.root.mkdir()
+    peers = [
+        Applicant(f"{n:016x}", "", "", f"127.0.0.{n}", 6199, f"{n:064x}", ports, {"d1": 100}, readable_format=each)
+        for n, each in enumerate(readable, 1)
+    ]
+    drives = prepare_drives([tmp_path / "drives" / "d1"], Fs())
+    found_cluster(directory, InitPlan(part_power=2), peers, certificate.new(), drives, Fs())
+    assert written_format(directory.root) == expected
+
+
+def test_an_unset_that_restores_the_format_of_a_new_cluster_checks_the_nodes(confirmed, monkeypatch):
+    assert objstore("config", "set", confirmed, "stored_format=4")[0] == 0
+    with monkeypatch.context() as patch:
+        patch.setattr(format_rules, "_foreign_problems", lambda _: {"swift1": "it responds with 405"})
+        code, _, error = objstore("config", "unset", confirmed, "stored_format")
+    assert (code, "swift1" in error, written_format(confirmed)) == (1, True, 4)
+    assert (objstore("config", "unset", confirmed, "stored_format")[0], written_format(confirmed)) == (0, 5)
+
+
+def test_a_cluster_that_has_never_had_a_bucket_can_leave_strong_consistency(confirmed):
+    assert objstore("config", "set", confirmed, "consistency=available")[0] == 0
+    assert not load_cluster(confirmed / "etc").is_strong
+
+
+@pytest.mark.parametrize("stored_format", [4, 5])
+def test_exempting_a_host_warns_that_swift_cannot_serve_the_native_format(confirmed, stored_format):
+    assert objstore("config", "set", confirmed, f"stored_format={stored_format}")[0] == 0
+    code, _, error = objstore("traffic", confirmed, "--exempt", "127.0.0.9")
+    assert (code, "stored_format=4" in error) == (0, stored_format == 5)
 
 
 def test_a_cluster_that_has_never_had_a_bucket_can_lower_the_format(confirmed):

@@ -143,7 +143,14 @@ def test_a_member_that_sends_nonsense_is_told_so_and_changes_nothing(served, met
 
 
 def show(agents, node, **fields):
-    return ask(agents, node, "POST", "/v1/join", body=json.dumps(fields).encode())
+    return ask(agents, node, "POST", "/v1/join", body=json.dumps({"readable_format": 5} | fields).encode())
+
+
+def test_a_node_of_release_0_4_cannot_join_a_new_cluster_and_spends_no_token(agents, first):
+    token = {"id": agents.token.id, "secret": agents.token.secret}
+    refused = ask(agents, first, "POST", "/v1/join", body=json.dumps(token).encode())
+    assert refused.status == 409 and "upgrade objstore on that node" in said(refused)
+    assert show(agents, first, **token).status == 200
 
 
 def test_token_guessing_is_ended_per_address(agents, first):
