@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import ClassVar
 
 from objstore.authz.request_parser import requested_version
+from objstore.compatibility.retired_environs import bound_cleanup
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath, client_path, quoted
 from objstore.core.timestamp import ZERO, Timestamp
@@ -15,16 +16,17 @@ from objstore.core.version_names import CHOSEN_ID, backdated_timestamp
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse, call
+from objstore.object_access.contents import ExactCopy, StoredVersion, VersionLink
+from objstore.object_access.errors import OperationRefused
+from objstore.object_access.order import Committing, Exactly
+from objstore.object_access.request import ObjectRequest, version_of
+from objstore.object_access.store import ObjectStore, Overtaken, Refused
+from objstore.object_access.subrequests import internal_environ, path_of
 from objstore.object_layer import events, legacy, locks
-from objstore.object_layer.contents import ExactCopy, StoredVersion, VersionLink
-from objstore.object_layer.errors import OperationRefused
-from objstore.object_layer.order import Committing, Exactly
+from objstore.object_layer.formats import format_of
 from objstore.object_layer.parts import PartCleanup, UploadedObject, uploaded_object
-from objstore.object_layer.request import ObjectRequest, version_of
 from objstore.object_layer.service import Operation, responding
-from objstore.object_layer.store import ObjectStore, Overtaken, Refused
-from objstore.object_layer.subrequests import internal_environ, path_of
-from objstore.object_layer.versions import commit, deletions, reads, writes
+from objstore.object_layer.versions import commit
 from objstore.object_layer.versions.key import CurrentObject, KeyVersions
 from objstore.object_layer.versions.original_time import imported_id
 from objstore.runtime.clock import Clock, SystemClock
@@ -35,7 +37,7 @@ NEW_VERSION = "objstore.new_version"
 
 
 class _Handler:
-    _OPERATIONS: ClassVar[dict[str, Operation]] = {"PUT": writes.put, "POST": writes.post, "DELETE": deletions.delete}
+    _RULES: ClassVar[object] = None
     _store: ObjectStore
     _is_s3 = False
 
@@ -43,8 +45,8 @@ class _Handler:
         self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo
     ) -> Iterable[bytes]:
         request = ObjectRequest.of(environ, path, info)._replace(is_s3=self._is_s3, is_expiry=EXACT_DELETE in environ)
-        method = environ["REQUEST_METHOD"]
-        operation = self._OPERATIONS.get(method) or self._OPERATIONS.get("GET", reads.get)
+        name = request.method.lower() if request.method in ("PUT", "POST", "DELETE") else "get"
+        operation: Operation = getattr(self._RULES or format_of(info), name)
         return _sent(responding(operation, self._store, request), start_response)
 
 
@@ -100,9 +102,7 @@ class S3ObjectVersions(_Handler):
 
 
 class LockedObjects(_Handler):
-    _OPERATIONS: ClassVar[dict[str, Operation]] = {
-        "GET": locks.get, "PUT": locks.put, "POST": locks.post, "DELETE": locks.delete
-    }  # fmt: skip
+    _RULES: ClassVar[object] = locks
 
     def __init__(self, app: WSGIApp, steps: ObjectVersions, versions: Handler, clock: Clock) -> None:
         self._store = ObjectStore(app, clock)
@@ -174,7 +174,8 @@ def version_time(
 def replaced_upload(cleanup: PartCleanup, environ: Environ, *, has_versions: bool) -> UploadedObject | None:
     version = requested_version(environ) or ("null" if has_versions else "")
     query = f"symlink=get&version-id={quoted(version)}" if version else "symlink=get"
-    response = cleanup.store.forward(internal_environ(environ, "HEAD", environ["PATH_INFO"], query, x_newest="true"))
+    head = internal_environ(environ, "HEAD", environ["PATH_INFO"], query, x_newest="true")
+    response = bound_cleanup(cleanup, environ).store.unbound.forward(head)
     response.discard()
     return uploaded_object(response.headers) if response.is_success else None
 

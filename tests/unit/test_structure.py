@@ -59,16 +59,17 @@ def test_imports_form_no_cycle(of_folders):
 
 
 WRITE_PATH = (
-    "object_layer/", "middleware/objects/", "middleware/encryption/", "s3/", "container/passes/lifecycle/",
+    "object_layer/", "object_access/", "middleware/objects/", "middleware/encryption/", "s3/",
+    "container/passes/lifecycle/",
     "account/passes/uploads", "proxy/handlers/object_put", "proxy/handlers/object_write",
     "proxy/handlers/object_change", "proxy/write/", "proxy/consistency/", "proxy/moves/", "proxy/policy_types/",
 )  # fmt: skip
 CLOCK_READERS = {
-    "object_layer/store": "the ids of versions and uploads",
-    "object_layer/order": "the timestamp of an order",
+    "object_access/store": "the ids of versions and uploads",
+    "object_access/order": "the timestamp of an order",
     "proxy/write/timestamps": "the timestamp of a write without an order",
     "object_layer/events": "the rows of event queues, which are not objects",
-    "object_layer/event_details": "the times in events",
+    "object_access/event_details": "the times in events",
     "object_layer/optional_events": "the times in events",
     "container/passes/lifecycle/clock": "it is a clock",
 }
@@ -88,16 +89,50 @@ def test_only_the_store_and_one_module_of_the_proxy_take_timestamps_from_a_clock
     reads = [(module, node) for module, node in found if node.attr == "now" and "clock" in ast.unparse(node).lower()]
     readers = {module for module, node in reads if node not in ages}
     readers |= {module for module, node in found if node.attr == "from_seconds"}
-    assert "object_layer/store" in readers
+    assert "object_access/store" in readers
     assert readers <= CLOCK_READERS.keys()
 
 
 def test_only_the_store_reads_the_status_of_a_result():
     assert {
         module
-        for module, node in attributes_in("object_layer/")
+        for module, node in attributes_in("object_layer/", "object_access/")
         if node.attr in ("status", "is_success") and getattr(node.value, "attr", "") == "response"
-    } == {"object_layer/store"}
+    } == {"object_access/store"}
+
+
+SWIFT_FORMAT = tuple(
+    f"object_layer/{name}"
+    for name in ("versions/", "listings", "legacy", "replicas/into_links", "replicas/from_links", "replicas/current")
+)
+
+
+def rules_of_the_object_layer():
+    """Yields (module, name) for each name or attribute in the object layer, without Swift's format and archives."""
+    for parts, tree in modules().items():
+        if (module := "/".join(parts[1:])).startswith("object_layer/") and not module.startswith(SWIFT_FORMAT):
+            for node in ast.walk(tree):
+                if isinstance(node, ast.Name | ast.Attribute | ast.arg):
+                    yield module, next(getattr(node, each) for each in ("id", "attr", "arg") if hasattr(node, each))
+
+
+def test_the_environ_ends_in_the_adapter():
+    """The rules neither hold an environ, nor build or send a WSGI request. object_access does that for them."""
+    names = list(rules_of_the_object_layer())
+    assert len({module for module, _ in names}) > 30
+    of_wsgi = {"Request", "call", "forward", "unbound", "redirected", "redirected_to", "at_version", "list_page"}
+    assert not {(module, name) for module, name in names if "environ" in name.lower() or name in of_wsgi}
+
+
+def test_features_do_not_ask_for_the_format_of_versions():
+    assert {module for module, name in rules_of_the_object_layer() if name == "has_entries"} == {
+        "object_layer/formats",
+        "object_layer/histories",
+        "object_layer/conversion/requests",
+        "object_layer/conversion/steps",
+        "object_layer/service",  # Only with entries does a write meet the object whose parts it frees.
+        "object_layer/snapshots/catalog",  # Only entries have seals.
+    }
 
 
 def test_no_query_has_a_numbered_placeholder():

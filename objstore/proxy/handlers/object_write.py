@@ -8,6 +8,9 @@ from functools import partial
 from objstore.authz.check import denial
 from objstore.authz.removal import is_unavailable
 from objstore.authz.snapshot_checks import post_refusal
+from objstore.consistency.conflicts import (
+    ATTEMPTS,
+)
 from objstore.core.constraints import check_metadata, check_name
 from objstore.core.entries import HIDDEN, key_of, names_entry, stored_name
 from objstore.core.errors import BadRequest, BodyTooLarge
@@ -21,8 +24,7 @@ from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import CONDITION, CONTENT_TYPE_PARAMETERS, META_VALUE_LENGTH, NEVER_EXPIRES
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, bad_request, page
-from objstore.object_layer.snapshots.guard import SnapshotGuard
-from objstore.object_layer.unversioned_writes import versioning_refusal
+from objstore.object_access.unversioned_writes import versioning_refusal
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.conditional_write import WriteAttempt
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
@@ -34,6 +36,7 @@ from objstore.proxy.handlers.locked_writes import guard_post, is_post_guarded, p
 from objstore.proxy.handlers.object_acls import mark_container
 from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectChanges, key_promise_refusal
 from objstore.proxy.handlers.object_put import ObjectPuts
+from objstore.proxy.handlers.snapshot_guard import SnapshotGuard
 from objstore.proxy.handlers.stub_bodies import ClassBodies
 from objstore.proxy.handlers.stub_put import CLASS_KEY, ClassUploads
 from objstore.proxy.info_cache import InfoCache
@@ -44,7 +47,7 @@ from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.responses import failure, removed_marker, replaced_stub, replaced_upload, write_response
 from objstore.proxy.services import Services, uses_replication
 from objstore.proxy.write.replicated_write import ReplicatedWrite
-from objstore.proxy.write.timestamps import ATTEMPTS, Overwritten, timestamp_after, timestamp_of
+from objstore.proxy.write.timestamps import Overwritten, timestamp_after, timestamp_of
 from objstore.proxy.write.update_targets import Headers
 from objstore.runtime.concurrency import cohorts
 from objstore.runtime.media_types import guess_media_type

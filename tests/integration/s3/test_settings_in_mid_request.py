@@ -2,7 +2,7 @@
 
 import pytest
 
-from objstore.object_layer.store import check_before_commit
+from objstore.object_access.store import check_before_commit
 from tests.support.s3_uploads import Upload
 from tests.support.storage_classes import CLASSES, COLD, ClassWorld
 from tests.support.storage_nodes import StorageNodes
@@ -109,7 +109,8 @@ def test_an_object_is_kept_from_the_moment_that_versioning_is_enabled(world, cha
     send = WRITES[write](world.s3, bucket)
     during_the_next_write(world, bucket, change)
 
-    assert send().status == 503
+    refused = send()
+    assert refused.status == 503 and b"Too few" not in refused.body
     assert send().status < 300
     assert old_version(world, bucket) == b"old"
 

@@ -1,0 +1,120 @@
+"""The contents of copies that differ from their originals: restored versions, and versions in the other format."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from objstore.authz.bucket_access import OBJECT_ACL_HEADERS
+from objstore.core.encryption import ENCRYPTION_KEY
+from objstore.core.http.headers import environ_key
+from objstore.core.names import ClientPath
+from objstore.core.object_lock import LOCK_KEY
+from objstore.core.replicas import METADATA_CHANGED
+from objstore.core.row_etag import joined, split
+from objstore.core.timestamp import Timestamp
+from objstore.core.undo import BODY_OF_PARAMETER, RESTORED_PARAMETER
+from objstore.core.version_names import NULL_MARK, NULL_PARAMETER, NULL_WRITTEN
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.subrequest import BytesInput, SubResponse
+from objstore.object_access.contents import LINK_KEYS, ExactCopy, drop_origin, mark_null
+from objstore.object_access.errors import StoreUnavailable
+from objstore.object_access.links import OVERRIDE_ETAG
+from objstore.object_access.listing_rows import VERSION_PARAMETERS
+from objstore.object_access.request import RestoreTerms
+from objstore.object_access.shared_bodies import BODY_OF, OF_BODY
+from objstore.object_access.store import written_time
+
+_ENCRYPTED = "x-object-sysmeta-crypto-body-meta"
+_ROW_KEY = environ_key(OVERRIDE_ETAG)
+
+
+@dataclass(frozen=True, slots=True)
+class RestoredCopy:
+    """The data and metadata of the version `source`, without its lock and the marks of its origin.
+
+    request() raises StoreUnavailable in a daemon that lacks the keys, because ciphertext is bound to its name.
+    """
+
+    found: SubResponse
+    source: Timestamp
+    is_repeatable = False
+
+    def request(self, environ: Environ, name: ClientPath) -> Environ:
+        if _ENCRYPTED in self.found.headers:
+            raise StoreUnavailable("The restored version must be copied, and the pipeline cannot decrypt it.")
+        put = ExactCopy(self.found, expires=False).request(environ, name)
+        drop_origin(put)
+        put.pop(LOCK_KEY, None)
+        etag, parameters = split(put.get(_ROW_KEY, ""))
+        kept = {name: value for name, value in parameters.items() if name not in VERSION_PARAMETERS}
+        put[_ROW_KEY] = joined(etag or put["HTTP_ETAG"], kept | {RESTORED_PARAMETER: self.source.normal})
+        return put
+
+
+@dataclass(frozen=True, slots=True)
+class RestoredVersion:
+    """The version `source` as a new one. It has the request's lock, and the body of `holder` if that is given.
+
+    is_of_client: The write has the request's condition and expiry time too.
+    """
+
+    found: SubResponse
+    source: Timestamp
+    holder: Timestamp | None
+    terms: RestoreTerms
+    is_of_client: bool = False
+
+    @property
+    def is_repeatable(self) -> bool:
+        return self.holder is not None
+
+    def request(self, environ: Environ, name: ClientPath) -> Environ:
+        put = RestoredCopy(self.found, self.source).request(environ, name)
+        for header in OBJECT_ACL_HEADERS if self.terms.is_private else ():
+            put.pop(environ_key(header), None)
+        if self.terms.encryption is not None:
+            put[ENCRYPTION_KEY] = self.terms.encryption.dump()
+        inherited = (LOCK_KEY, keys.BEFORE_COMMIT, *(LINK_KEYS if self.is_of_client else ()))
+        put |= {key: environ[key] for key in inherited if key in environ}
+        if self.holder is not None:
+            for key in ("HTTP_ETAG", *map(environ_key, OF_BODY)):
+                put.pop(key, None)
+            put[environ_key(BODY_OF)] = self.holder.normal
+            put[_ROW_KEY] = joined(put[_ROW_KEY], {BODY_OF_PARAMETER: self.holder.normal})
+            put[keys.CONTENT_TYPE_PARAMETERS] = f";swift_bytes={put['CONTENT_LENGTH']}"
+            put |= {"CONTENT_LENGTH": "0", "wsgi.input": BytesInput()}
+        return put
+
+
+@dataclass(frozen=True, slots=True)
+class ConvertedCopy:
+    """A version in the other format, which is stored with the timestamp `stamp`.
+
+    is_marked_null: It is a null version in Swift's format.
+    restored: If it is a further copy of a version, that version's id and its own.
+    """
+
+    found: SubResponse
+    stamp: Timestamp
+    is_marked_null: bool
+    restored: tuple[Timestamp, Timestamp] | None
+    is_repeatable = False
+
+    def request(self, environ: Environ, name: ClientPath) -> Environ:
+        headers = self.found.headers
+        if self.restored is not None:
+            put, written = RestoredCopy(self.found, self.restored[0]).request(environ, name), self.restored[1]
+        else:
+            put, written = ExactCopy(self.found, expires=False).request(environ, name), written_time(headers)
+            put.setdefault(environ_key(METADATA_CHANGED), Timestamp.parse(headers["x-timestamp"]).normal)
+        put.pop(environ_key(NULL_MARK), None)
+        put.pop(environ_key(NULL_WRITTEN), None)
+        if _ROW_KEY in put:
+            etag, parameters = split(put[_ROW_KEY])
+            put[_ROW_KEY] = joined(etag, [pair for pair in parameters.items() if pair[0] != NULL_PARAMETER])
+        if written.ticks != self.stamp.ticks:
+            put[environ_key(NULL_WRITTEN)] = written.normal
+        if self.is_marked_null:
+            mark_null(put, put["HTTP_ETAG"])
+        return put
