@@ -38,6 +38,7 @@ you have, of all nodes. Each object becomes FOLDER/ACCOUNT/BUCKET/KEY. Run the c
 Exit codes: 0 all objects on these drives were copied; 1 some were not, as FOLDER/.rescue/report.jsonl lists.
 """
 _VERSIONS, _CURRENT = ".versions", "current"
+_COPIED = "copied"
 _PROGRESS_S = 10.0
 _PROBLEMS_SHOWN = 20
 _NS_PER_TICK = 10_000
@@ -130,7 +131,10 @@ class _Rescue:
                 continue
             if version := parse_version_name(name) if name.startswith(RESERVED) else self._catalog.entry_version(path):
                 parts = [_VERSIONS, account, bucket, *version[0].split("/"), version[1]]
-                self._copy(path, parts, {"object": f"{account}/{bucket}/{version[0]}", "version": version[1]})
+                subject = {"object": f"{account}/{bucket}/{version[0]}", "version": version[1]}
+                # An interrupted conversion leaves some versions in both formats.
+                if not self._catalog.is_marked(_COPIED, file := "/".join(parts)) and self._copy(path, parts, subject):
+                    self._catalog.mark(_COPIED, file)
 
     def _selected(self, paths: Iterable[str], buckets: Sequence[str]) -> Iterator[tuple[str, str, str, str]]:
         """Yields the path, the account, the bucket and the stored name of each object or version in these buckets."""
@@ -158,17 +162,18 @@ class _Rescue:
             self._terminal.report_problem(f"the drives have no object of the bucket {bucket}")
         return FAILED if counts["skipped"] or counts["unreadable"] or unknown else OK
 
-    def _copy(self, path: str, parts: Sequence[str], subject: dict[str, str]) -> None:
+    def _copy(self, path: str, parts: Sequence[str], subject: dict[str, str]) -> bool:
+        """Returns whether the folder has a file for the object or version."""
         try:
             is_version = "version" in subject
             found = self._catalog.get(path) if is_version else self._catalog.current(path)
             if found is None or _is_marker(found) or (not is_version and _has_expired(found)):
-                return
+                return False
             found = self._bodies.followed(found)
             self._catalog.mark(_CURRENT, found.path)
             size = self._bodies.size(found)
             if not size and not parts[-1] and self._folder.make_directory(parts[:-1]):
-                return
+                return False
             is_folder_too = not is_version and self._catalog.has_objects(f"{path}/")
             fill = partial(self._bodies.copy, found, range(size))
             file = self._folder.put(
@@ -178,13 +183,14 @@ class _Rescue:
             self._note(
                 "skipped", {**subject, "reason": str(error)}, f"{' '.join(map(repr, subject.values()))}: {error}"
             )
-            return
+            return False
         self._counts.update({"copied": 1, "bytes": size} if file.is_new else {"kept": 1})
         if file.is_renamed:
             self._note("renamed", {**subject, "file": file.path})
         if time.monotonic() - self._said_s >= _PROGRESS_S:
             self._said_s = time.monotonic()
             self._terminal.say(f"{self._progress()} so far")
+        return True
 
     def _progress(self) -> str:
         count = self._counts["copied"]

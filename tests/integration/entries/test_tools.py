@@ -13,6 +13,8 @@ from objstore.proxy.handlers.stub_bodies import ClassBodies
 from tests.integration.account.passes import test_reap
 from tests.integration.container.passes.test_reconcile import Misplacement
 from tests.support.cluster import objstore
+from tests.support.entries import VersionedBucket
+from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import ACCOUNT
 from tests.support.sharder import ShardWorld
 from tests.support.storage_classes import CLASSES, COLD
@@ -107,6 +109,18 @@ def test_rescue_needs_no_databases_to_find_the_current_entries(nodes, world, tmp
         ("null", b"earlier"),
         ("static", b"replaced"),
     ]
+
+
+def test_rescue_copies_a_version_once_if_a_conversion_has_left_both_formats(nodes, tmp_path, monkeypatch):
+    bucket, out = VersionedBucket(S3Site(nodes.proxy())).set_versioning(is_native=False), tmp_path / "out"
+    old = bucket.put("k", b"old")
+    bucket.put("k", b"new")
+    monkeypatch.setattr("objstore.object_layer.conversion.to_native.remove_old", lambda window: None)
+    assert bucket.swift("POST", query="convert-versions=native").status == 200
+    drives = [nodes.device_root(node) / f"sd{node}" for node in range(nodes.node_count)]
+    code, output, _ = objstore("rescue", out, "--versions", "--drives", *drives)
+    assert (code, ".renamed" in output) == (0, False)
+    assert files_in(out / ".versions" / "AUTH_a" / bucket.name)[f"k/{old}"] == b"old"
 
 
 @long
