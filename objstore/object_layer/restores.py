@@ -18,7 +18,7 @@ from objstore.core.undo import IF_LATEST
 from objstore.core.uploads import S3_ETAG, UPLOAD_ID, is_id
 from objstore.core.version_names import parse_id
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.response import bad_request, page
+from objstore.http.wsgi.response import Response, bad_request
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.bound import BoundStore
 from objstore.object_access.errors import OperationRefused
@@ -69,7 +69,9 @@ def with_parts(
 
 
 def no_version() -> OperationRefused:
-    return OperationRefused(page(HTTPStatus.NOT_FOUND, "The specified version does not exist."))
+    return OperationRefused(
+        Response(HTTPStatus.NOT_FOUND, {"content-type": "text/plain"}, b"The specified version does not exist")
+    )
 
 
 def may_share_body(store: BoundStore, request: ObjectRequest, source: Mapping[str, str]) -> bool:

@@ -45,8 +45,9 @@ def get(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     key, at = KeyEntries.of(store, request), parse_id(request.version_id)
     if at is not None:
         response = _read(key, request, at)
-        is_missing = response.status == HTTPStatus.NOT_FOUND and SHOWN_ID not in response.headers
-        if not is_missing or key.null_at(at) is None:
+        if SHOWN_ID in response.headers and response.status == HTTPStatus.NOT_FOUND:
+            return response  # It is a delete marker.
+        if not _names_null(key, at, response):
             return response
         response.close()
         return _read(key, request, None)
@@ -58,6 +59,13 @@ def get(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     if request.is_s3 and key.stored(None).is_there:
         return _read(key, request, None)
     return request.respond(read_denial(request) or page(HTTPStatus.NOT_FOUND, "", {VERSION_ID: NULL}))
+
+
+def _names_null(key: KeyEntries, at: Timestamp, response: SubResponse) -> bool:
+    """Returns whether a request has found no entry with an id, because that is the position of the null entry."""
+    if response.status == HTTPStatus.PRECONDITION_FAILED:  # If-Match fails for a missing entry too.
+        return key.null_at(at) is not None and not key.stored(at).is_there
+    return response.status == HTTPStatus.NOT_FOUND and key.null_at(at) is not None
 
 
 def _current(response: SubResponse, request: ObjectRequest) -> SubResponse:
@@ -118,7 +126,8 @@ def post(store: ObjectStore, request: ObjectRequest) -> SubResponse:
             request.authorize()
             if key.current_id() == NULL:  # A DELETE would keep the null entry as a version, but its expiry destroys it.
                 require(null_removal_denial(request))
-        return store.execute(request)
+        response = store.execute(request)
+        return response if request.is_s3 else with_version(response, "")
     if not request.is_s3:
         raise BadRequest("POST does not accept version-id. Only the metadata of the current version can be changed.")
     at = parse_id(request.version_id)
@@ -168,7 +177,7 @@ def _remove(key: KeyEntries, request: ObjectRequest, at: Timestamp | None) -> Su
     else:
         condition = sharing.removal_condition(key, request.info, at)
         response = key.store.execute(request.for_name(key.name_of(at), terms._replace(condition=condition)))
-        if response.status == HTTPStatus.NOT_FOUND and key.null_at(at) is not None:
+        if _names_null(key, at, response):
             response.discard()
             response = key.store.execute(request.for_name(key.name_of(None), terms))
     if not request.is_s3:

@@ -15,7 +15,7 @@ from objstore.core.undo import IF_LATEST, MADE_PRIVATE
 from objstore.core.uploads import UPLOAD_ID
 from objstore.core.version_names import VERSION_ID, is_deleted
 from objstore.http.wsgi.environ import EntryTerms
-from objstore.http.wsgi.response import Response, page
+from objstore.http.wsgi.response import HTML, Response, page
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.copies import RestoredVersion
 from objstore.object_access.errors import OperationRefused, StoreUnavailable, contended
@@ -98,7 +98,7 @@ def _confirmed(
         raise StoreUnavailable("The version was deleted while it was being restored.")
     headers = {"last-modified": at.http_date, CHANGED: at.internal, VERSION_ID: at.normal}
     if not request.adds_again:
-        headers["etag"] = key.stored(at).headers.get("etag", "").strip('"')
+        headers |= {"content-type": HTML, "etag": key.stored(at).headers.get("etag", "").strip('"')}
     if request.restore_terms is not None and request.restore_terms.is_private:
         headers[MADE_PRIVATE] = "true"
     return request.respond(Response(HTTPStatus.CREATED, headers))

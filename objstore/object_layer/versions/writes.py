@@ -52,7 +52,7 @@ from objstore.object_access.store import (
     check_before_commit,
 )
 from objstore.object_access.subrequests import redirected, with_version
-from objstore.object_layer.restores import authorized_source
+from objstore.object_layer.restores import authorized_source, no_version
 from objstore.object_layer.versions.commit import commit, new_id
 from objstore.object_layer.versions.key import KeyVersions
 from objstore.object_layer.versions.restore import add_again
@@ -123,8 +123,7 @@ def _restore(key: KeyVersions, request: ObjectRequest) -> SubResponse:
         return add_again(key, request, at)
     version = key.stored(at)
     if version is None or version.is_marker:
-        why = b"The specified version does not exist"
-        raise OperationRefused(Response(HTTPStatus.NOT_FOUND, {"content-type": "text/plain"}, why))
+        raise no_version()
     linked = key.link(version, None)
     if not isinstance(linked, Written):
         return linked.response

@@ -2,6 +2,7 @@
 
 import json
 import random
+import traceback
 from urllib.parse import urlencode
 
 import pytest
@@ -9,8 +10,9 @@ import pytest
 from objstore.core.entries import BODY_OF, SHARERS
 from objstore.core.http.headers import environ_key
 from objstore.core.policy import ErasureScheme
-from objstore.http.wsgi.environ import BEFORE_COMMIT
+from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION, client_path_of
 from objstore.http.wsgi.response import Response
+from objstore.proxy.app import ProxyApp
 from tests.support import both_apis
 from tests.support.entries import VersionedBucket
 from tests.support.s3_site import S3Site
@@ -166,3 +168,21 @@ def test_a_failed_put_of_the_swift_api_does_not_bring_back_the_null_version_that
     assert bucket.set_versioning("Suspended").swift("DELETE", "k", f"version-id={version}").status == 204
     assert bucket.swift("PUT", "k", headers={"x-fails": "yes"}, body=b"x").status == 503
     assert (bucket.read("k"), bucket.objects()) == (404, [])
+
+
+def test_a_request_passes_the_adapter_once_and_the_proxy_does_not_call_back(bucket, monkeypatch):
+    passed, proxy = [], ProxyApp.__call__
+
+    def noting(app, environ, start_response):
+        if client_path_of(environ).obj:
+            is_nested = any(frame.name == "noting" for frame in traceback.extract_stack()[:-1])
+            passed.append((environ["REQUEST_METHOD"], CONDITION in environ or is_nested))
+        return proxy(app, environ, start_response)
+
+    monkeypatch.setattr(ProxyApp, "__call__", noting)
+    version = bucket.put("k", b"body")
+    assert bucket.read("k") == bucket.read("k", version) == b"body"
+    assert bucket("PUT", "k", headers={"if-none-match": "*"}).status == 412
+    bucket.delete("k")
+    bucket.delete("k", version)
+    assert passed == [(method, False) for method in ("PUT", "GET", "GET", "PUT", "DELETE", "DELETE")]
