@@ -91,6 +91,16 @@ def test_imports_point_down():
     assert violations == []
 
 
+def test_only_the_node_and_its_tools_import_the_proxy():
+    """Filters and the object layer reach it through the pipeline, and storage servers through the network."""
+    importers = {
+        relative(path).split("/")[0]
+        for path in MODULES
+        if any(name.startswith("objstore.proxy") for name in imports(path))
+    }
+    assert importers <= {"proxy", "admin", "node", "cli", "console", "compatibility"}
+
+
 def test_fenced_libraries_have_one_importer():
     violations = [
         f"{relative(path)} imports {name}; only {owner} may"
