@@ -10,10 +10,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
-from objstore.core.entries import listed_type
+from objstore.core.entries import HIDDEN, listed_type
 from objstore.core.errors import BadRequest, Conflict, InvalidTimestamp
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import is_deleted
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.errors import refused
 from objstore.http.wsgi.request import Request
@@ -184,7 +185,13 @@ def _preserved_headers(header: Header, stored: StoredObject, sent: dict[str, str
 
     Swift API clients do not know this metadata, and must not change access to an object by setting unrelated metadata.
     """
-    return {} if is_replicated(header) else carried_attributes(stored.headers, sent, stored.data_timestamp)
+    if is_replicated(header):
+        return {}
+    own = stored.headers
+    if is_deleted(own.get(CONTENT_TYPE, "")):
+        # No client changes a delete marker, so the POST is meant for a later body, whose row must not be hidden.
+        own = {name: value for name, value in own.items() if name != HIDDEN}
+    return carried_attributes(own, sent, stored.data_timestamp)
 
 
 def _manifest(header: Header, stored: StoredObject, timestamp: Timestamp) -> dict[str, str]:

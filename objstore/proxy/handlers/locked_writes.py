@@ -13,7 +13,7 @@ from objstore.authz.bucket_access import OBJECT_ACL, OBJECT_ACLS
 from objstore.authz.object_lock import BYPASSES, LOCK_APPLIED, LOCK_CHANGE, MERGED_LOCK, lock_refusal
 from objstore.authz.removal import KEEPS_CONTENT
 from objstore.authz.request_parser import visible_container
-from objstore.core.entries import HIDES_VERSIONS, SHARES_BODIES
+from objstore.core.entries import HIDDEN, HIDES_VERSIONS, SHARES_BODIES
 from objstore.core.errors import ClocksUnavailable
 from objstore.core.http.headers import environ_key
 from objstore.core.info import ContainerInfo
@@ -118,6 +118,9 @@ class _PostCondition:
         for name, value in read.headers.items():
             if name.startswith(_PRESERVED):
                 environ.setdefault(environ_key(name), _Carried(value))
+        if HIDES_VERSIONS in change.container.sysmeta:
+            # A replica that has missed a PUT would otherwise report a hidden row.
+            environ.setdefault(environ_key(HIDDEN), _Carried())
         if text:
             environ[LOCK_KEY] = text
         return None if self.others is None else self.others()

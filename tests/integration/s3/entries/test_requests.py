@@ -186,3 +186,27 @@ def test_a_request_passes_the_adapter_once_and_the_proxy_does_not_call_back(buck
     bucket.delete("k")
     bucket.delete("k", version)
     assert passed == [(method, False) for method in ("PUT", "GET", "GET", "PUT", "DELETE", "DELETE")]
+
+
+@pytest.mark.parametrize("absence", ["marker", "hidden"])
+def test_a_post_does_not_hide_a_null_entry_on_a_drive_that_has_missed_its_put(tmp_path, absence):
+    """A POST first reads a majority. There are several keys, so that this does not repair the drive for all of them."""
+    keys = [f"k{number:02}" for number in range(20)]
+    with StorageNodes(tmp_path, nodes=3, stored_format=5) as nodes:
+        bucket = VersionedBucket(S3Site(nodes.proxy())).set_versioning("Suspended")
+        for key in keys:
+            bucket.delete(key) if absence == "marker" else bucket.put(key, b"old")
+        if absence == "hidden":  # Removing a later version leaves the null entry hidden.
+            bucket.set_versioning()
+            for key in keys:
+                assert bucket.swift("DELETE", key, f"version-id={bucket.put(key, b'later')}").status == 204
+            bucket.set_versioning("Suspended")
+        nodes.stop(0, ["object"])
+        for key in keys:
+            bucket.put(key, b"new")
+        nodes.start(0)
+        bucket = VersionedBucket(S3Site(nodes.proxy()), bucket.name)
+        assert {bucket.swift("POST", key, headers={"content-type": "text/posted"}).status for key in keys} == {202}
+        nodes.stop(1, ["object"])
+        assert {bucket.read(key) for key in keys * 3} == {b"new"}
+        assert [key for key, *_ in bucket.objects()] == keys
