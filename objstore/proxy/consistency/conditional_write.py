@@ -18,7 +18,7 @@ from __future__ import annotations
 
 import math
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 from itertools import count
 from typing import NamedTuple
@@ -29,6 +29,7 @@ from objstore.consistency.conflicts import (
     ConflictOutcome,
     WriteAttempts,
 )
+from objstore.consistency.write_quorum import is_done
 from objstore.core.http.conditional import WRITE_CONDITIONS
 from objstore.core.http.headers import title
 from objstore.core.timestamp import ZERO, Timestamp
@@ -51,6 +52,7 @@ from objstore.proxy.write.update_targets import Headers
 from objstore.runtime import green
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.consistency.times import NOTHING, ReplicaTimes, timestamp_in
+from objstore.wire.object_change import if_delete_at, is_replaced_since_read
 from objstore.wire.object_read import CHANGED
 
 EXCLUSIVE_S = 7.5
@@ -66,6 +68,22 @@ def may_be_stored(write: ReplicatedWrite) -> bool:
     """Returns whether a primary has, or may have, a promised write that arrived too late on most of them."""
     is_open = any(node.index is not None for node in write.replicas.unanswered | write.replicas.erred)
     return is_open or any(is_success(reply.status) for reply in write.replies)
+
+
+def may_be_applied(write: ReplicatedWrite, method: str) -> bool:
+    """Works like may_be_stored(), and also counts prepared fragments, and a tombstone for a missing object."""
+    replies = (*write.prepare_replies, *write.replies)
+    return may_be_stored(write) or any(is_done(method, reply.status) for reply in replies)
+
+
+def refusal_by_servers(request: Request, times: ReplicaTimes, stored: Mapping[str, str]) -> Response | None:
+    """Returns the refusal that the servers of an existing object would give. It would pass for a lost promise."""
+    if request.method == "POST" and is_replaced_since_read(request.header, times.data, stored):
+        return failure(HTTPStatus.CONFLICT)
+    expiry_s = if_delete_at(request.header) if request.method == "DELETE" else None
+    if expiry_s is not None and stored.get("x-delete-at") != str(expiry_s):
+        return failure(HTTPStatus.PRECONDITION_FAILED)
+    return None
 
 
 class WriteAttempt(NamedTuple):
@@ -258,6 +276,8 @@ class ConditionalWrite(PromisedWrite):
             self._seen = ReplicaTimes.of(True, read.headers)
             if not is_success(read.status):
                 return failure(HTTPStatus.PRECONDITION_FAILED)
+            if (refused := refusal_by_servers(self._request, self._seen, read.headers)) is not None:
+                return refused
         elif read.status == HTTPStatus.NOT_FOUND:
             self._seen = ReplicaTimes.of(False, read.headers)
             if self._request.header("if-match") is not None:
@@ -306,10 +326,12 @@ class ConditionalWrite(PromisedWrite):
         return write_under_promises(partial(self.admit, fixed), partial(self._write, write))
 
     def _write(self, write: Callable[[WriteAttempt], ReplicatedWrite], attempt: WriteAttempt) -> ReplicatedWrite:
-        """Sends one attempt. A server that has a later write keeps its promise, which would block the next writer."""
+        """Sends one attempt. A server that refuses it keeps its promise, which would block the next writer."""
         written = write(attempt)
-        # While the promises hold, a later timestamp is not merely that of a POST, so it supersedes this write.
-        if attempt.is_promised and green.monotonic() < attempt.promised_s + EXCLUSIVE_S:
+        if attempt.is_promised and not may_be_applied(written, self._request.method):
+            self._withdraw(attempt.stamp)
+        elif attempt.is_promised and green.monotonic() < attempt.promised_s + EXCLUSIVE_S:
+            # While the promises hold, a later timestamp is not merely that of a POST, so it supersedes this write.
             refusals = [reply for reply in written.replies if not is_success(reply.status)]
             later = {reply.device for reply in refusals if timestamp_in(reply.headers, CHANGED) > attempt.stamp}
             self._promises.withdraw(attempt.stamp, [node for node in self._promises.given if node.id in later])

@@ -20,7 +20,6 @@ from objstore.consistency.conflicts import (
     ATTEMPTS,
 )
 from objstore.consistency.object_forms import follow_up_above_copies, original_timestamp
-from objstore.consistency.write_quorum import is_done
 from objstore.core.bucket_move import BucketMove
 from objstore.core.http.conditional import WRITE_CONDITIONS
 from objstore.core.http.headers import title
@@ -34,7 +33,8 @@ from objstore.proxy.consistency.conditional_write import (
     PromisedWrite,
     WriteAttempt,
     is_conditional,
-    may_be_stored,
+    may_be_applied,
+    refusal_by_servers,
     write_under_promises,
 )
 from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
@@ -47,7 +47,7 @@ from objstore.proxy.services import Services, uses_replication
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import Sent
 from objstore.proxy.write.update_targets import Headers
-from objstore.wire.object_change import if_delete_at, is_replaced_since_read
+from objstore.wire.object_change import if_delete_at
 from objstore.wire.object_read import CHANGED, not_found_headers
 
 OTHER_FORMS = "objstore.other_forms"
@@ -131,8 +131,7 @@ class SpanningWrite(PromisedWrite):
 
     def _end_attempt(self, written: ReplicatedWrite) -> bool:
         """Releases the promises, and returns whether a server may have stored the write."""
-        method = self._request.method
-        is_written = may_be_stored(written) or any(is_done(method, each.status) for each in written.replies)
+        is_written = may_be_applied(written, self._request.method)
         self.release(is_written=is_written)
         return is_written
 
@@ -180,11 +179,7 @@ class SpanningWrite(PromisedWrite):
         expiry_s = if_delete_at(request.header) if request.method == "DELETE" else None
         if (request.method == "POST" and not times.is_there) or (expiry_s is not None and not times.is_known):
             return failure(HTTPStatus.NOT_FOUND, not_found_headers(times.data if times.is_known else None))
-        if request.method == "POST" and is_replaced_since_read(request.header, times.data, form.headers):
-            return failure(HTTPStatus.CONFLICT)
-        if expiry_s is not None and times.is_there and form.headers.get("x-delete-at") != str(expiry_s):
-            return failure(HTTPStatus.PRECONDITION_FAILED)
-        return None
+        return refusal_by_servers(request, times, form.headers) if times.is_there else None
 
     def _outdated(self, fixed: Timestamp) -> WriteAttempt | Response:
         """Handles a write whose own timestamp is not the latest, as the servers of a single policy would."""

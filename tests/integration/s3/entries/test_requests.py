@@ -16,7 +16,7 @@ from objstore.proxy.app import ProxyApp
 from tests.support import both_apis
 from tests.support.entries import VersionedBucket
 from tests.support.s3_site import S3Site
-from tests.support.storage_nodes import StorageNodes
+from tests.support.storage_nodes import STRONG, StorageNodes
 
 LARGE = b"x" * 70_000
 
@@ -193,7 +193,7 @@ def test_a_post_does_not_hide_a_null_entry_on_a_drive_that_has_missed_its_put(tm
     """A POST first reads a majority. There are several keys, so that this does not repair the drive for all of them."""
     keys = [f"k{number:02}" for number in range(20)]
     with StorageNodes(tmp_path, nodes=3, stored_format=5) as nodes:
-        bucket = VersionedBucket(S3Site(nodes.proxy())).set_versioning("Suspended")
+        bucket = VersionedBucket(S3Site(nodes.proxy(**STRONG))).set_versioning("Suspended")
         for key in keys:
             bucket.delete(key) if absence == "marker" else bucket.put(key, b"old")
         if absence == "hidden":  # Removing a later version leaves the null entry hidden.
@@ -207,6 +207,6 @@ def test_a_post_does_not_hide_a_null_entry_on_a_drive_that_has_missed_its_put(tm
         nodes.start(0)
         bucket = VersionedBucket(S3Site(nodes.proxy()), bucket.name)
         assert {bucket.swift("POST", key, headers={"content-type": "text/posted"}).status for key in keys} == {202}
-        nodes.stop(1, ["object"])
+        nodes.refuses = lambda kind, node, _: (kind, node) == ("object", 1)
         assert {bucket.read(key) for key in keys * 3} == {b"new"}
         assert [key for key, *_ in bucket.objects()] == keys
