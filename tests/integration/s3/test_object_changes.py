@@ -22,8 +22,8 @@ NEW = {"x-amz-meta-name": "new"}
 
 
 @pytest.fixture(scope="module", params=[None, ErasureScheme(2, 2)], ids=["3x", "2+2"])
-def s3(request, tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), scheme=request.param) as nodes:
+def s3(request, tmp_path_factory, stored_format):
+    with StorageNodes(tmp_path_factory.mktemp("nodes"), scheme=request.param, stored_format=stored_format) as nodes:
         yield S3Site(nodes.proxy())
 
 
@@ -119,6 +119,18 @@ def versioned_bucket(s3):
     return bucket
 
 
+def keep_outdated(monkeypatch, outdated):
+    """Makes the servers act as if they had missed a change of these headers. Returns the list of their POSTs."""
+    preserved, posts = post._preserved_headers, []
+
+    def with_outdated(header, stored, sent):
+        posts.append(sent)
+        return preserved(header, stored, sent) | {name: value for name, value in outdated.items() if name not in sent}
+
+    monkeypatch.setattr(post, "_preserved_headers", with_outdated)
+    return posts
+
+
 def before_the_next(s3, method, mark, action):
     def fault(environ):
         if environ["REQUEST_METHOD"] == method and mark in environ["PATH_INFO"]:
@@ -130,7 +142,7 @@ def before_the_next(s3, method, mark, action):
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("is_early", [True, False], ids=["before the link is read", "after that"])
-def test_the_response_names_the_version_that_has_got_the_tags(s3, is_early):
+def test_the_response_names_the_version_that_has_got_the_tags(s3, stored_format, is_early):
     bucket, versions = versioned_bucket(s3), []
 
     def upload():
@@ -140,7 +152,9 @@ def test_the_response_names_the_version_that_has_got_the_tags(s3, is_early):
     after_the_read(s3, upload) if is_early else before_the_next(s3, "POST", "", upload)
     named = s3("PUT", bucket, "k", query={"tagging": ""}, body=TAGS).headers["x-amz-version-id"]
     tags = {each: s3("GET", bucket, "k", query={"tagging": "", "versionId": each}).body for each in versions}
-    assert [each for each in versions if b"scanned" in tags[each]] == [named] == [versions[is_early]]
+    # In the native format, the POST itself finds the current version, as there is no link to read first.
+    expected = versions[is_early or stored_format == 5]
+    assert [each for each in versions if b"scanned" in tags[each]] == [named] == [expected]
 
 
 @pytest.mark.long
@@ -188,10 +202,10 @@ def test_continuous_posts_of_the_swift_api_do_not_starve_a_versioned_write(s3, m
 @pytest.mark.long
 @pytest.mark.parametrize("is_versioned", [False, True])
 def test_a_post_of_the_swift_api_carries_changed_tags_in_a_bucket_without_acls(s3, monkeypatch, is_versioned):
-    bucket, preserved = versioned_bucket(s3) if is_versioned else s3.bucket(), post._preserved_headers
+    bucket = versioned_bucket(s3) if is_versioned else s3.bucket()
     s3("PUT", bucket, "k", headers={"x-amz-tagging": "old=tag"}, body=b"x")
     assert s3("PUT", bucket, "k", query={"tagging": ""}, body=TAGS).status == 200
-    monkeypatch.setattr(post, "_preserved_headers", lambda *arguments: preserved(*arguments) | {TAGS_HEADER: "old=tag"})
+    keep_outdated(monkeypatch, {TAGS_HEADER: "old=tag"})
     assert s3.swift.post(f"/v1/AUTH_a/{bucket}/k", {"x-object-meta-a": "b"}).status == 202
     assert b"scanned" in s3("GET", bucket, "k", query={"tagging": ""}).body
 
@@ -200,15 +214,13 @@ def test_a_post_of_the_swift_api_carries_changed_tags_in_a_bucket_without_acls(s
 @pytest.mark.parametrize("later", ["tags", "acl", "swift"])
 def test_a_post_carries_the_tags_and_the_acl_that_a_majority_has(s3, monkeypatch, later):
     """A replica that has missed a change would otherwise keep its old values under the newest timestamp."""
-    bucket, stored, preserved = s3.bucket(), [], post._preserved_headers
+    bucket = s3.bucket()
     path = f"/v1/AUTH_a/{bucket}/k"
     s3("PUT", bucket, "k", headers={"x-amz-acl": "public-read", "x-amz-tagging": "old=tag"}, body=b"x")
     outdated = {name: s3.swift.head(path).headers[name] for name in (OBJECT_ACL, TAGS_HEADER)}
     assert s3("PUT", bucket, "k", query={"acl": ""}, headers={"x-amz-acl": "private"}).status == 200
     assert s3("DELETE", bucket, "k", query={"tagging": ""}).status == 204
-    monkeypatch.setattr(
-        post, "_preserved_headers", lambda *arguments: stored.append(1) or preserved(*arguments) | outdated
-    )
+    stored = keep_outdated(monkeypatch, outdated)
     reply = {
         "tags": lambda: s3("PUT", bucket, "k", query={"tagging": ""}, body=TAGS),
         "acl": lambda: s3("PUT", bucket, "k", query={"acl": ""}, headers={"x-amz-acl": "authenticated-read"}),

@@ -38,7 +38,7 @@ STATES = [None, pytest.param("Enabled", marks=long), pytest.param("Suspended", m
 
 @pytest.fixture(scope="module", params=["strong", "entries", pytest.param("available", marks=long)])
 def nodes(request, tmp_path_factory):
-    options = {"stored_format": 5} if request.param == "entries" else {"consistency": request.param}
+    options = {"stored_format": 5} if request.param == "entries" else {"consistency": request.param, "stored_format": 4}
     with StorageNodes(tmp_path_factory.mktemp("lifecycle"), **options) as running:
         yield running
 

@@ -45,6 +45,7 @@ def assert_locks_are_refused_until_they_are_enforced(bucket):
     assert bucket.s3("PUT", bucket.name, "k", headers=HELD).code in ("InvalidRequest", "NoSuchBucket")
 
 
+@pytest.mark.swift_format  # In the native format, the operation is a single write.
 def test_enabling_lock(nodes):
     for bucket in crash_points(nodes, versioned, LockedBucket.configure):
         assert_locks_are_refused_until_they_are_enforced(bucket)
@@ -65,6 +66,7 @@ def test_creating_a_bucket_with_lock(nodes):
         assert bucket.delete(bucket.put(HELD)).code == "AccessDenied"
 
 
+@pytest.mark.swift_format  # In the native format, the operation is a single write.
 def test_locking_an_object_from_before_versioning(nodes):
     def prepare(s3):
         bucket = versioned(s3, b"kept")
