@@ -54,10 +54,10 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
     arguments = parser.parse_args(argv)
     count = arguments.objects
     with tempfile.TemporaryDirectory(prefix="lifecycle-") as folder:
-        cluster = Cluster(Path(folder) / "cluster", nodes=1, replicas=1)
+        # _fill() writes the rows of Swift's format.
+        cluster = Cluster(Path(folder) / "cluster", nodes=1, replicas=1, stored_format=4)
         cluster.add_user("benchmark:user", "secret-0123456789", ".admin")
         cluster.configure("container-lifecycle", "interval", 1e9, kind="container")
-        cluster.configure_cluster("objstore", "stored_format", 4)  # _fill() writes the rows of Swift's format.
         with cluster:
             client = Client(cluster.address, Signer("benchmark:user", "secret-0123456789"))
             assert client.put("/scanned").status == 200

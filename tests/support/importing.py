@@ -33,11 +33,10 @@ _SHOWN = ("content-type", "content-encoding", "cache-control", "last-modified", 
 
 def import_cluster(directory, stored_format=STORED_FORMAT, **options):
     """Returns a cluster with the accounts `old` and `new`."""
-    cluster = Cluster(directory, **{"nodes": 1, "replicas": 1, **options})
+    cluster = Cluster(directory, stored_format=stored_format, **{"nodes": 1, "replicas": 1, **options})
     cluster.add_user(OLD, KEY, ".admin")
     cluster.add_user(NEW, KEY, ".admin")
     cluster.add_user(READER, KEY)
-    cluster.configure_cluster("objstore", "stored_format", stored_format)
     quiet_daemons(cluster)
     return cluster
 

@@ -219,8 +219,12 @@ class Drives:
         self.sql("/" + "/".join(parent), f"DELETE FROM {table} WHERE name = ?", (name,), count)
 
     def lose_database(self, path, count=None):
-        for file in self.databases(path)[:count]:
-            shutil.rmtree(file.parent)
+        """Removes the first replicas of a database, or all, also those on the drives of an earlier ring."""
+        folders = [file.parent for file in self.databases(path)[:count]]
+        if count is None:
+            folders = list(self.etc.parent.glob("/".join(("nodes/*/*", *folders[0].parts[-4:]))))
+        for folder in folders:
+            shutil.rmtree(folder)
 
     def erase(self, path):
         """Removes every trace of an object: its copies and its rows."""

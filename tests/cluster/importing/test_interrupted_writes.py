@@ -7,11 +7,18 @@ from functools import partial
 import pytest
 
 from tests.functional.api import Swift
-from tests.support.importing import KEY, NEW, VERSIONING, Importer, history, ok, put_setting
+from tests.support.importing import KEY, NEW, VERSIONING, Importer, history, import_cluster, ok, put_setting
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 STEPS = {"first": [b"1"], "later": [b"1", b"2"], "deleted": [b"1", None], "complete": [b"1", b"2"]}
 """The writes of each key. None is a DELETE."""
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    """Only in Swift's format is making a version current a separate step."""
+    with import_cluster(tmp_path_factory.mktemp("import") / "cluster", stored_format=4) as cluster:
+        yield cluster
 
 
 @pytest.mark.parametrize("api", ["s3", "swift"])
