@@ -12,11 +12,11 @@ def _created(answer):
     assert answer.status in (201, 202, 204), answer
 
 
-def contents(user, container):
-    """Returns what a client can see of the current objects."""
+def contents(user, container, *, shows_links=True):
+    """Returns what a client can see of the current objects. Without `shows_links`, it follows all links."""
     found = {}
     for name in user.names(quote(container)):
-        got, link = user.get(container, name), user.head(container, name, query="symlink=get")
+        got, link = user.get(container, name), user.head(container, name, query="symlink=get" * shows_links)
         headers = {key: value for key, value in link.headers.items() if key in _SHOWN or "-meta-" in key}
         # A version that was restored is copied again, and gets a new id.
         headers["x-symlink-target"] = headers.get("x-symlink-target", "").partition("?version-id")[0]
@@ -24,9 +24,10 @@ def contents(user, container):
     return found
 
 
-def _assert_equal(old, new, containers):
+def _assert_equal(old, new, containers, has_same_format):
     for container in containers:
-        wanted, found = contents(old, container), contents(new, container)
+        shows_links = has_same_format or container != "kept"  # Only Swift's format has a link to the current version.
+        wanted, found = (contents(user, container, shows_links=shows_links) for user in (old, new))
         assert found.keys() == wanted.keys(), (container, list(found), list(wanted))
         for name in wanted:
             assert found[name] == wanted[name], (container, name, found[name][::2], wanted[name][::2])
@@ -40,8 +41,8 @@ def versions(user, container):
     ]
 
 
-def check_import(old, new, run):
-    """old, new: users of tests/functional/api.py. run: an Importer."""
+def check_import(old, new, run, *, has_same_format=True):
+    """old, new: users of tests/functional/api.py. run: an Importer. has_same_format: That of their versions."""
     settings = {"X-Container-Meta-Color": "rot ☃", "X-Container-Read": ".r:*", "X-Container-Meta-Quota-Count": "99"}
     _created(old.put("a%20%C3%BC", headers=settings))
     _created(old.put("z"))
@@ -74,7 +75,7 @@ def check_import(old, new, run):
     assert [each.split(":")[0] for each in predicted["reasons"]] == [each.split(":")[0] for each in result["reasons"]]
     assert run(*containers, "--dry-run") == {"copied": 12, "unchanged": 3, "dry_run": True}
     assert run(*containers) == {"copied": 12, "unchanged": 3}
-    _assert_equal(old, new, containers)
+    _assert_equal(old, new, containers, has_same_format)
     assert versions(new, "kept") == versions(old, "kept"), (versions(new, "kept"), versions(old, "kept"))
     assert new.head("z", "part/0").headers["x-timestamp"] == old.head("z", "part/0").headers["x-timestamp"]
     shown = new.head("a%20%C3%BC").headers
@@ -93,6 +94,6 @@ def check_import(old, new, run):
     _created(old.put("kept", "expired", body=b"1"))
     _created(old.delete("kept", "expired", query="version-id=null"))
     run(*containers, "--final")
-    _assert_equal(old, new, containers)
+    _assert_equal(old, new, containers, has_same_format)
     shown = new.head("a%20%C3%BC").headers
     assert shown["x-container-meta-quota-count"] == "99" and "x-container-meta-color" not in shown

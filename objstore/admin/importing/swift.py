@@ -266,7 +266,7 @@ class SwiftContainerPair:
         if self._is_dry:
             return
         if self._is_versioned:
-            remove_version(self._destination, self.name, record.key, record.destination_id)
+            remove_version(self._destination, self.name, record.key, record.destination_id, is_objstore=True)
         else:
             path = f"/{self.name}/{record.key}"
             self._destination.session.request("DELETE", path, headers={"if-match": record.content.etag})

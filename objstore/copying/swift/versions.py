@@ -14,6 +14,7 @@ from objstore.core.version_names import NULL, is_deleted
 from objstore.http.status import HTTPStatus
 
 VERSIONING, VERSION_ID = "x-versions-enabled", "x-object-version-id"
+_CURRENT_ID = "x-object-current-version-id"
 _PAGE_ROWS, _KEY_PAGE_ROWS = 1000, 50
 
 
@@ -60,16 +61,24 @@ def put_marker(account: Account, path: str, headers: Mapping[str, str] | None = 
     )
 
 
-def remove_version(account: Account, container: str, key: str, version_id: str) -> None:
-    path = f"/{container}/{key}"
+def remove_version(account: Account, container: str, key: str, version_id: str, *, is_objstore: bool = False) -> None:
+    """Deletes a version, and makes the previous one current, which the Swift API does not do by itself.
+
+    is_objstore: The store may have the native format of versions, in which restoring a version adds a copy of it.
+    """
+    path, query, also = f"/{container}/{key}", {"version-id": version_id}, (HTTPStatus.NOT_FOUND,)
     left = next(
         (each for each in versions_of(account, container, key, is_versioned=True) if each.id != version_id), None
     )
     if left and not left.is_marker and not left.is_latest and left.id != NULL:
-        # The Swift API does not make the previous version current by itself.
+        if is_objstore and version_id != NULL:
+            # Release 0.4 ignores the parameter, and then has no current version until the PUT.
+            deleted = account.session.request("DELETE", path, query=query | {"promote": ""}, also=also)
+            if deleted.headers.get(_CURRENT_ID) == left.id:
+                return
         account.session.request("PUT", path, query={"version-id": left.id})
     if version_id != NULL or not left:
-        account.session.request("DELETE", path, query={"version-id": version_id}, also=(HTTPStatus.NOT_FOUND,))
+        account.session.request("DELETE", path, query=query, also=also)
 
 
 def _row(item: Any) -> ListedObject:

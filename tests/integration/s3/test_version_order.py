@@ -277,7 +277,7 @@ def test_an_overtaken_delete_is_current(key):
 def test_a_conditional_delete_that_is_overtaken_after_its_promises_leaves_a_marker_only_if_it_succeeds(
     nodes, monkeypatch, key, other, status, history
 ):
-    if nodes.stored_format == 5 and other == "-":  # The DELETE is decided again, after the other one.
+    if nodes.has_native_format and other == "-":  # The DELETE is decided again, after the other one.
         status, history = 404, "- a"
     key.write("a")
     acquire, others = PromiseRound.acquire, [other]

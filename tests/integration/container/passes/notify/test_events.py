@@ -158,13 +158,13 @@ def test_versions_and_markers_are_named_and_their_moves_have_no_events(world):
 
 @pytest.mark.both_formats
 @long
-def test_a_restored_version_is_a_copy_and_a_suspended_bucket_has_null_versions(world, stored_format):
+def test_a_restored_version_is_a_copy_and_a_suspended_bucket_has_null_versions(world):
     bucket = world.bucket(versioning="Enabled")
     version = world.put(bucket, "k", b"first")
     world.put(bucket, "k")
     assert world.s3.swift.put(f"{ACCOUNT}/{bucket}/k", query=f"version-id={version}").status == 201
     restored = world.s3("HEAD", bucket, "k").headers["x-amz-version-id"]
-    assert (restored == version) == (stored_format == 4)
+    assert (restored != version) == world.nodes.has_native_format
     world.set_versioning(bucket, "Suspended")
     world.put(bucket, "k")
     world.s3("DELETE", bucket, "k")
