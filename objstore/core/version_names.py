@@ -21,6 +21,8 @@ ID_TAKEN = "x-backend-objstore-id-taken"
 NONCE = "x-object-sysmeta-objstore-nonce"
 """A random value on a new version. Without it, servers would take two requests with the same id and content for one
 write, and the rollback of one request would remove the version of the other."""
+PROMOTE = "promote"
+"""The parameter with which the Swift API's deletion of a version makes the previous one current."""
 NULL = "null"
 DELETED_TYPE = "application/x-deleted"
 DELETED_PARAMETER = ";swift_versions_deleted=1"

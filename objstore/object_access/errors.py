@@ -23,7 +23,7 @@ class StoreUnavailable(OperationRefused):
 
 
 def unavailable(why: str) -> Response:
-    return retry_needed(f"{why} Nothing has been changed; please try again.")
+    return retry_needed(f"{why} Please try again.")
 
 
 def contended() -> OperationRefused:

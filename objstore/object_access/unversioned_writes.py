@@ -28,7 +28,7 @@ def versioning_refusal(environ: Environ, info: ContainerInfo) -> Response | None
     """Returns the refusal of a write whose container has this info now, or None."""
     if environ.get(_UNVERSIONED_PATH) != environ["PATH_INFO"] or not _keeps_versions(info):
         return None
-    response = unavailable("Versioning was enabled during the request.")
+    response = unavailable("Versioning was enabled during the request, so nothing has been changed.")
     response.headers[NOT_WRITTEN] = "true"
     return response
 

@@ -10,7 +10,7 @@ from typing import Any
 from objstore.client.account import Account
 from objstore.client.errors import ClientError
 from objstore.copying.version import MARKER, ListedObject, listed_ticks
-from objstore.core.version_names import NULL, is_deleted
+from objstore.core.version_names import NULL, PROMOTE, is_deleted
 from objstore.http.status import HTTPStatus
 
 VERSIONING, VERSION_ID = "x-versions-enabled", "x-object-version-id"
@@ -64,7 +64,7 @@ def put_marker(account: Account, path: str, headers: Mapping[str, str] | None = 
 def remove_version(account: Account, container: str, key: str, version_id: str, *, is_objstore: bool = False) -> None:
     """Deletes a version, and makes the previous one current, which the Swift API does not do by itself.
 
-    is_objstore: The store may have the native format of versions, in which restoring a version adds a copy of it.
+    is_objstore: The store is known to be objstore, in whose native format restoring a version adds a copy of it.
     """
     path, query, also = f"/{container}/{key}", {"version-id": version_id}, (HTTPStatus.NOT_FOUND,)
     left = next(
@@ -73,10 +73,13 @@ def remove_version(account: Account, container: str, key: str, version_id: str, 
     if left and not left.is_marker and not left.is_latest and left.id != NULL:
         if is_objstore and version_id != NULL:
             # Release 0.4 ignores the parameter, and then has no current version until the PUT.
-            deleted = account.session.request("DELETE", path, query=query | {"promote": ""}, also=also)
+            deleted = account.session.request("DELETE", path, query=query | {PROMOTE: ""}, also=also)
             if deleted.headers.get(_CURRENT_ID) == left.id:
                 return
-        account.session.request("PUT", path, query={"version-id": left.id})
+        copy_id = account.session.request("PUT", path, query={"version-id": left.id}).headers.get(VERSION_ID, left.id)
+        if copy_id != left.id and version_id != NULL:  # It is objstore after all, so the copy is not needed.
+            account.session.request("DELETE", path, query=query, also=also)
+            query = {"version-id": copy_id, PROMOTE: ""}
     if version_id != NULL or not left:
         account.session.request("DELETE", path, query=query, also=also)
 

@@ -13,7 +13,7 @@ from objstore.core.bucket_replication.rules import REPLICATION
 from objstore.core.entries import HIDDEN, LATEST_MARKER, SHOWN_HIDDEN
 from objstore.core.errors import BadRequest
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import NULL, VERSION_ID, is_deleted, parse_id, with_id
+from objstore.core.version_names import NULL, PROMOTE, VERSION_ID, is_deleted, parse_id, with_id
 from objstore.http.wsgi.environ import EntryTerms
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
@@ -168,7 +168,7 @@ def _remove(key: KeyEntries, request: ObjectRequest, at: Timestamp | None) -> Su
     """Removes a version permanently."""
     is_replicated = REPLICATION in request.info.sysmeta
     # A destination gets only the version's removal, and makes the previous one current. So must its source.
-    is_promoting = request.is_s3 or is_replicated
+    is_promoting = request.is_s3 or is_replicated or request.parameter(PROMOTE) is not None
     terms = _OF_ANY_ENTRY if is_promoting else _OF_ANY_ENTRY._replace(entry=_LEAVES_KEY_ABSENT)
     if at is None and is_replicated and request.header("x-timestamp") is None:
         response = _remove_replicated_null(key, _of_null(key, request, terms))

@@ -10,7 +10,7 @@ from objstore.authz.removal import REMOVAL_HEADER, expected_refusal
 from objstore.authz.snapshot_checks import plain_refusal
 from objstore.core.bucket_replication.rules import REPLICATION
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import NULL, VERSION_ID, parse_id, versions_container
+from objstore.core.version_names import NULL, PROMOTE, VERSION_ID, parse_id, versions_container
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.request import Request
@@ -94,7 +94,8 @@ def _delete_swift_version(key: KeyVersions, request: ObjectRequest) -> SubRespon
     else:
         current, denied = key.current(), _deletion_refusal(key, at)
         # A destination gets only the version's deletion, and makes the previous one current. So must its source.
-        promotes = denied is None and key.is_replicated() and key.stored(at) is not None
+        is_asked = request.parameter(PROMOTE) is not None
+        promotes = denied is None and (is_asked or key.is_replicated()) and key.stored(at) is not None
         # Change the link first. A version without a link can still be listed, but a dangling link is an error.
         has_moved = promotes and promotion.before_removal(key, at, revives=True)
         is_unlinked = not promotes and denied is None and current.version == at and key.unlink(current.stamp)

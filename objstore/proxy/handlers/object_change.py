@@ -257,6 +257,9 @@ class ObjectChanges:
             return change
         if not change.addition.is_null:
             change = self.of_name(change, entry_name(change.key, stamp))
+        if change.expires is not None and change.request.header("x-delete-after") is not None:
+            # The id may be far ahead of the clock, and servers refuse an expiry time that precedes it.
+            change = change._replace(expires=change.expires + max(0, int(stamp.seconds - change.stamp.seconds)))
         return change._replace(stamp=stamp, is_keyed=True)
 
     def _write_in_order(self, change: ObjectChange, write: Callable[[WriteAttempt], ReplicatedWrite]) -> WriteOutcome:

@@ -210,3 +210,12 @@ def test_a_post_does_not_hide_a_null_entry_on_a_drive_that_has_missed_its_put(tm
         nodes.refuses = lambda kind, node, _: (kind, node) == ("object", 1)
         assert {bucket.read(key) for key in keys * 3} == {b"new"}
         assert [key for key, *_ in bucket.objects()] == keys
+
+
+@pytest.mark.parametrize("is_native", [True, False])
+def test_the_swift_api_promotes_the_previous_version_on_request(s3, is_native):
+    bucket = VersionedBucket(s3).set_versioning(is_native=is_native)
+    ids = [bucket.put("k", body) for body in (b"first", b"second", b"third")]
+    deleted = bucket.swift("DELETE", "k", f"version-id={ids[2]}&promote")
+    assert (deleted.headers["x-object-current-version-id"], bucket.read("k")) == (ids[1], b"second")
+    assert (bucket.swift("DELETE", "k", f"version-id={ids[1]}").status, bucket.read("k")) == (204, 404)
