@@ -18,6 +18,10 @@ def test_an_object_that_is_overwritten_after_the_scan_is_never_removed():
     assert all(totals[name] for name in ("expired", "changed", "failures", "killed")), totals
 
 
+def test_the_same_holds_in_the_native_format_of_versions():
+    passes("--mix", "lifecycle", "--seeds", "1..10", "--jobs", "2", "--engine", "native")
+
+
 @pytest.mark.parametrize("mutation", ["lifecycle trusts the listing", "lifecycle checks only before"])
 def test_a_daemon_that_removes_an_overwritten_object_is_detected(mutation):
     found = simulate("--mix", "lifecycle", "--mutation", mutation, "--seeds", "1..30", "--failures", "1")

@@ -398,9 +398,10 @@ def test_what_is_broken_on_purpose_in_other_places_is_noticed(mutation):
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("options", [(), ("--engine", "native")], ids=["swift", "native"])
 @pytest.mark.parametrize("faults", ["none", "busy,killed", "3"])
-def test_no_locked_version_is_lost(faults):
-    seeds_pass(1, 1, "--mix", "locks", "--faults", faults)
+def test_no_locked_version_is_lost(faults, options):
+    seeds_pass(1, 1, "--mix", "locks", "--faults", faults, *options)
 
 
 @pytest.mark.long

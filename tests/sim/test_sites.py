@@ -8,7 +8,9 @@ MUTATIONS = ("last arrival wins", "deletions dropped", "failures skipped", "echo
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("options", ["--engine packed", "--engine files", "--engine packed --scheme 2+2"])
+@pytest.mark.parametrize(
+    "options", ["--engine packed", "--engine files", "--engine packed --scheme 2+2", "--engine native"]
+)
 def test_two_sites_converge(options):
     seeds_pass(1, 4, "--mix", "sites", *options.split())
 

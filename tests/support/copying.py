@@ -35,8 +35,7 @@ def running_store(name, directory):
         with running_seaweedfs(directory, ("root", KEY)) as address:
             yield name, address, "root"
     else:
-        # As a Swift cluster, it has Swift's format of versions, in which a restore adds no version.
-        with import_cluster(directory / "cluster", **({"stored_format": 4} if name == "swift" else {})) as cluster:
+        with import_cluster(directory / "cluster") as cluster:
             yield name, cluster.address, NEW
 
 

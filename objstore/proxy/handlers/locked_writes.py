@@ -32,9 +32,9 @@ from objstore.proxy.lock_servers import replica_time
 from objstore.proxy.moves.forms import object_reader
 from objstore.proxy.responses import failure
 from objstore.proxy.services import Services
+from objstore.storage.metadata_merge import S3_ATTRIBUTES
 
 _VERSION_LINK_KEY = "HTTP_X_OBJECT_SYSMETA_VERSIONS_SYMLINK"
-_PRESERVED = "x-object-transient-sysmeta-s3-"
 _POLICY_KEY = "HTTP_X_BACKEND_STORAGE_POLICY_INDEX"
 _UNGUARDED = LockRefused(
     "ServiceUnavailable",
@@ -116,7 +116,7 @@ class _PostCondition:
         for key in [key for key, value in environ.items() if isinstance(value, _Carried)]:
             del environ[key]
         for name, value in read.headers.items():
-            if name.startswith(_PRESERVED):
+            if name.startswith(S3_ATTRIBUTES):
                 environ.setdefault(environ_key(name), _Carried(value))
         if HIDES_VERSIONS in change.container.sysmeta:
             # A replica that has missed a PUT would otherwise report a hidden row.
