@@ -221,7 +221,7 @@ def test_the_status_is_not_caught_up_during_the_first_copy(sites):
     seen = []
 
     def look_during_the_copy(environ):
-        if "\0b\0" in environ["PATH_INFO"] and there.current("b") is None:
+        if "b\0" in environ["PATH_INFO"] and there.current("b") is None:
             seen.append(sites.status())
 
     sites.pipeline.faults.append(look_during_the_copy)

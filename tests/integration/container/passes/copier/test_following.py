@@ -26,7 +26,7 @@ from objstore.replication.buckets.state import ACCOUNT as STATE_ACCOUNT
 from objstore.wire.consistency.times import STALE_HEADERS
 from objstore.wire.container_update import ContainerUpdate
 from objstore.wire.row_feed import ALL_LANES, FEED, LARGE_BYTES
-from tests.support.copier import ACCOUNT
+from tests.support.copier import ACCOUNT, CopierWorld
 from tests.support.database_replicas import Replicas
 from tests.support.lifecycle import expire, rule, tag
 from tests.support.sharding import Sharding
@@ -256,9 +256,9 @@ def test_a_failed_object_blocks_no_other_and_holds_the_recovery_point(world):
 @pytest.mark.long
 @pytest.mark.parametrize("is_linked_later", [False, True])
 def test_a_version_without_its_link_is_no_failure_and_does_not_hold_the_recovery_point(
-    versioned, monkeypatch, is_linked_later
+    sources, monkeypatch, is_linked_later
 ):
-    world, link, interrupted = versioned, KeyVersions.link, []
+    world, link, interrupted = CopierWorld(sources[4], "Enabled"), KeyVersions.link, []
     world.replicate(world.rule())
     world.copy()
 
