@@ -13,7 +13,7 @@ from objstore.authz.bucket_access import OBJECT_ACL, OBJECT_ACLS
 from objstore.authz.object_lock import BYPASSES, LOCK_APPLIED, LOCK_CHANGE, MERGED_LOCK, lock_refusal
 from objstore.authz.removal import KEEPS_CONTENT
 from objstore.authz.request_parser import visible_container
-from objstore.core.entries import HIDES_VERSIONS, SHARES_BODIES
+from objstore.core.entries import HIDDEN, HIDES_VERSIONS, SHARES_BODIES
 from objstore.core.errors import ClocksUnavailable
 from objstore.core.http.headers import environ_key
 from objstore.core.info import ContainerInfo
@@ -32,9 +32,9 @@ from objstore.proxy.lock_servers import replica_time
 from objstore.proxy.moves.forms import object_reader
 from objstore.proxy.responses import failure
 from objstore.proxy.services import Services
+from objstore.storage.metadata_merge import S3_ATTRIBUTES
 
 _VERSION_LINK_KEY = "HTTP_X_OBJECT_SYSMETA_VERSIONS_SYMLINK"
-_PRESERVED = "x-object-transient-sysmeta-s3-"
 _POLICY_KEY = "HTTP_X_BACKEND_STORAGE_POLICY_INDEX"
 _UNGUARDED = LockRefused(
     "ServiceUnavailable",
@@ -116,8 +116,11 @@ class _PostCondition:
         for key in [key for key, value in environ.items() if isinstance(value, _Carried)]:
             del environ[key]
         for name, value in read.headers.items():
-            if name.startswith(_PRESERVED):
+            if name.startswith(S3_ATTRIBUTES):
                 environ.setdefault(environ_key(name), _Carried(value))
+        if HIDES_VERSIONS in change.container.sysmeta:
+            # A replica that has missed a PUT would otherwise report a hidden row.
+            environ.setdefault(environ_key(HIDDEN), _Carried())
         if text:
             environ[LOCK_KEY] = text
         return None if self.others is None else self.others()
