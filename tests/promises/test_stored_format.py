@@ -129,7 +129,8 @@ def test_the_earlier_release_reads_the_drives_again_after_a_conversion_to_files(
 
 def test_the_confirmation_needs_all_nodes_and_then_excludes_the_earlier_release(earlier, tmp_path):
     with Machines(tmp_path) as machines:
-        first, second = machines.add(), machines.add(program=earlier)
+        first, second = machines.add(program=earlier), machines.add(program=earlier)
+        restart_with(first, TODAY)
         machines.wait_for_rings()
         code, _, error = confirm(first)
         assert code == 1 and f"{second.name}: it runs release 0.4.0" in error
