@@ -31,6 +31,8 @@ from objstore.object_layer.restores import CHANGED_SINCE, authorized_source, may
 from objstore.object_layer.upload_copy import UploadCopy
 from objstore.wire.object_read import CHANGED
 
+_SHARING_ATTEMPTS = 5
+
 
 def with_latest_condition(key: KeyEntries, request: ObjectRequest) -> None:
     """Gives a write the condition of its parameter IF_LATEST."""
@@ -72,7 +74,7 @@ def _add(
                 raise no_version()
             holder = at = None
             # The null entry can be replaced. After some attempts, a copy ends the race with other writes for an id.
-            if may_share_body(store, request, headers) and name == key.name_of(source) and attempt < REREADS // 2:
+            if may_share_body(store, request, headers) and name == key.name_of(source) and attempt < _SHARING_ATTEMPTS:
                 holder = Timestamp.parse(headers.get(SHOWN_BODY_OF, source.normal))
                 at = store.next_id(taken, 0.02 * attempt)
                 if not sharing.announce(key, holder, at):
