@@ -117,9 +117,8 @@ def listing(
     if selection.reverse or selection.end_marker or selection.path is not None or "versions" in request.query:
         raise BadRequest("This listing does not accept reverse, end_marker, path or versions.")
     reads = PageReads(BoundStore.of(store, own))
-    rows, next_marker = (
-        format_of(request.info).bucket_history(reads, request.path, at).page(selection, rows_of_keys(reads))
-    )
+    history = format_of(request.info).bucket_history(reads, request.path, at)
+    rows, next_marker = history.page(selection, rows_of_keys(reads))
     response.header_list += [(SHOWN_AT, at.normal), *([(NEXT_MARKER, quoted(next_marker))] if next_marker else [])]
     return request.respond_with_rows(response, rows)
 

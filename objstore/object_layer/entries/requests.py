@@ -199,10 +199,8 @@ def _remove_replicated_null(key: KeyEntries, removal: ObjectRequest) -> SubRespo
         null = store.head(name, if_expired=True)
         if not null.is_there:
             return removal.respond(owner_denial(removal) or page(HTTPStatus.NOT_FOUND))
-        written, unchanged = (
-            written_time(null.headers),
-            store.unchanged(name, null, HTTPStatus.CONFLICT, if_expired=True),
-        )
+        written = written_time(null.headers)
+        unchanged = store.unchanged(name, null, HTTPStatus.CONFLICT, if_expired=True)
         stamp = store.stamp_of(Replicating(written, null.changed), "DELETE")
         response = store.execute(removal.with_terms(WriteTerms(unchanged, stamp=stamp)))
         if response.is_success and not key.stored(written).changed.is_set():

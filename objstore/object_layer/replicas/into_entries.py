@@ -168,9 +168,7 @@ class EntryMerge:
 
     def _delete_null(self, null: NameState, time: Timestamp) -> None:
         steps = self._steps
-        lifted, stamp = (
-            steps.admit_removal(self._null, null),
-            self._store.stamp_of(Replicating(time, null.changed), "DELETE"),
-        )
+        lifted = steps.admit_removal(self._null, null)
+        stamp = self._store.stamp_of(Replicating(time, null.changed), "DELETE")
         terms = WriteTerms(steps.unchanged(self._null, null), stamp=stamp, lifted_hold=lifted)
         steps.note(steps.delete_version(NULL, terms))
