@@ -47,8 +47,11 @@ class VersionHistory(Protocol):
 
 
 def is_multipart_row(row: Row, etag: str) -> bool:
-    """Returns whether a row describes a multipart object with an S3 ETag, or with any if that is empty."""
-    own = split(row["hash"])[1].get("s3_etag", "").strip('"')
+    """Returns whether a row may describe a multipart object with an S3 ETag, or with any if that is empty."""
+    md5, parameters = split(row["hash"])
+    if "swift_meta" in parameters or md5 == "unknown":
+        return True  # The column is encrypted, and the pipeline has no encryption filter or not this key.
+    own = parameters.get("s3_etag", "").strip('"')
     return bool(own) and etag in ("", own)
 
 
