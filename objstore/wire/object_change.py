@@ -46,6 +46,8 @@ REPLACED_UPLOAD = "x-backend-objstore-replaced-upload"
 READ_AT = "x-object-transient-sysmeta-objstore-read-at"
 READ_VERSION = "x-backend-objstore-read-version"
 """The version id that the same read has returned. The POST gets 409 if another version is current by now."""
+ON_QUORUM = "x-backend-objstore-on-quorum"
+"""In the proxy's response to a POST: a quorum has stored it, so no later conditional write misses it."""
 PART_POWER_MAX = 32
 
 

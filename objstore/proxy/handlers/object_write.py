@@ -47,11 +47,12 @@ from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.responses import failure, removed_marker, replaced_stub, replaced_upload, write_response
 from objstore.proxy.services import Services, uses_replication
 from objstore.proxy.write.replicated_write import ReplicatedWrite
-from objstore.proxy.write.timestamps import Overwritten, timestamp_after, timestamp_of
+from objstore.proxy.write.timestamps import Overwritten, is_done_by_quorum, timestamp_after, timestamp_of
 from objstore.proxy.write.update_targets import Headers
 from objstore.runtime.concurrency import cohorts
 from objstore.runtime.media_types import guess_media_type
 from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.object_change import ON_QUORUM
 from objstore.wire.object_read import CHANGED, OPEN_EXPIRED, WRITTEN
 from objstore.wire.stubs import REPLACED_STUB
 
@@ -231,7 +232,10 @@ class ObjectWrites:
             elif is_success(write.status) and not self._changes.is_visible(change, stamp, write):
                 break
             else:
-                return write_response(write, _SHOWN_AFTER_POST)
+                response = write_response(write, _SHOWN_AFTER_POST)
+                if is_done_by_quorum(write, "POST"):
+                    response.headers[ON_QUORUM] = "true"
+                return response
             change = change._replace(stamp=stamp)
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
 
