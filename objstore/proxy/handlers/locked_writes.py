@@ -22,6 +22,7 @@ from objstore.core.object_lock import LOCK, LOCK_KEY, OFF, LockChange, LockRefus
 from objstore.core.object_tags import CHANGED_TAGS, TAGS_HEADER
 from objstore.core.replicas import ACL_CHANGED, HOLD_CHANGED, RETENTION_CHANGED, TAGS_CHANGED
 from objstore.core.timestamp import Timestamp
+from objstore.core.uploads import bucket_of, parse_upload
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import CONDITION, INFO, S3_REQUEST, Environ
 from objstore.http.wsgi.hooks import BeforeCommit
@@ -59,6 +60,8 @@ def is_post_guarded(change: ObjectChange) -> bool:
     environ, (account, container, _), info = change.request.environ, change.names, change.container
     if info.holds_locks or not change.is_strictly_ordered:
         return info.holds_locks
+    if bucket_of(container) is not None and parse_upload(change.names[2]) is not None:
+        return False  # The attributes in the record of an upload never change.
     if (bucket := visible_container(container)) != container and INFO in environ:
         info = environ[INFO].container(environ, account, bucket)
     tags = environ.get(environ_key(TAGS_HEADER))
