@@ -10,8 +10,11 @@ A bucket's uploads are stored in a hidden container of its account:
     marker: a part was replaced                    \0part\0u\0again
     marker: one of parts 700 to 799 was replaced   \0part\0u\0again007
     marker: the object may be committed now        \0part\0u\0commit
+    in the expiry queue only: check its parts      \0release\0k\0u
 
-An upload's id begins with its start time, so the uploads of a key are listed in the order in which they began.
+An upload's id begins with its start time, so the uploads of a key are listed in the order in which they began. Its end
+shows whether it is a native upload, which release 0.4 must not meet: its record serves as its commit marker, and its
+object as the record of its completion.
 """
 
 from __future__ import annotations
@@ -35,6 +38,8 @@ MARKS_HUNDREDS = "x-object-sysmeta-objstore-marks-hundreds"
 """Stored on an upload's marker of replaced parts: each hundred with a replaced part has a marker of its own."""
 KEY = "x-object-sysmeta-objstore-key"
 """Stored on a part: the percent-encoded key of its upload."""
+COMMITTING = "x-object-transient-sysmeta-objstore-committing"
+"""Stored on the record of a native upload: a request may be committing the object."""
 CHECKSUM_PARAMETER = "checksum"
 """A parameter in listing rows. A part has `<algorithm>:<base64>`, and an upload has its kind with `/` for `; `."""
 AFTER_IDS = "g"
@@ -42,6 +47,8 @@ AFTER_IDS = "g"
 _HIDDEN = f"{RESERVED}uploads{RESERVED}"
 _SWIFTS = "+segments"
 PARTS_PREFIX, _MANIFEST = f"{RESERVED}part{RESERVED}", "m"
+_RELEASE_PREFIX = f"{RESERVED}release{RESERVED}"
+_NATIVE_SUFFIX = "00000005"
 _is_id = re.compile(r"[0-9a-f]{32}").fullmatch
 
 
@@ -77,6 +84,15 @@ def new_id(at: Timestamp, random: bytes) -> str:
     return f"{at.ticks:016x}{random.hex()}"
 
 
+def as_native(upload: str) -> str:
+    """Turns a new id into that of a native upload. Half of its random digits remain."""
+    return upload[: -len(_NATIVE_SUFFIX)] + _NATIVE_SUFFIX
+
+
+def is_native_id(text: str) -> bool:
+    return text.endswith(_NATIVE_SUFFIX) and is_id(text)
+
+
 def is_id(text: str) -> bool:
     return _is_id(text) is not None
 
@@ -99,8 +115,24 @@ def parse_upload(name: str) -> tuple[UploadState, str, str] | None:
     return None
 
 
+def release_name(key: str, upload: str) -> str:
+    """Returns the name in a queue entry that has an upload's parts deleted unless they are needed. No object has it."""
+    return f"{_RELEASE_PREFIX}{key}{RESERVED}{upload}"
+
+
+def parse_release(name: str) -> tuple[str, str] | None:
+    """Parses a release_name() into (key, id). Returns None for any other name."""
+    key, _, upload = name.removeprefix(_RELEASE_PREFIX).rpartition(RESERVED)
+    return (key, upload) if name.startswith(_RELEASE_PREFIX) and key and is_id(upload) else None
+
+
 def parts_prefix(upload: str) -> str:
     return f"{PARTS_PREFIX}{upload}{RESERVED}"
+
+
+def after_parts(upload: str) -> str:
+    """Returns a name that sorts between the parts of this upload and those of the next."""
+    return f"{PARTS_PREFIX}{upload}{AFTER_IDS}"
 
 
 def part_name(upload: str, number: int) -> str:

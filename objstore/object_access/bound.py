@@ -115,6 +115,9 @@ class BoundStore:
     ) -> WriteResult:
         return self.unbound.touch(self.environ, name, found, renews_row=renews_row, more=more)
 
+    def annotate(self, name: ClientPath, stored: Mapping[str, str], more: Mapping[str, str]) -> WriteResult:
+        return self.unbound.annotate(self.environ, name, stored, more)
+
     def delete(self, name: ClientPath, order: Order = None, terms: WriteTerms = NO_TERMS) -> WriteResult:
         return self.unbound.delete(self.environ, name, order, terms=terms)
 

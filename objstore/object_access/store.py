@@ -45,7 +45,9 @@ from objstore.object_access.request import ObjectRequest, version_of
 from objstore.object_access.subrequests import internal_environ, list_rows, path_of
 from objstore.object_access.terms import NO_TERMS, Check, WriteTerms, as_read, chained
 from objstore.runtime.clock import Clock
+from objstore.storage.metadata_merge import S3_ATTRIBUTES
 from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.object_change import ON_QUORUM
 from objstore.wire.object_read import CHANGED, OPEN_EXPIRED, WRITTEN
 
 _ORIGINAL_IDS = 10
@@ -75,6 +77,11 @@ class Applied(_Result):
     @property
     def found_nothing(self) -> bool:
         return self.response.status == HTTPStatus.NOT_FOUND
+
+    @property
+    def is_on_quorum(self) -> bool:
+        """Whether a quorum has stored a POST. Otherwise it may count as overwritten by a write that has not seen it."""
+        return ON_QUORUM in self.response.headers
 
 
 class Superseded(_Result):
@@ -332,13 +339,19 @@ class ObjectStore:
         renews_row: The listing row changes too. That takes a later tick, because a row does not keep a POST's offset.
         more: Further headers that the POST sets.
         """
-        post = internal_environ(environ, "POST", path_of(name))
-        posted = (pair for pair in found.headers.items() if not pair[0].startswith(SYSMETA) or pair[0] == ENCRYPTION)
-        copy_metadata(post, dict(posted))
-        post |= {environ_key(header): value for header, value in (more or {}).items()}
+        post = _repeating(environ, name, found.headers, more or {})
         post |= {keys.CONDITION: as_read, KEEPS_CONTENT: True}
         stamp = Timestamp(found.changed.ticks + 1) if renews_row else follow_up_timestamp(found.changed)
         result = self._send(post, Exactly(stamp))
+        return Applied(result.response) if result.response.status in _POSTED else result
+
+    def annotate(
+        self, environ: Environ, name: ClientPath, stored: Mapping[str, str], more: Mapping[str, str]
+    ) -> WriteResult:
+        """Adds headers to an object whose `stored` headers never change, in a POST that is refused if it is gone."""
+        # The servers keep these attributes themselves, and the proxy would record that they have changed.
+        repeated = {header: value for header, value in stored.items() if not header.startswith(S3_ATTRIBUTES)}
+        result = self._send(_repeating(environ, name, repeated, more), None)
         return Applied(result.response) if result.response.status in _POSTED else result
 
     def delete_as_client(self, environ: Environ, order: Order) -> WriteResult:
@@ -391,6 +404,14 @@ def check_before_commit(
             raise
 
     put[keys.BEFORE_COMMIT] = chained(put.get(keys.BEFORE_COMMIT), noting)
+
+
+def _repeating(environ: Environ, name: ClientPath, stored: Mapping[str, str], more: Mapping[str, str]) -> Environ:
+    """Returns a POST that repeats an object's metadata, and sets further headers."""
+    post = internal_environ(environ, "POST", path_of(name))
+    posted = (pair for pair in stored.items() if not pair[0].startswith(SYSMETA) or pair[0] == ENCRYPTION)
+    copy_metadata(post, dict(posted))
+    return post | {environ_key(header): value for header, value in more.items()}
 
 
 def _state_of(response: SubResponse) -> NameState:

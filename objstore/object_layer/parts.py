@@ -6,6 +6,8 @@ Manifests are never copied anywhere else, because no client can name a part.
 Each of these locations is read with X-Newest, and the parts are only deleted once all of them are confirmed not to need
 the parts. The parts are queued for the expirer, which waits for the downloads that are in progress
 (wire/part_holds.py). If the queue refuses them, they are deleted at once.
+
+For a native upload, a request only queues the release, and the expirer has the locations read.
 """
 
 from __future__ import annotations
@@ -23,8 +25,10 @@ from objstore.core.uploads import (
     commit_marker_name,
     hidden_container,
     is_id,
+    is_native_id,
     parse_upload,
     parts_prefix,
+    release_name,
     swift_upload_container,
     swift_upload_prefix,
     upload_name,
@@ -62,24 +66,40 @@ class PartCleanup:
     def __init__(self, store: BoundStore) -> None:
         self.store = store
 
+    def is_native(self, upload: str, info: ContainerInfo) -> bool:
+        """Returns whether a request may leave what only the native format has. An operator can have lowered that."""
+        return is_native_id(upload) and self.store.keeps_entries(info.policy_index)
+
+    def release_soon(self, path: ClientPath, info: ContainerInfo, made: UploadedObject) -> None:
+        """Has the expirer call release() for a native upload, and calls it for any other, or if the queue refuses."""
+        entry = release_name(path.obj or "", made.upload)
+        if not (self.is_native(made.upload, info) and self.store.delete_later(_hidden(path), [entry])):
+            self.release(path, info, made)
+
     def release(self, path: ClientPath, info: ContainerInfo, made: UploadedObject, *, is_over: bool = False) -> bool:
         """Deletes the parts and the completion record of an upload, unless an object under `path` needs them.
 
         An upload with a commit marker keeps its parts too. Its completion has not finished, and the client may repeat
-        it, which would store the object again.
+        it, which would store the object again. So does a native upload that is still open.
 
         is_over: Whether the caller knows that no request is completing the upload.
 
         Returns whether the parts were deleted.
         """
-        # List first, because a completion removes its marker after it has stored the object.
+        # The order matters. An abort writes its marker before it deletes the record, and a completion stores the object
+        # before it deletes either.
+        key, is_native = path.obj or "", is_native_id(made.upload)
+        record = _hidden(path)._replace(obj=upload_name(UploadState.OPEN, key, made.upload))
+        if is_native and self.store.head(record).is_there:
+            return False
         parts = None if is_over else self.listed_parts(path, made.upload)
         if parts is not None and any(row["name"] == commit_marker_name(made.upload) for row in parts[1]):
             return False
         if self.object_using_parts(path, info, made) is not None:
             return False
         self.delete_listed(*(parts or self.listed_parts(path, made.upload)))
-        self.delete_now(_hidden(path), [upload_name(UploadState.DONE, path.obj or "", made.upload)])
+        if is_over or not is_native:
+            self.delete_now(_hidden(path), [upload_name(UploadState.DONE, key, made.upload)])
         return True
 
     def clear(self, path: ClientPath) -> None:
@@ -90,7 +110,7 @@ class PartCleanup:
         known = set(uploads.values())
         # Delete the records immediately, so that a new bucket of the same name does not inherit the uploads.
         self.delete_now(hidden, list(uploads))
-        # The parts of other uploads are already queued for the expirer.
+        # The parts of other uploads are already queued for the expirer, or their release is.
         self.delete_listed(hidden, [row for row in rows if upload_of_part(row["name"]) in known])
         self.store.delete(hidden)
 
@@ -100,14 +120,18 @@ class PartCleanup:
         self, path: ClientPath, info: ContainerInfo, uploaded: UploadedObject
     ) -> UploadedObject | None:
         """Returns an object that needs the parts, or None."""
+        return next((uploaded_object(headers) for _, headers in self.users_of_parts(path, info, uploaded)), None)
+
+    def users_of_parts(
+        self, path: ClientPath, info: ContainerInfo, uploaded: UploadedObject
+    ) -> Iterator[tuple[ClientPath, Mapping[str, str]]]:
+        """Yields the name and the headers of each object that needs the parts, beginning with the current one."""
         info = info.for_key(path.obj or "")
         for name in self._names(path, info, uploaded):
             state = self.store.head(name)
-            found = uploaded_object(state.headers) if state.is_there else None
-            if found is not None and found.upload == uploaded.upload:
-                return found
+            if state.is_there and state.headers.get(UPLOAD_ID) == uploaded.upload:
+                yield name, state.headers
         self.store.check_not_converted(path, info)
-        return None
 
     def _names(self, key: ClientPath, info: ContainerInfo, uploaded: UploadedObject) -> Iterator[ClientPath]:
         """Yields every name that may need the parts. An object is stored as a version before it leaves its key."""

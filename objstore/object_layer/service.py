@@ -51,6 +51,7 @@ from objstore.object_layer.parts import PartCleanup, UploadedObject, uploaded_ob
 from objstore.object_layer.replicas.merge import IncomingReplica, ReplicaMerge
 from objstore.object_layer.restores import parameter_problem
 from objstore.object_layer.snapshots.reads import list_snapshot
+from objstore.object_layer.upload_records import RememberedRecords
 from objstore.object_layer.uploads import StoredUpload, UploadContainer
 from objstore.runtime.clock import Clock
 from objstore.wire.object_change import REPLACED_UPLOAD
@@ -71,6 +72,7 @@ class ObjectService:
     def __init__(self, app: WSGIApp, clock: Clock, page_rows: int = 0, own_policies: Container[int] = ()) -> None:
         self.store = ObjectStore(app, clock, page_rows)
         self._own_policies = own_policies
+        self._records = RememberedRecords()
 
     def get(self, request: ObjectRequest) -> SubResponse:
         """Executes a GET or a HEAD."""
@@ -131,11 +133,11 @@ class ObjectService:
     def uploads(self, request: ObjectRequest) -> UploadContainer:
         """Returns the uploads of the bucket. The client must be allowed to write the key, or to list the bucket."""
         require(read_denial(request) if request.path.obj is None else write_denial(request))
-        return UploadContainer(self._parts(request), request)
+        return UploadContainer(self._parts(request), request, self._records)
 
     def create_upload(self, request: ObjectRequest) -> SubResponse:
         """Stores the request's metadata as a new upload. The header UPLOAD_ID of the response has its id."""
-        upload = self._upload(request, self.store.new_upload_id())
+        upload = self.uploads(request).new_upload(request.path.obj or "")
         response = upload.create()
         response.header_list.append((UPLOAD_ID, upload.id))
         return response
@@ -153,6 +155,11 @@ class ObjectService:
     ) -> SubResponse:
         """Executes the PUT of an upload's manifest, and ends the upload as StoredUpload.complete() does."""
         return self._upload(request, upload).complete(partial(self.put, request), record, unused)
+
+    def release_parts(self, request: ObjectRequest, key: str, upload: str) -> SubResponse:
+        """Executes the release that the expirer has found in its queue. The request names the bucket."""
+        self.uploads(request).cleanup.release(request.path._replace(obj=key), request.info, UploadedObject(upload))
+        return request.respond(Response(HTTPStatus.NO_CONTENT))
 
     def clear_uploads(self, request: ObjectRequest) -> None:
         """Aborts the uploads of a deleted bucket. As in S3, they do not prevent its deletion."""
@@ -210,7 +217,7 @@ class ObjectService:
             before, response = self._replaced_upload(request), execute()
         if before is not None and response.is_success:
             try:
-                self._parts(request).release(path, info, before)
+                self._parts(request).release_soon(path, info, before)
             except StoreUnavailable as error:
                 _log.warning("path=%r upload=%s: the parts were not deleted: %s", path_of(path), before.upload, error)
         return response

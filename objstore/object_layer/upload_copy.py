@@ -37,7 +37,7 @@ class UploadCopy:
         self._store, self._key, self._source = store, request.path, source
         self._headers = {ENCRYPTION: encryption.dump()}
         self._uploads = UploadContainer(PartCleanup(store), request)
-        self._upload = self._uploads.upload(request.path.obj or "", store.new_upload_id())
+        self._upload = self._uploads.new_upload(request.path.obj or "")
         self._names: Collection[str] = ()
 
     def complete(self, put: Callable[[], SubResponse], etag: str) -> SubResponse:

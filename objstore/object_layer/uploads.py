@@ -2,6 +2,8 @@
 
 They are in the bucket's hidden container (core/uploads.py), where no client sees them. An upload that Swift's own S3
 API created is in a visible container, and is continued there. The methods raise OperationRefused.
+
+doc/decisions/0055-object-layer.md explains how a completion and an abort are ordered.
 """
 
 from __future__ import annotations
@@ -13,14 +15,17 @@ from itertools import islice
 from urllib.parse import unquote
 
 from objstore.core.body_checksum import SIZES, Checksum
+from objstore.core.entries import entry_id
 from objstore.core.http.headers import BODY_CHECKSUM
 from objstore.core.info import ContainerInfo
 from objstore.core.names import RESERVED, ClientPath, quoted
 from objstore.core.row_etag import split
 from objstore.core.timestamp import Timestamp
+from objstore.core.undo import RESTORED_PARAMETER
 from objstore.core.uploads import (
     BUCKET_FLAG,
     CHECKSUM_PARAMETER,
+    COMMITTING,
     KEY,
     MARKS_HUNDREDS,
     PART_NUMBER_MAX,
@@ -29,9 +34,11 @@ from objstore.core.uploads import (
     UPLOAD_ID,
     NoSuchUpload,
     UploadState,
+    as_native,
     commit_marker_name,
     hidden_container,
     is_id,
+    is_native_id,
     manifest_name,
     parse_upload,
     part_name,
@@ -41,18 +48,21 @@ from objstore.core.uploads import (
     swift_upload_prefix,
     upload_name,
 )
-from objstore.core.version_names import VERSION_ID
+from objstore.core.version_names import NULL, NULL_MARK, VERSION_ID, parse_version_name
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.response import plain, response_for_error
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.contents import EmptyRecord
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
+from objstore.object_access.links import OVERRIDE_ETAG
 from objstore.object_access.permissions import other_object_denial, require
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import Applied, Refused, Written, is_gone
 from objstore.object_access.subrequests import path_of
+from objstore.object_access.terms import WriteTerms
 from objstore.object_layer.parts import PartCleanup, UploadedObject, uploaded_object
+from objstore.object_layer.upload_records import RememberedRecords
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.request import POLICY_INDEX
@@ -63,6 +73,7 @@ COMMIT_S_MAX = 3600.0
 """The age up to which a commit marker keeps the upload reaper from the parts. A completion that takes more than half of
 that succeeds only if its upload is still open."""
 _CONCURRENCY = 8
+_NOT_STORED = "The state of the upload could not be stored."
 _log = logging.getLogger("objstore.uploads")
 
 
@@ -80,8 +91,8 @@ class UploadedPart:
 class UploadContainer:
     """The uploads of the bucket of a request, which has been authorized."""
 
-    def __init__(self, cleanup: PartCleanup, request: ObjectRequest) -> None:
-        self.cleanup, self.request = cleanup, request
+    def __init__(self, cleanup: PartCleanup, request: ObjectRequest, records: RememberedRecords | None = None) -> None:
+        self.cleanup, self.request, self.records = cleanup, request, records or RememberedRecords()
         self.path = request.path._replace(container=hidden_container(request.path.container or ""), obj=None)
         self._store = cleanup.store
 
@@ -92,6 +103,13 @@ class UploadContainer:
             require(other_object_denial(self.request, self.path._replace(container=found.container, obj=found.name)))
         return found
 
+    def new_upload(self, key: str) -> StoredUpload:
+        """Returns an upload with a new id. It is a native one if the bucket's policy has the native format."""
+        upload = self._store.new_upload_id()
+        return self.upload(
+            key, as_native(upload) if self._store.keeps_entries(self.request.info.policy_index) else upload
+        )
+
     def listed(
         self, state: UploadState, prefix: str = "", after: str = "", expected: int = 0
     ) -> Iterator[tuple[str, str, Row]]:
@@ -100,9 +118,9 @@ class UploadContainer:
             if (parsed := parse_upload(row["name"])) is not None:
                 yield parsed[1], parsed[2], row
 
-    def ids_with_parts(self) -> Iterator[str]:
-        """Yields the ids of the uploads that have parts or markers, whether or not they have a record."""
-        rows = self._store.rows(self.path, PARTS_PREFIX, delimiter=RESERVED)
+    def ids_with_parts(self, after: str = "") -> Iterator[str]:
+        """Yields the ids of the uploads that have parts or markers after a name, whether or not they have a record."""
+        rows = self._store.rows(self.path, PARTS_PREFIX, after=after, delimiter=RESERVED)
         return filter(is_id, (row.get("subdir", "")[len(PARTS_PREFIX) : -1] for row in rows))
 
     def upload_of_parts(self, upload: str) -> StoredUpload | None:
@@ -145,6 +163,11 @@ class StoredUpload:
         self.name = self._prefix[:-1] if self._is_swifts else upload_name(UploadState.OPEN, key, upload)
         self._done = uploads.path._replace(obj=upload_name(UploadState.DONE, key, upload))
 
+    @property
+    def is_native(self) -> bool:
+        """Whether its completion needs neither a commit marker nor a record of its own."""
+        return self._cleanup.is_native(self.id, self._request.info)
+
     def part_name(self, number: int) -> str:
         return f"{self._prefix}{number}" if self._is_swifts else part_name(self.id, number)
 
@@ -156,17 +179,37 @@ class StoredUpload:
 
     def open_record(self) -> Mapping[str, str] | None:
         """Returns the headers of the upload's record, or None unless the upload is in progress."""
-        return self._head(self._at(self.name), is_newest=False)
+        return self._read_record(is_newest=False)
+
+    def last_known_record(self) -> Mapping[str, str] | None:
+        """Works like open_record(), but may return the record of a native upload that has ended since it was read."""
+        return (self.is_native and self._uploads.records.get(self._at(self.name))) or self.open_record()
 
     def completion_record(self) -> Mapping[str, str] | None:
-        """Returns the headers of the record that serves repeated completions, and lasts as long as the parts."""
-        return self._head(self._done)
+        """Returns the headers that serve repeated completions, for as long as the object exists.
+
+        Those of a native upload are the object's own, with COMPLETED_VERSION.
+        """
+        if (record := self._head(self._done)) is not None or not is_native_id(self.id):
+            return record
+        if not self.parts(most=1):  # An invented id must not cause a search of the key's versions.
+            return None
+        for name, headers in self._cleanup.users_of_parts(self._key, self._info, UploadedObject(self.id)):
+            if RESTORED_PARAMETER not in split(headers.get(OVERRIDE_ETAG, ""))[1]:
+                return {**headers, COMPLETED_VERSION: _version_id(name, headers)}
+        return None
 
     def record_headers(self, *, is_newest: bool = False) -> Mapping[str, str]:
         """Works like open_record(), but raises if there is none. `is_newest` is as in ObjectStore.head()."""
-        headers = self._head(self._at(self.name), is_newest=is_newest)
+        headers = self._read_record(is_newest=is_newest)
         if headers is None:
-            raise OperationRefused(response_for_error(HTTPStatus.NOT_FOUND, NoSuchUpload(self.id)))
+            raise self._missing()
+        return headers
+
+    def _read_record(self, *, is_newest: bool) -> Mapping[str, str] | None:
+        headers = self._head(self._at(self.name), is_newest=is_newest)
+        if is_native_id(self.id):
+            self._uploads.records.note(self._at(self.name), headers)
         return headers
 
     def commit_time(self) -> Timestamp | None:
@@ -176,16 +219,24 @@ class StoredUpload:
 
     def parts(self, after: int = 0, most: int = PART_NUMBER_MAX) -> list[UploadedPart]:
         """Returns the listed parts whose numbers are greater than `after`, in order."""
+        return self._parts(after, most, set())
+
+    def _parts(self, after: int, most: int, others: set[str]) -> list[UploadedPart]:
+        """Works like parts(), and adds the other names that it meets to `others`. Those follow all parts."""
         if self._is_swifts:
             # These numbers have no leading zeros, so the listing has 10 before 2.
-            found = sorted(self._listed("", 0), key=lambda part: part.number)
+            found = sorted(self._listed("", 0, others), key=lambda part: part.number)
             return [part for part in found if part.number > after][:most]
-        return list(islice(self._listed(self.part_name(after) if after else "", most), most))
+        return list(islice(self._listed(self.part_name(after) if after else "", most, others), most))
 
     def current_parts(self, after: int = 0, most: int = PART_NUMBER_MAX) -> list[UploadedPart]:
         """Works like parts(), but reads the parts that may have been replaced, whose rows can be out of date."""
-        found = self.parts(after, most)
-        hundreds = self._replaced(sorted({part.number // 100 for part in found})) if found else ()
+        markers: set[str] = set()
+        found = self._parts(after, most, markers)
+        # With strong consistency, a marker is listed before the part that it announces is written.
+        if not found or (self.is_native and len(found) < most and replaced_marker_name(self.id) not in markers):
+            return found
+        hundreds = self._replaced(sorted({part.number // 100 for part in found}))
         if not hundreds:
             return found
         current = bounded_map(
@@ -212,7 +263,7 @@ class StoredUpload:
         checksum, at = Checksum.load(headers.get(BODY_CHECKSUM, "")), timestamp_in(headers, "x-timestamp")
         return UploadedPart(number, headers["etag"].strip('"'), int(headers["content-length"]), at.isoformat, checksum)
 
-    def _listed(self, after: str, expected: int) -> Iterator[UploadedPart]:
+    def _listed(self, after: str, expected: int, others: set[str]) -> Iterator[UploadedPart]:
         for row in self._store.rows(self._at(""), self._prefix, after=after, expected=expected):
             number = row["name"][len(self._prefix) :]
             if number.isascii() and number.isdigit():
@@ -220,6 +271,8 @@ class StoredUpload:
                 algorithm, _, value = parameters.get(CHECKSUM_PARAMETER, "").partition(":")
                 checksum = Checksum(algorithm, value) if algorithm in SIZES else None
                 yield UploadedPart(int(number), etag, row["bytes"], row["last_modified"], checksum)
+            else:
+                others.add(row["name"])
 
     def _replaced(self, hundreds: Sequence[int]) -> Collection[int]:
         """Returns those groups of 100 parts in which a part may have been replaced."""
@@ -280,17 +333,21 @@ class StoredUpload:
     # Ending
 
     def complete(self, put: Callable[[], SubResponse], record: Mapping[str, str], unused: Sequence[int]) -> SubResponse:
-        """Stores the object with put() and the completion record, and deletes the upload's record and unused parts.
+        """Stores the object with put(), and deletes the upload's record and unused parts.
 
         After a crash between these steps, the client completes the upload again. The commit marker stays after a
         failure, because the object may have been stored, or another request may rely on it.
+
+        record: The headers of the completion record. A native upload has none.
         """
-        markers = [] if self._is_swifts else [commit_marker_name(self.id)]
+        is_native = self.is_native
+        markers = [] if self._is_swifts or is_native else [commit_marker_name(self.id)]
 
         def check_still_open() -> None:
-            for name in markers:
-                self._write(self._at(name), {KEY: quoted(self._key.obj or "")})
-            self.record_headers(is_newest=True)
+            if markers:
+                self._write_commit_marker()
+            if not (is_native and self._mark_record()):
+                self.record_headers(is_newest=True)
 
         self._uploads.prepare()
         self._request.before_commit(check_still_open)
@@ -299,46 +356,73 @@ class StoredUpload:
             if self._store.clock.monotonic() - began_s >= COMMIT_S_MAX / 2 and self._head(self._at(self.name)) is None:
                 response.discard()
                 raise StoreUnavailable("The upload has ended during its completion, so its parts may be gone.")
-            version = response.headers.get(VERSION_ID.lower())
-            self._write(self._done, {**record, UPLOAD_ID: self.id, **({COMPLETED_VERSION: version} if version else {})})
+            if not is_native:
+                version = response.headers.get(VERSION_ID.lower())
+                own = {UPLOAD_ID: self.id, **({COMPLETED_VERSION: version} if version else {})}
+                self._write(self._done, {**record, **own})
+            self._uploads.records.note(self._at(self.name), None)
             # Another completion of this upload may have stored a locked version that uses the other parts.
             self.delete([self.name, *markers, *map(self.part_name, () if self._info.has_object_lock else unused)])
         return response
 
+    def _mark_record(self) -> bool:
+        """Makes the record a commit marker. Returns False if only a read can show whether the upload was still open."""
+        headers = self.last_known_record()
+        if headers is None:
+            raise self._missing()
+        result = self._store.annotate(self._at(self.name), headers, {COMMITTING: "yes"})
+        if isinstance(result, Applied):
+            return result.is_on_quorum
+        raise StoreUnavailable(_NOT_STORED) if self.open_record() is not None else self._missing()
+
+    def _write_commit_marker(self) -> None:
+        self._write(self._at(commit_marker_name(self.id)), {KEY: quoted(self._key.obj or "")})
+
     def abort(self) -> bool:
         """Deletes the upload and its parts, unless an object needs these. Returns False if it was not in progress.
 
-        A request to complete it may still be running after its client timed out. That request writes a marker and then
-        checks the upload's record, and this one deletes the record and then checks the marker. At least one of them
-        sees the other's write. If the marker exists and the object does not, the parts are left to the upload reaper.
+        A request to complete it may still be running after its client timed out. If that request may yet store the
+        object, it has a commit marker, and the parts are left to the upload reaper.
         """
         if self._is_swifts:
             if is_open := self.open_record() is not None:
                 self.delete([self.name, *(self.part_name(part.number) for part in self.parts())])
             return is_open
-        removed = self._store.delete(self._at(self.name))
+
+        def keep_mark() -> None:
+            if COMMITTING in self.record_headers(is_newest=True):
+                self._write_commit_marker()
+
+        is_native = is_native_id(self.id)
+        removed = self._store.delete(self._at(self.name), terms=WriteTerms(keep_mark if is_native else None))
+        self._uploads.records.note(self._at(self.name), None)
         if not is_gone(removed):
             raise StoreUnavailable("The upload could not be deleted.")
         if not isinstance(removed, Applied) or removed.found_nothing:
             return False
         try:
-            # Read the marker first, because a completion removes it after it has stored the object.
-            is_committing = self.commit_time() is not None
-            if (owner := self.owner()) is not None:
-                self._write(self._done, {UPLOAD_ID: self.id, S3_ETAG: owner.etag})
-            elif is_committing:
-                raise StoreUnavailable("A request may be completing the upload.")
+            if is_native:
+                self._cleanup.release_soon(self._key, self._info, UploadedObject(self.id))
             else:
-                parts = self._cleanup.listed_parts(self._key, self.id)
-                self._cleanup.delete_listed(*parts)
+                self._release_aborted()
         except StoreUnavailable as error:
             why = "the parts remain until the upload reaper deletes them after a day"
             _log.warning("path=%r upload=%s: %s: %s", path_of(self._key), self.id, why, error)
         return True
 
+    def _release_aborted(self) -> None:
+        # Read the marker first, because a completion removes it after it has stored the object.
+        is_committing = self.commit_time() is not None
+        if (owner := self.owner()) is not None:
+            self._write(self._done, {UPLOAD_ID: self.id, S3_ETAG: owner.etag})
+        elif is_committing:
+            raise StoreUnavailable("A request may be completing the upload.")
+        else:
+            self._cleanup.delete_listed(*self._cleanup.listed_parts(self._key, self.id))
+
     def release(self) -> bool:
         """Deletes the parts of an upload that no request is completing. Returns False if an object needs them."""
-        made = uploaded_object(self.completion_record() or {}) or UploadedObject(self.id)
+        made = uploaded_object(self._head(self._done) or {}) or UploadedObject(self.id)
         return self._cleanup.release(self._key, self._info, made, is_over=True)
 
     def owner(self) -> UploadedObject | None:
@@ -355,6 +439,9 @@ class StoredUpload:
         """The bucket's current settings. Those of the request may be older than an object's versions."""
         return self._store.info(self._key)
 
+    def _missing(self) -> OperationRefused:
+        return OperationRefused(response_for_error(HTTPStatus.NOT_FOUND, NoSuchUpload(self.id)))
+
     def _at(self, name: str) -> ClientPath:
         return self._key._replace(container=self.container, obj=name)
 
@@ -367,4 +454,10 @@ class StoredUpload:
         content = EmptyRecord({"content-type": "application/octet-stream", **headers})
         result = self._store.write(name, content)
         if not (isinstance(result, Written) or (isinstance(result, Refused) and result.has_failed_condition)):
-            raise StoreUnavailable("The state of the upload could not be stored.")
+            raise StoreUnavailable(_NOT_STORED)
+
+
+def _version_id(name: ClientPath, headers: Mapping[str, str]) -> str:
+    """Returns the id of a stored version. Only the current one states it in a header."""
+    named = None if NULL_MARK in headers else parse_version_name(name.obj or "")
+    return headers.get(VERSION_ID.lower()) or (named[1] if named else entry_id(name.obj or "")) or NULL

@@ -17,9 +17,13 @@ from xml.etree.ElementTree import fromstring
 
 from objstore.authz.access_keys import AccessKey
 from objstore.core.names import wsgi_of
+from objstore.core.timestamp import ZERO
+from objstore.core.uploads import parse_release
 from objstore.http.wsgi.environ import DELETIONS
+from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
+from objstore.object.passes.expire.releases import PartReleases, is_release
 from objstore.s3.auth.authentication import VerifiedSignature, payload_of
 from objstore.s3.auth.payload import UNSIGNED
 from objstore.s3.call import S3Call
@@ -27,6 +31,7 @@ from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.target import target_of
 from objstore.s3.routes import operation_of
 from objstore.s3.settings import S3Settings
+from objstore.wire.expiry_queue import ExpiryTask
 from tests.support.object_filters import FilteredClient
 
 _IS_S3 = "test.is_s3"
@@ -79,7 +84,7 @@ class S3Site:
     swift: A Swift API client of the same site.
     inside: As for FilteredClient.
     settings: Options of [filter:s3api].
-    deleted_later: The (container, object) pairs that were queued for the expirer.
+    queued: The (container, object) pairs that were queued for the expirer, except for the executed releases.
     """
 
     def __init__(self, proxy, account="AUTH_a", inside=lambda app: app, **settings):
@@ -87,7 +92,17 @@ class S3Site:
         self._key = AccessKey("id", "secret", account, "owner", "owner:me", lambda environ: None)
         self._settings, problems = S3Settings.from_pairs(settings)
         assert not problems
-        self.deleted_later = []
+        self.queued = []
+        self._releases = PartReleases(lambda: InternalClient(self.swift.app, "expirer under test"))
+
+    @property
+    def deleted_later(self):
+        """Executes the queued releases as the expirer does, and returns the objects that are then queued."""
+        for container, name in list(self.queued):
+            task = ExpiryTask("", ZERO, self._key.account, container, name, is_unconditional=True)
+            if is_release(task) and self._releases.release(task):
+                self.queued.remove((container, name))
+        return [(container, name) for container, name in self.queued if parse_release(name) is None]
 
     def request(self, method, path, query="", headers=(), body=b""):
         answer = self.swift.request(method, path, headers, body, query, environ={_IS_S3: True})
@@ -117,7 +132,7 @@ class S3Site:
 
     def _front(self, app):
         def front(environ, start_response):
-            environ[DELETIONS] = _Recorded(environ[DELETIONS], self.deleted_later)
+            environ[DELETIONS] = _Recorded(environ[DELETIONS], self.queued)
             if not environ.pop(_IS_S3, False):
                 return app(environ, start_response)
             return self._answer(app, environ)(environ, start_response)

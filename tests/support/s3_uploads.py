@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 from objstore.core.names import text_of
-from objstore.core.uploads import hidden_container
+from objstore.core.uploads import hidden_container, is_native_id, upload_of_part
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 
@@ -48,25 +48,35 @@ class Upload:
 
 def behind(s3, bucket):
     """Returns the object names in a bucket's hidden container."""
-    answer = s3.swift.get(f"{ACCOUNT}/{hidden_container(bucket)}", _MAY_SEE, query="format=json")
-    return [row["name"] for row in json.loads(answer.body)] if answer.status == 200 else []
+    return [row["name"] for row in _rows(s3, bucket)]
 
 
 def have_listing_lag(s3, bucket):
-    """Freezes the listing of a bucket's hidden container in its current state."""
-    path = f"{ACCOUNT}/{hidden_container(bucket)}"
-    have_listed(s3, bucket, json.loads(s3.swift.get(path, _MAY_SEE, query="format=json").body))
+    """Freezes the rows of a bucket's parts in their current state."""
+    have_listed(s3, bucket, _rows(s3, bucket))
+
+
+def _rows(s3, bucket):
+    answer = s3.swift.get(f"{ACCOUNT}/{hidden_container(bucket)}", _MAY_SEE, query="format=json")
+    return json.loads(answer.body) if answer.status == 200 else []
 
 
 def have_listed(s3, bucket, rows):
-    """Makes the listing of a bucket's hidden container return these rows, whatever it contains."""
+    """Makes the listing of a bucket's hidden container return these rows, whatever it contains.
+
+    The markers of a native upload stay listed, because it has strong consistency and they are acknowledged writes.
+    """
     path = f"{ACCOUNT}/{hidden_container(bucket)}"
 
     def listing(environ):
         if environ["REQUEST_METHOD"] != "GET" or text_of(environ["PATH_INFO"]) != path:
             return None
         query = Request(environ).query
-        found = [row for row in rows if row["name"].startswith(query["prefix"]) and not query["marker"]]
+        if "prefix" not in query:
+            return None
+        markers = [row for row in _rows(s3, bucket) if "\0again" in row["name"]]
+        markers = [row for row in markers if is_native_id(upload_of_part(row["name"]))]
+        found = [row for row in rows + markers if row["name"].startswith(query["prefix"]) and not query["marker"]]
         return Response(200, {"content-type": "application/json"}, json.dumps(found).encode())
 
     s3.swift.faults.append(listing)

@@ -20,6 +20,7 @@ import logging
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from objstore.account.passes.local_accounts import UnreadableAccountJob, jobs_of_accounts
 from objstore.account.passes.uploads_settings import AccountUploadReaperSettings
@@ -27,6 +28,7 @@ from objstore.config.settings import reads
 from objstore.core.names import SHARDS_PREFIX
 from objstore.core.uploads import (
     UploadState,
+    after_parts,
     bucket_of,
     hidden_container,
     start_time_of,
@@ -64,6 +66,13 @@ class ReapUploads(PassJob):
 
     account: str
     bucket: str
+
+
+class _Turn(NamedTuple):
+    """One run of a job: the name after which it begins, and the monotonic time at which it stops."""
+
+    marker: str
+    until_s: float
 
 
 @dataclass(slots=True)
@@ -132,21 +141,19 @@ class AccountUploadReaper:
         if not (bucket.is_success or is_gone):
             raise ListingFailed(path, bucket.status)
         uploads = uploads_for_daemon(self.client, job.account, job.bucket)
-        known = self._reap_uploads(job, uploads, is_gone, counts)
-        self._reap_parts(job, uploads, known, counts)
+        # If the job runs out of time, the next pass continues after the last name that was tried.
+        turn = _Turn(self._markers.pop(job.key, ""), self.clock.monotonic() + JOB_S)
+        known = self._reap_uploads(job, turn, uploads, is_gone, counts)
+        if job.key not in self._markers:
+            self._reap_parts(job, turn, uploads, known, counts)
         if is_gone:  # The response is 409 while the container is not empty.
             self.client.request("DELETE", f"/v1/{job.account}/{hidden_container(job.bucket)}").discard()
 
     def _reap_uploads(
-        self, job: ReapUploads, uploads: UploadContainer, is_gone: bool, counts: Counter[str]
+        self, job: ReapUploads, turn: _Turn, uploads: UploadContainer, is_gone: bool, counts: Counter[str]
     ) -> set[str]:
-        """Tries to delete the uploads that are due, and returns the ids of all uploads.
-
-        If the job runs out of time, the next pass continues after the last upload that was tried.
-        """
-        until_s = self.clock.monotonic() + JOB_S
-        marker = self._markers.pop(job.key, "")
-        known = set()
+        """Tries to delete the uploads that are due, and returns the ids of all uploads that have a record."""
+        (marker, until_s), known = turn, set()
         for state in (UploadState.DONE, UploadState.OPEN):
             for key, upload, row in uploads.listed(state):
                 known.add(upload)
@@ -163,28 +170,37 @@ class AccountUploadReaper:
         age_s = self.clock.now().seconds - start_time_of(upload).seconds
         return age_s > MIN_AGE_S if state is UploadState.DONE else 0 < self.abandoned_s < age_s
 
-    def _reap_parts(self, job: ReapUploads, uploads: UploadContainer, known: set[str], counts: Counter[str]) -> None:
-        """Tries to delete parts that arrived after their upload was aborted, or whose upload is not in the listing.
+    def _reap_parts(
+        self, job: ReapUploads, turn: _Turn, uploads: UploadContainer, known: set[str], counts: Counter[str]
+    ) -> None:
+        """Tries to delete the parts that have no record: those of completed native uploads, and late ones.
 
         The listing may be stale, so the object service makes the final decision.
         """
-        for upload in uploads.ids_with_parts():
+        for upload in uploads.ids_with_parts(turn.marker):
             if upload in known or not self._is_due(UploadState.DONE, upload):
                 continue
-            if (found := uploads.upload_of_parts(upload)) is not None and not self._may_be_committed(found):
-                self._end(job, found, UploadState.DONE, counts)
+            if (found := uploads.upload_of_parts(upload)) is not None:
+                self._end(job, found, None, counts)
+            if self.clock.monotonic() > turn.until_s:
+                self._markers[job.key] = after_parts(upload)
+                return
 
     def _may_be_committed(self, upload: StoredUpload) -> bool:
         """Returns whether a request that an abort or another completion has overtaken may still store the object."""
         began = upload.commit_time()
         return began is not None and self.clock.now().seconds - began.seconds < COMMIT_S_MAX
 
-    def _end(self, job: ReapUploads, upload: StoredUpload, state: UploadState, counts: Counter[str]) -> None:
+    def _end(self, job: ReapUploads, upload: StoredUpload, state: UploadState | None, counts: Counter[str]) -> None:
+        """`state` is that of the upload's record, or None if it has none."""
         try:
-            if state is UploadState.DONE:
+            if state is UploadState.OPEN:
+                if upload.abort():
+                    counts["removed"] += 1
+            elif state is None and upload.owner() is not None:  # The usual result costs no further reads.
+                counts["needed"] += 1
+            elif not (state is None and self._may_be_committed(upload)):
                 counts["removed" if upload.release() else "needed"] += 1
-            elif upload.abort():
-                counts["removed"] += 1
         except StoreUnavailable as error:
             why = "the upload was not removed; the next pass will retry"
             _log.warning(

@@ -44,7 +44,8 @@ def _examine(context: CheckContext, digest: bytes) -> Iterator[CheckFinding]:
     ]
     if context.drives.silent and found:
         return  # A silent drive may have the reference.
-    use, is_certain = _use_of(context, found) if found else (SpaceUse.COMPACTION, True)
+    is_leaving = not found or _awaits_release(context, found)
+    use, is_certain = (SpaceUse.COMPACTION, True) if is_leaving else _use_of(context, found)
     age_s = min((form.age_s for each in found for form in each.forms), default=0)
     if use is None and age_s < context.options.grace_s:
         use = SpaceUse.UPLOADS
@@ -58,6 +59,15 @@ def _examine(context: CheckContext, digest: bytes) -> Iterator[CheckFinding]:
     evidence = max(form.timestamp for each in found for form in each.forms)
     yield CheckFinding(
         FindingKind.UNUSED, subject, detail, (), evidence, None if doubt else partial(_remove, context, paths)
+    )
+
+
+def _awaits_release(context: CheckContext, found: Sequence[ObjectFacts]) -> bool:
+    """Returns whether these are the objects of an upload about which the expirer is going to decide."""
+    account, bucket, key, *_ = _subject(found)
+    name = uploads.release_name(key, _upload_of(found[0]))
+    return bool(uploads.parse_release(name)) and is_queued(
+        context, f"{account}/{uploads.hidden_container(bucket)}/{name}"
     )
 
 

@@ -108,7 +108,7 @@ class EntryMerge:
         request, uploaded = self._steps.request, uploaded_object(replaced.headers)
         if uploaded is not None and is_enabled(request.info):
             try:
-                PartCleanup(self._store).release(request.path, request.info, uploaded)
+                PartCleanup(self._store).release_soon(request.path, request.info, uploaded)
             except StoreUnavailable as error:
                 where = path_of(request.path), uploaded.upload
                 _log.warning("path=%r upload=%s: the parts were not deleted: %s", *where, error)

@@ -8,7 +8,8 @@ For each due entry, the expirer checks the newest replica, and deletes the objec
 It removes the entry only after the deletion is confirmed. Where possible, it deletes objects in batches without the
 proxy (object/passes/expire/batch.py).
 
-The parts of a multipart object stay while a proxy is sending them (object/passes/expire/part_holds.py).
+The parts of a multipart object stay while a proxy is sending them (object/passes/expire/part_holds.py). An
+entry can also ask for the release of an upload's parts, which queues them (object/passes/expire/releases.py).
 
 In a bucket with entries, a queue entry names a version or the null entry, and only the proxy can tell whether that is
 current (proxy/handlers/key_writes.py). An unconditional one means the key's current object, and destroys no version
@@ -50,6 +51,7 @@ from objstore.object.passes.expire.plan import (
     result_of_head,
     unsharded_policy,
 )
+from objstore.object.passes.expire.releases import FILTERS, PartReleases, is_release
 from objstore.object.passes.expire.settings import DELAY_PREFIX, ObjectExpirerSettings, delays_of
 from objstore.object.passes.local_rings import ObjectRings
 from objstore.peers.batch_client import BatchClient
@@ -62,6 +64,7 @@ from objstore.ring.model import ReplicaLocation
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
+from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire import part_holds
 from objstore.wire.container_info import decode
 from objstore.wire.expiry_queue import ExpiryTask, task_of
@@ -72,6 +75,7 @@ SLICES = 100
 """The number of jobs in a pass, which equals the number of queue containers per day."""
 AT_ONCE = 200
 """The number of entries per batch. The finished entries of a batch are removed in one request."""
+_RELEASES_AT_ONCE = 16
 _log = logging.getLogger("objstore.object.expirer")
 
 
@@ -127,14 +131,17 @@ class ObjectExpirer:
         together: BatchExpiry | None = None,
         lead_s: Callable[[], float] = lambda: 0.0,
         publish: Callable[[ExpiryTask], bool] = lambda task: True,
+        release: Callable[[ExpiryTask], bool] = lambda task: False,
     ) -> None:
         """Creates the expirer. Raises ValueError for an invalid delay_reaping_* setting.
 
         together: The batch expirer, or None to send every request through the proxy.
         lead_s: Returns how far this node's clock is ahead of the others. It is called once per pass.
         publish: Queues the event of a deleted object, and returns False if that must be tried again.
+        release: Executes the release of an upload's parts, with the same result.
         """
         self._publish = publish
+        self._release = release
         self._settings = settings
         self._client = client
         self._queue = queue
@@ -283,13 +290,22 @@ class ObjectExpirer:
     def _expire_all(self, tasks: Sequence[ExpiryTask], counts: Counter[str]) -> list[ExpiryTask]:
         """Deletes the tasks' objects, and returns the tasks whose entries can be removed."""
         gone: list[ExpiryTask] = []
-        results = self._expire_batch(tasks)
+        releases = [task for task in tasks if is_release(task)]
+        results = dict(zip(releases, bounded_map(_RELEASES_AT_ONCE, self._release_parts, releases), strict=True))
+        results |= self._expire_batch([task for task in tasks if task not in results])
         for task in tasks:
             result = results.get(task) or self._expire(task)
             counts[result.value] += 1
             if result in (ExpiryResult.DONE, ExpiryResult.DROPPED):
                 gone.append(task)
         return gone
+
+    def _release_parts(self, task: ExpiryTask) -> ExpiryResult:
+        self._pause()
+        if self._release(task):
+            return ExpiryResult.DONE
+        # The upload reaper finds the parts of a dropped entry.
+        return ExpiryResult.DROPPED if self._age_s(task) > self._settings.reclaim_age else ExpiryResult.FAILED
 
     def _expire_batch(self, tasks: Sequence[ExpiryTask]) -> dict[ExpiryTask, ExpiryResult]:
         """Runs the tasks as a batch without the proxy, and returns the results of those for which that was possible."""
@@ -375,7 +391,8 @@ class ObjectExpirer:
 
 
 def _upload_key(task: ExpiryTask) -> str | None:
-    return part_holds.upload_key(task.account, task.container, task.obj) if task.is_unconditional else None
+    is_deletion = task.is_unconditional and not is_release(task)
+    return part_holds.upload_key(task.account, task.container, task.obj) if is_deletion else None
 
 
 def _is_number(name: str) -> bool:
@@ -388,7 +405,9 @@ def factory(surroundings: DaemonContext[ObjectExpirerSettings]) -> ObjectExpirer
     settings, cluster = surroundings.settings, surroundings.cluster
     containers = ReloadingRing(cluster.swift_dir / "container.ring.gz")
     objects = ReloadingRing(cluster.swift_dir / "object.ring.gz")
-    client = InternalClient(surroundings.pipeline(settings.internal_client_conf_path), "objstore object-expirer")
+    path, agent = settings.internal_client_conf_path, "objstore object-expirer"
+    client = InternalClient(surroundings.pipeline(path), agent)
+    release = PartReleases(lambda: InternalClient(surroundings.pipeline(path, FILTERS), agent)).release
     calls = direct_client(unresponsive=RecentTimeouts(surroundings.clock.monotonic))
     queue = QueueRows(calls, lambda: containers.current, cluster.secrets)
     rings = ObjectRings(cluster.swift_dir, cluster.policies)
@@ -409,7 +428,7 @@ def factory(surroundings: DaemonContext[ObjectExpirerSettings]) -> ObjectExpirer
     shares = NodeShares(lambda: objects.current, surroundings.address, surroundings.clock.monotonic)
     try:
         events = ExpiryEvents(client, clock)
-        return ObjectExpirer(settings, client, queue, shares.rank, clock, together, lead_s, events.publish)
+        return ObjectExpirer(settings, client, queue, shares.rank, clock, together, lead_s, events.publish, release)
     except ValueError as error:
         place = str(cluster.swift_dir)
         raise ConfigError([ConfigProblem(place, surroundings.name, DELAY_PREFIX, "", "", str(error))]) from None

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from enum import Enum
 
 from objstore.core.entries import SHOWN_HIDDEN
+from objstore.core.uploads import bucket_of
 from objstore.http.status import HTTPStatus, is_success
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.container_info import known_policy, may_be_sharded
@@ -44,6 +45,8 @@ def result_of_head(
     if status == HTTPStatus.NOT_FOUND:
         if timestamp_in(headers, CHANGED) >= task.at:
             return ExpiryResult.DONE
+        if task.is_unconditional and CHANGED in headers and bucket_of(task.container) is not None:
+            return ExpiryResult.DONE  # Each version that shared a part has queued it, and an earlier entry has won.
         return _missing(age_s, reclaim_age_s)
     return ExpiryResult.FAILED
 

@@ -21,6 +21,7 @@ from objstore.core.http.headers import environ_key
 from objstore.core.names import quoted, text_of
 from objstore.core.row_etag import joined
 from objstore.core.uploads import (
+    COMMITTING,
     KEY,
     PART_NUMBER_MAX,
     PARTS,
@@ -57,7 +58,7 @@ _CONCURRENCY = 8
 _OBJECT_SIZE = "HTTP_X_AMZ_MP_OBJECT_SIZE"
 _INHERITED = ("cache-control", "content-disposition", "content-encoding", "content-language", "expires")
 _INHERITED_PREFIXES = ("x-object-meta-", "x-object-sysmeta-", "x-object-transient-sysmeta-")
-_NOT_INHERITED = frozenset({KIND, POLICY_VALUES, ROW_ETAG})
+_NOT_INHERITED = frozenset({COMMITTING, KIND, POLICY_VALUES, ROW_ETAG})
 _SWIFTS_TYPE, _SWIFTS_HAS_TYPE = "x-object-sysmeta-s3api-content-type", "x-object-sysmeta-s3api-has-content-type"
 _PUT_MANIFEST = "multipart-manifest=put"
 _ROW_SIZE = f"{SENT_OVERRIDE}size"
@@ -83,11 +84,14 @@ def complete(call: S3Call) -> Response:
 def _complete_or_replay(call: S3Call, upload_id: str, requested: Sequence[RequestedPart]) -> Response:
     with opened(call, upload_id) as upload:
         try:
-            headers = upload.open_record()
+            # Nested manifests are stored before the commit checks that the upload is open.
+            headers = upload.open_record() if len(requested) > PARTS_PER_MANIFEST else upload.last_known_record()
             if headers is not None:
                 return _response(call, _complete(call, upload, headers, requested))
         except S3Error as error:
-            if error.code != "NoSuchUpload":
+            # Any other refusal can stem from an upload that has ended, such as a condition that its own object fails.
+            is_refusal = error.status < HTTPStatus.INTERNAL_SERVER_ERROR
+            if error.code != "NoSuchUpload" and not (is_refusal and upload.open_record() is None):
                 raise
         record = upload.completion_record()
     if record is None:
@@ -238,6 +242,8 @@ def _store_object(
     headers[environ_key(ROW_ETAG)] = joined("", {"s3_etag": result.etag, **listed_class})
     if result.checksum is not None:
         headers[checksums.STORED_KEY] = result.checksum.stored + ("" if result.is_chosen else checksums.NOT_CHOSEN)
+    if upload.is_native and (values := stored_values(call, names_uploader=False)):
+        headers[environ_key(POLICY_VALUES)] = values
     stored_checksum = result.checksum.stored if result.checksum is not None else ""
     known = {S3_ETAG: result.etag, POLICY_VALUES: stored_values(call), ENCRYPTION: result.encryption}
     record = {name: value for name, value in {**known, checksums.STORED: stored_checksum}.items() if value}

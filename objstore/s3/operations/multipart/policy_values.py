@@ -30,7 +30,7 @@ from objstore.s3.protocol.errors import S3Error
 
 T = TypeVar("T")
 STORED = "x-object-sysmeta-objstore-upload-conditions"
-"""A header of the upload's record and of its completion record: condition values and the uploader, as a query."""
+"""A header of the upload's record and of its completion_record(): condition values and the uploader, as a query."""
 _UPLOADER = "uploader"
 _KEPT = ("s3:x-amz-", "s3:object-lock-", "s3:requestobjecttag")
 _OF_EACH_REQUEST = (COPY_SOURCE, "s3:x-amz-content-sha256")
@@ -44,11 +44,11 @@ def stored_headers(call: S3Call) -> dict[str, str]:
     return {environ_key(STORED): text} if text else {}
 
 
-def stored_values(call: S3Call) -> str:
+def stored_values(call: S3Call, *, names_uploader: bool = True) -> str:
     """Returns the request's value for the header STORED."""
     request: S3Request = call.environ[S3_REQUEST]
     kept = {key: each for key, each in request.values.items() if key.startswith(_KEPT) and key not in _OF_EACH_REQUEST}
-    kept[_UPLOADER] = _caller(call)
+    kept[_UPLOADER] = _caller(call) if names_uploader else ()
     fields = sorted((urlencode({key: each}, doseq=True) for key, each in kept.items() if each), key=len)
     while sum(len(field) + 1 for field in fields) > _STORED_BYTES_MAX:
         fields.pop()
@@ -62,8 +62,8 @@ def continued_id(call: S3Call) -> str:
         # The client's own permission is checked by the first request after this one.
         with opened(call, upload, is_authorized=True) as stored:
             # A client repeats a completion whose response it has missed.
-            record = stored.open_record() or stored.completion_record()
-        amend(call.environ, _values(record) if record else {})
+            record = stored.open_record() or {STORED: (stored.completion_record() or {}).get(STORED, "")}
+        amend(call.environ, _values(record))
     return upload
 
 

@@ -1,16 +1,19 @@
 """The upload reaper against real servers. It removes only what is no longer needed."""
 
+from functools import partial
+
 import pytest
 
-from objstore.account.passes.uploads import AccountUploadReaper, is_responsible
+from objstore.account.passes.uploads import AccountUploadReaper, ReapUploads, is_responsible
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import UploadState, commit_marker_name, hidden_container, upload_name
 from objstore.daemon.pass_ import EVERYTHING
+from objstore.http.wsgi.environ import BEFORE_COMMIT
 from objstore.http.wsgi.internal_client import InternalClient
-from objstore.object_layer.uploads import StoredUpload
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
+from tests.support.encryption import RECORDED_SECRET, encrypting
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import ACCOUNT, Upload, behind, to_go
 from tests.support.storage_nodes import eventually
@@ -85,6 +88,7 @@ def reap(nodes, s3, bucket, days, abandoned_days=30):
 @pytest.mark.parametrize(
     ("days", "abandoned_days", "is_gone"), [(29, 30, False), (31, 30, True), (1000, 0, False)], ids=str
 )
+@pytest.mark.both_formats
 def test_an_upload_is_given_up_when_it_has_taken_too_long(nodes, s3, bucket, upload, days, abandoned_days, is_gone):
     reap(nodes, s3, bucket, days, abandoned_days)
     assert (upload.complete().code == "NoSuchUpload") is is_gone
@@ -92,6 +96,7 @@ def test_an_upload_is_given_up_when_it_has_taken_too_long(nodes, s3, bucket, upl
 
 
 @pytest.mark.long
+@pytest.mark.both_formats
 def test_parts_of_an_object_that_went_unnoticed_are_removed(nodes, s3, bucket, upload):
     upload.complete()
     nodes.proxy().delete(f"{ACCOUNT}/{bucket}/k")  # As the expirer does it, past all filters.
@@ -100,6 +105,7 @@ def test_parts_of_an_object_that_went_unnoticed_are_removed(nodes, s3, bucket, u
     assert to_go(s3, bucket) == behind(s3, bucket) != []
 
 
+@pytest.mark.both_formats
 def test_an_object_that_is_there_keeps_its_parts(nodes, s3, bucket, upload):
     upload.complete()
     assert reap(nodes, s3, bucket, 100) == {"needed": 1}
@@ -108,6 +114,7 @@ def test_an_object_that_is_there_keeps_its_parts(nodes, s3, bucket, upload):
 
 @pytest.mark.long
 @pytest.mark.parametrize("is_needed", [True, False])
+@pytest.mark.swift_format
 def test_parts_without_an_upload_are_asked_about(nodes, s3, bucket, upload, is_needed):
     """Of one that was given up while a part was on its way; or the listing lacks the row of what says that it is
     complete."""
@@ -122,6 +129,7 @@ def test_parts_without_an_upload_are_asked_about(nodes, s3, bucket, upload, is_n
 
 
 @pytest.mark.long
+@pytest.mark.both_formats
 def test_parts_that_an_abort_left_for_a_completion_are_removed_once_it_has_ended(
     nodes, s3, bucket, upload, monkeypatch
 ):
@@ -138,6 +146,7 @@ def test_parts_that_an_abort_left_for_a_completion_are_removed_once_it_has_ended
 
 
 @pytest.mark.long
+@pytest.mark.both_formats
 def test_a_repeated_completion_keeps_the_parts_of_an_upload_that_began_long_ago(nodes, s3, bucket, upload, monkeypatch):
     monkeypatch.setattr("objstore.account.passes.uploads.MIN_AGE_S", 0)
     assert upload.complete().status == 200
@@ -151,25 +160,27 @@ def test_a_repeated_completion_keeps_the_parts_of_an_upload_that_began_long_ago(
 
 @pytest.mark.long
 @pytest.mark.parametrize("is_aborted", [False, True])
+@pytest.mark.both_formats
 def test_a_completion_that_outlasts_the_reaper_fails_if_its_parts_may_be_gone(
     nodes, s3, bucket, upload, monkeypatch, is_aborted
 ):
-    read, monotonic = StoredUpload.record_headers, SystemClock.monotonic
+    monotonic = SystemClock.monotonic
 
-    def stall_after_the_last_check(stored, *, is_newest=False):
-        found = read(stored, is_newest=is_newest)
-        if is_newest and stored.commit_time() is not None:
-            monkeypatch.setattr(StoredUpload, "record_headers", read)
-            monkeypatch.setattr(SystemClock, "monotonic", staticmethod(lambda: monotonic() + 2 * DAY_S))
-            assert not is_aborted or upload.abort().status == 204
-            reap(nodes, s3, bucket, 2)
-        return found
+    def stall():
+        monkeypatch.setattr(SystemClock, "monotonic", staticmethod(lambda: monotonic() + 2 * DAY_S))
+        assert not is_aborted or upload.abort().status == 204
+        reap(nodes, s3, bucket, 2)
 
-    monkeypatch.setattr(StoredUpload, "record_headers", stall_after_the_last_check)
+    def stall_after_the_last_check(environ):
+        if check := environ.get(BEFORE_COMMIT):
+            environ[BEFORE_COMMIT] = lambda: check() or stall()
+
+    s3.swift.faults.append(stall_after_the_last_check)
     assert (upload.complete().status, bool(to_go(s3, bucket))) == ((503, True) if is_aborted else (200, False))
 
 
 @pytest.mark.long
+@pytest.mark.swift_format
 def test_the_marker_of_a_completion_that_came_after_the_abort_is_removed(nodes, s3, bucket, upload):
     def abort_first(environ):
         if environ["REQUEST_METHOD"] == "PUT" and environ["PATH_INFO"].endswith("\0commit"):
@@ -185,6 +196,7 @@ def test_the_marker_of_a_completion_that_came_after_the_abort_is_removed(nodes, 
 
 
 @pytest.mark.long
+@pytest.mark.both_formats
 def test_nothing_is_left_behind_a_bucket_that_is_gone(nodes, s3, bucket, upload):
     nodes.proxy().delete(f"{ACCOUNT}/{bucket}")
     reap(nodes, s3, bucket, 0)
@@ -193,6 +205,29 @@ def test_nothing_is_left_behind_a_bucket_that_is_gone(nodes, s3, bucket, upload)
         s3.swift.delete(f"{ACCOUNT}/{hidden_container(bucket)}/{name}", headers)
     reap(nodes, s3, bucket, 0)
     assert s3.swift.head(f"{ACCOUNT}/{hidden_container(bucket)}", headers).status == 404
+
+
+@pytest.mark.long
+@pytest.mark.both_formats
+def test_a_job_that_runs_out_of_time_continues_with_the_next_upload(nodes, s3, bucket, monkeypatch):
+    monkeypatch.setattr("objstore.account.passes.uploads.JOB_S", -1)
+    for key in "abc":
+        upload = Upload(s3, bucket, key)
+        upload.put(1, b"x")
+        upload.complete()
+    nodes.proxy().delete(f"{ACCOUNT}/{bucket}/c")
+    reaper, job = reapers(nodes, s3, 2, 30)[0], ReapUploads(bucket, "sd0", "AUTH_a", bucket)
+    assert [reaper.run(job) for _ in "abc"] == [{"needed": 1}, {"needed": 1}, {"removed": 1}]
+
+
+@pytest.mark.both_formats
+def test_an_encrypted_old_version_keeps_its_parts_although_the_reaper_has_no_keys(nodes, s3, bucket):
+    client = S3Site(nodes.proxy(), inside=partial(encrypting, secrets={None: RECORDED_SECRET}))
+    s3.swift.post(f"{ACCOUNT}/{bucket}", {"x-versions-enabled": "true"})
+    upload = Upload(client, bucket)
+    upload.put(1, b"xxxx")
+    assert upload.complete().status == client("PUT", bucket, "k", body=b"new").status == 200
+    assert (reap(nodes, s3, bucket, 2), to_go(s3, bucket)) == ({"needed": 1}, [])
 
 
 def test_a_bucket_is_the_business_of_one_at_a_time_and_of_each_in_turn():

@@ -8,10 +8,11 @@ import pytest
 from objstore.config.cluster import load_cluster
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import hidden_container
-from objstore.daemon.pass_ import EVERYTHING
+from objstore.daemon.pass_ import EVERYTHING, FAILURES
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.response import page
 from objstore.object.passes.expire.daemon import ObjectExpirer
+from objstore.object.passes.expire.releases import PartReleases
 from objstore.object.passes.expire.settings import ObjectExpirerSettings
 from objstore.peers.queue_rows import QueueRows, direct_client
 from objstore.ring.formats.ring_file import load
@@ -50,13 +51,15 @@ class Store:
         self.queue, self.rows = ExpiryQueue(secrets), QueueRows(direct_client(), lambda: ring, secrets)
         self._proxy = nodes.proxy()
         settings, _ = ObjectExpirerSettings.from_pairs({"tasks_per_second": "0"})
-        self._expirer = ObjectExpirer(settings, InternalClient(self._app, "test"), self.rows, lambda _: 0, self.clock)
+        client = InternalClient(self._app, "test")
+        releases = PartReleases(lambda: InternalClient(self.s3.swift.app, "test"))
+        self._expirer = ObjectExpirer(settings, client, self.rows, lambda _: 0, self.clock, release=releases.release)
 
     def _app(self, environ, start_response):
         if environ["PATH_INFO"] == "/v1/.expiring_objects":
             # The account's listing lags behind, so the test supplies it.
             names = {self.queue.deletion(at, ("AUTH_a", "c", "o"), at, spread=0).container for at in self._times()}
-            rows = [] if "marker=&" not in environ["QUERY_STRING"] else [{"name": name} for name in sorted(names)]
+            rows = [] if "&marker=&" not in environ["QUERY_STRING"] else [{"name": name} for name in sorted(names)]
             start_response("200 OK", [])
             return [json.dumps(rows).encode()]
         is_refused = environ["PATH_INFO"] == HOLDS and not self.are_holds_listed
@@ -74,10 +77,11 @@ class Store:
         return json.loads(answer.body) if answer.status == 200 else []
 
     def expire(self, later_s):
-        """Runs a pass at this time from now, and returns the number of parts that remain."""
+        """Runs two passes at this time from now, and returns the number of parts that remain."""
         self.clock.seconds = time.time() + later_s
-        for job in self._expirer.jobs(EVERYTHING):
-            self._expirer.run(job)
+        for _ in range(2):
+            for job in self._expirer.jobs(EVERYTHING):
+                assert FAILURES not in self._expirer.run(job) or not self.are_holds_listed
         return len([name for name in behind(self.s3, self.bucket) if name.startswith("\0part")])
 
 

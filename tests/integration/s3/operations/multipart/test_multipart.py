@@ -8,7 +8,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from objstore.core.uploads import commit_marker_name, hidden_container, part_name, replaced_marker_name
+from objstore.core.uploads import commit_marker_name, hidden_container, is_native_id, part_name, replaced_marker_name
 from objstore.http.wsgi.environ import BEFORE_COMMIT
 from objstore.http.wsgi.response import Response
 from objstore.middleware.objects.slo.filter import Slo
@@ -88,6 +88,7 @@ def test_one_etag_everywhere(s3, bucket, upload):
 
 
 @pytest.mark.long
+@pytest.mark.both_formats
 def test_who_completes_again_hears_the_same(s3, bucket, upload):
     upload.put(1, b"x")
     first, second = upload.complete(), upload.complete()
@@ -144,6 +145,7 @@ def test_a_row_that_is_late_is_no_missing_part(s3, bucket, upload):
     assert upload.complete().status == 200
 
 
+@pytest.mark.both_formats
 def test_a_part_that_came_again_counts_before_the_listing_knows_of_it(s3, bucket, upload):
     upload.put(1, b"old one")
     upload.put(2, b"bbbb")
@@ -159,6 +161,7 @@ def test_a_part_that_came_again_counts_before_the_listing_knows_of_it(s3, bucket
 
 
 @pytest.mark.long
+@pytest.mark.both_formats
 def test_a_part_that_was_replaced_is_not_used_by_its_old_etag(s3, bucket, upload):
     upload.put(1, b"old!")
     old = dict(upload.parts)
@@ -172,6 +175,7 @@ def test_a_part_that_was_replaced_is_not_used_by_its_old_etag(s3, bucket, upload
 
 
 @pytest.mark.long
+@pytest.mark.both_formats
 def test_one_replaced_part_of_10000_has_a_few_asked_for(s3, bucket, upload):
     """Completion reads the marker of each hundred and the parts of one. It also checks each nested manifest's name."""
     old, new = md5(b"old!"), md5(b"new!")
@@ -204,6 +208,7 @@ def test_a_part_that_comes_again_as_it_was_has_nothing_asked_for(s3, bucket, upl
 
 
 @pytest.mark.long
+@pytest.mark.both_formats
 def test_what_an_earlier_release_noted_has_every_part_asked_for(s3, bucket, upload):
     """Its mark says of no hundred that it has a replaced part, and stays when such a part comes later."""
     for number in (1, 2, 200):
@@ -399,6 +404,7 @@ def test_parts_count_as_the_buckets_bytes(s3, bucket, upload):
 
 
 @pytest.mark.long
+@pytest.mark.both_formats
 def test_an_upload_that_is_given_up_takes_its_parts_along(s3, bucket, upload):
     upload.put(1, b"xxxx")
     assert upload.abort().status == 204
@@ -416,6 +422,7 @@ def test_parts_that_are_not_used_go_when_the_upload_is_complete(s3, bucket, uplo
 
 @pytest.mark.long
 @pytest.mark.parametrize("how", ["s3-delete", "swift-delete", "s3-put", "swift-put", "with-segments", "by-upload"])
+@pytest.mark.both_formats
 def test_parts_go_with_their_object(s3, bucket, upload, how):
     upload.put(1, b"xxxx")
     upload.complete()
@@ -438,6 +445,7 @@ def test_parts_go_with_their_object(s3, bucket, upload, how):
 
 
 @pytest.mark.long
+@pytest.mark.both_formats
 def test_parts_stay_as_long_as_a_version_needs_them(s3, bucket):
     s3.swift.post(f"{ACCOUNT}/{bucket}", {"x-versions-enabled": "true"})
     upload = Upload(s3, bucket)
@@ -463,6 +471,7 @@ def test_an_object_that_becomes_a_version_later_keeps_its_parts(s3, bucket, uplo
 
 @pytest.mark.long
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
+@pytest.mark.both_formats
 def test_parts_go_with_a_null_version_that_is_no_longer_current(s3, bucket, upload, method):
     upload.put(1, b"xxxx")
     upload.complete()
@@ -491,6 +500,7 @@ def test_parts_stay_with_versions_of_the_older_kind(s3, bucket, upload, kind):
 
 
 @pytest.mark.long
+@pytest.mark.both_formats
 def test_parts_stay_when_nobody_knows_who_needs_them(s3, bucket, upload):
     upload.put(1, b"xxxx")
     upload.complete()
@@ -530,6 +540,7 @@ def test_a_write_of_a_plain_object_needs_no_other_request(s3, bucket, has_upload
     assert [method for method, _, _ in s3.swift.seen] == ["PUT", "DELETE"]
 
 
+@pytest.mark.swift_format
 def test_what_was_cut_off_after_the_object_is_finished_by_who_gives_up(s3, bucket, upload):
     upload.put(1, b"xxxx")
     s3.swift.faults.append(fails("PUT", "\0done\0"))
@@ -540,6 +551,7 @@ def test_what_was_cut_off_after_the_object_is_finished_by_who_gives_up(s3, bucke
 
 
 @pytest.mark.long
+@pytest.mark.swift_format
 def test_a_completion_that_is_retried_after_its_object_was_overwritten_keeps_its_parts(s3, bucket, upload):
     upload.put(1, b"xxxx")
     s3.swift.faults.append(fails("PUT", "\0done\0"))
@@ -551,6 +563,7 @@ def test_a_completion_that_is_retried_after_its_object_was_overwritten_keeps_its
 
 
 @pytest.mark.long
+@pytest.mark.swift_format
 def test_who_gives_up_while_the_object_is_being_stored_leaves_it_whole(s3, bucket, upload, monkeypatch):
     """A client whose own time has run out gives up what the server is about to complete."""
     upload.put(1, b"xxxx")
@@ -569,6 +582,7 @@ def test_who_gives_up_while_the_object_is_being_stored_leaves_it_whole(s3, bucke
 
 
 @pytest.mark.parametrize("is_checked", [False, True], ids=["before the last check", "after it"])
+@pytest.mark.both_formats
 def test_an_abort_that_overtakes_a_completion_leaves_a_whole_object(s3, bucket, upload, is_checked):
     s3.request("PUT", f"/{bucket}/k", body=b"old")
     upload.put(1, b"xxxx")
@@ -589,13 +603,15 @@ def test_an_abort_that_overtakes_a_completion_leaves_a_whole_object(s3, bucket, 
     assert s3.request("GET", f"/{bucket}/k").body == (b"xxxx" if is_checked else b"old")
     part = [part_name(upload.id, 1)]
     assert to_go(s3, bucket) == ([] if is_checked else part)
-    left_to_the_reaper = [] if is_checked else [commit_marker_name(upload.id)]
+    # The abort writes the marker of a native upload, and the completion that of any other.
+    left_to_the_reaper = [commit_marker_name(upload.id)] if is_checked == is_native_id(upload.id) else []
     assert [
         name for name in behind(s3, bucket) if upload.id in name and "done" not in name
     ] == part + left_to_the_reaper
 
 
 @pytest.mark.long
+@pytest.mark.both_formats
 def test_a_part_that_arrives_after_the_completion_leaves_the_object_readable(s3, bucket, upload):
     upload.put(1, b"kept")
 
@@ -710,6 +726,7 @@ def test_the_error_for_a_small_part_states_the_configured_minimum(upload):
 
 @pytest.mark.long
 @pytest.mark.parametrize("fault", [fails("PUT", "\0done\0"), fails("DELETE", "\0open\0")], ids=["record", "cleanup"])
+@pytest.mark.swift_format
 def test_a_completion_that_fails_after_its_object_is_stored_can_be_repeated(s3, bucket, upload, fault):
     upload.put(1, b"xxxx")
     s3.swift.faults.append(fault)

@@ -1,0 +1,28 @@
+"""The records of open uploads that a worker has read lately, so that a completion need not read its record again.
+
+The metadata in a record never changes, but a remembered record does not show that its upload is still open.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from objstore.core.names import ClientPath
+
+_RECORDS_MAX = 256
+
+
+class RememberedRecords:
+    def __init__(self) -> None:
+        self._headers: dict[ClientPath, Mapping[str, str]] = {}
+
+    def get(self, name: ClientPath) -> Mapping[str, str] | None:
+        return self._headers.get(name)
+
+    def note(self, name: ClientPath, headers: Mapping[str, str] | None) -> None:
+        """Remembers a record in place of the least recently read one. With None, it forgets the record."""
+        self._headers.pop(name, None)
+        if headers is not None:
+            self._headers[name] = headers
+            if len(self._headers) > _RECORDS_MAX:
+                del self._headers[next(iter(self._headers))]
