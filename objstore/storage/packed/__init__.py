@@ -10,6 +10,7 @@ The live set of an object is resolve() over the names of both forms.
     compaction                  erasing dead records and reclaiming their space
 
     objects, batch, writer      reads and writes of objects, in either form
+    superseded                  the files of deleted objects, until they are removed
     record_body                 reads of parts of a large record
     drive                       one policy on one drive: its log together with its files
     stored_partition, bulk      replication and audit
