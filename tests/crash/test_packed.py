@@ -134,6 +134,21 @@ def each_old_or_new(found, old, new, is_done):
     return found == new or (not is_done and all(each in pair for each, *pair in zip(found, old, new, strict=True)))
 
 
+def delete_two_files(engine):
+    with engine.batch("sda", 0) as batch:
+        for name in (0, 1):
+            batch.delete(address(name), ts(NOW + 1))
+    maintain(engine)
+
+
+def without_dead_files(place):
+    """Works like stored(), and checks that its maintenance leaves a file for exactly the objects that exist."""
+    found = stored(place)
+    assert len(list(place.glob("sda/objects/*/???/*/*.data"))) == len([each for each in found if each])
+    assert not list(place.glob("sda/tmp/superseded/*"))
+    return found
+
+
 OPERATIONS = {
     "first put": Operation(put(b"new"), stored, engine_at),
     "overwrite": Operation(put(b"new"), stored, holding(b"old")),
@@ -149,6 +164,9 @@ OPERATIONS = {
     "staged over large": Operation(put_staged(1), stored, holding(b"old" + LARGE)),
     "copy of a staged body": Operation(put_staged(2), stored, engine_at),
     "delete of a file": Operation(changed(lambda e: e.delete(address(0), ts(NOW + 1))), stored, holding(LARGE)),
+    "postponed removal": Operation(
+        changed(delete_two_files), without_dead_files, holding(*[LARGE] * 3), each_old_or_new
+    ),
     "post": Operation(changed(lambda e: e.post(address(0), ts(NOW + 1), {}, None)), stored, holding(b"old")),
     "batch": Operation(changed(batch_of_three), stored, holding(b"old", b"old"), each_old_or_new),
     "quarantine": Operation(changed(lambda e: e.quarantine(address(0))), stored, holding(b"old")),

@@ -24,6 +24,7 @@ from objstore.http.wsgi.errors import status_of
 from objstore.http.wsgi.write_channel import ReceivedRecord
 from objstore.object.consistency.late_writes import LateWrites
 from objstore.object.context import ObjectContext
+from objstore.object.handlers.freeing import FileFreeing
 from objstore.object.handlers.post_records import PostBatch
 from objstore.object.updates.held_rows import HeldRow, HeldRows
 from objstore.object.updates.stored_row import row_of
@@ -66,6 +67,7 @@ class RecordCommits:
     def __init__(self, context: ObjectContext, held: HeldRows, late: LateWrites | None = None) -> None:
         self._context = context
         self._late = late
+        self._freeing = FileFreeing(context)
         self._held = held
         self._expected: dict[tuple[object, ...], tuple[CommitRecord, ObjectAddress]] = {}
         self._follow_ups: dict[tuple[str, int], Task] = {}
@@ -116,6 +118,8 @@ class RecordCommits:
                 record.headers = {**record.headers, **context.primaries(address)}
                 rows.append(HeldRow(record, _CommittedRow(context, posted.path, address), 0))
         self._held.hold(change, device, policy_index, rows)
+        if any(record.method == "DELETE" for record, _, _ in writes):
+            self._freeing.note_deletion(device, policy_index)
         if follow_up is not None:
             running = self._follow_ups.get((device, policy_index))
             if running is None or running.is_done:

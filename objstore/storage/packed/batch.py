@@ -29,6 +29,7 @@ from objstore.storage.packed.log import Transaction
 from objstore.storage.packed.objects import ObjectParts, never_read
 from objstore.storage.packed.records import ADDED, BODY_BYTES_MAX, ONLY, encode_metadata
 from objstore.storage.packed.rows import ENTRY_BYTES, NAME_SIZE_AT, awaits_marker, committed_index, names_of
+from objstore.storage.packed.superseded import postpone_removal
 from objstore.storage.promises import HELD_S, Promise, WriteAdmission
 from objstore.storage.replicas import DamagedObject, NameMismatch
 from objstore.storage.resolve import (
@@ -178,6 +179,17 @@ class RecordWrites:
             # The writes are durable. If a file stays, it is ignored by readers and removed when its suffix is hashed.
             with suppress(OSError, DomainError):
                 self._drive.remove_files(address, names)
+
+    def postpone_removals(self) -> None:
+        """Before finish(), leaves the files that tombstones supersede to superseded.py, if that takes them."""
+        deleted = [
+            (address, names)
+            for address, names in self._superseded
+            if names[0].endswith(TOMBSTONE) and names[0] not in self._files_of(address)
+        ]
+        if deleted and postpone_removal(self._drive, [address for address, _ in deleted]):
+            postponed = set(deleted)
+            self._superseded = [each for each in self._superseded if each not in postponed]
 
     def abandon(self) -> None:
         self._transaction.close()
@@ -354,6 +366,7 @@ class PackedBatch:
         if writes is not None:
             try:
                 with self._errors:
+                    writes.postpone_removals()
                     writes.finish()
             except Exception as error:
                 self._failure = error

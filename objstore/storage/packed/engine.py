@@ -40,6 +40,7 @@ from objstore.storage.packed.objects import ObjectParts, base_timestamp
 from objstore.storage.packed.records import BODY_BYTES_MAX
 from objstore.storage.packed.rows import names_of
 from objstore.storage.packed.stored_partition import PackedPartition
+from objstore.storage.packed.superseded import remove_postponed
 from objstore.storage.packed.writer import PackedWriter
 from objstore.storage.promises import WriteAdmission
 from objstore.storage.reclaim import RECLAIM_AGE_S, CleaningRules, no_horizon
@@ -307,7 +308,8 @@ class PackedEngine:
         return BulkAccess(self.drive(device, policy_index), self._rules)
 
     def maintain(self, device: str, policy_index: int) -> bool:
-        return Compaction(self.drive(device, policy_index).log, is_retiring=not self._is_packing).step()
+        drive = self.drive(device, policy_index)
+        return Compaction(drive.log, is_retiring=not self._is_packing).step() or remove_postponed(drive)
 
     def placement(self, device: str, policy_index: int) -> DrivePower | None:
         return self._files.placement(device, policy_index)
