@@ -160,7 +160,7 @@ class S3Settings(Settings):
         "1000", number(1), "The maximum number of keys in one DeleteObjects request.", advanced=True
     )
     multi_delete_concurrency: int = setting(
-        "32", number(1, 100), "How many keys of a DeleteObjects request are deleted concurrently.", advanced=True
+        "128", number(1, 1000), "How many keys of a DeleteObjects request are deleted concurrently.", advanced=True
     )
 
     @classmethod
