@@ -53,6 +53,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.response import plain, response_for_error
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access.bound import BoundStore
 from objstore.object_access.contents import EmptyRecord
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
 from objstore.object_access.links import OVERRIDE_ETAG
@@ -345,7 +346,7 @@ class StoredUpload:
 
         def check_still_open() -> None:
             if markers:
-                self._write_commit_marker()
+                self._write_commit_marker(self._store)
             if not (is_native and self._mark_record()):
                 self.record_headers(is_newest=True)
 
@@ -375,8 +376,8 @@ class StoredUpload:
             return result.is_on_quorum
         raise StoreUnavailable(_NOT_STORED) if self.open_record() is not None else self._missing()
 
-    def _write_commit_marker(self) -> None:
-        self._write(self._at(commit_marker_name(self.id)), {KEY: quoted(self._key.obj or "")})
+    def _write_commit_marker(self, store: BoundStore) -> None:
+        self._write(self._at(commit_marker_name(self.id)), {KEY: quoted(self._key.obj or "")}, store)
 
     def abort(self) -> bool:
         """Deletes the upload and its parts, unless an object needs these. Returns False if it was not in progress.
@@ -391,7 +392,7 @@ class StoredUpload:
 
         def keep_mark() -> None:
             if COMMITTING in self.record_headers(is_newest=True):
-                self._write_commit_marker()
+                self._write_commit_marker(self._store.using_reserve())
 
         is_native = is_native_id(self.id)
         removed = self._store.delete(self._at(self.name), terms=WriteTerms(keep_mark if is_native else None))
@@ -449,10 +450,10 @@ class StoredUpload:
         found = self._store.head(name, is_newest=is_newest)
         return found.headers if found.is_there else None
 
-    def _write(self, name: ClientPath, headers: Mapping[str, str]) -> None:
+    def _write(self, name: ClientPath, headers: Mapping[str, str], store: BoundStore | None = None) -> None:
         """Stores a record or a marker, unless it has a condition that fails."""
         content = EmptyRecord({"content-type": "application/octet-stream", **headers})
-        result = self._store.write(name, content)
+        result = (store or self._store).write(name, content)
         if not (isinstance(result, Written) or (isinstance(result, Refused) and result.has_failed_condition)):
             raise StoreUnavailable(_NOT_STORED)
 
