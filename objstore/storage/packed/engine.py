@@ -311,6 +311,9 @@ class PackedEngine:
         drive = self.drive(device, policy_index)
         return Compaction(drive.log, is_retiring=not self._is_packing).step() or remove_postponed(drive)
 
+    def remove_postponed(self, device: str, policy_index: int) -> bool:
+        return remove_postponed(self.drive(device, policy_index))
+
     def placement(self, device: str, policy_index: int) -> DrivePower | None:
         return self._files.placement(device, policy_index)
 
