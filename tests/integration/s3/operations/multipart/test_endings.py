@@ -259,6 +259,18 @@ def test_a_deletion_only_queues_the_release_even_for_the_longest_key(nodes):
     assert to_go(s3, bucket) == behind(s3, bucket) == [part_name(upload.id, number) for number in (1, 2)]
 
 
+def test_the_releases_of_a_delete_objects_request_are_queued_together(nodes):
+    s3, keys = site_of(nodes), [f"k{number}" for number in range(6)]
+    bucket = s3.bucket()
+    assert all(with_parts(s3, bucket, key).complete().status == 200 for key in keys)
+    before = len(nodes.asked("container", "UPDATE"))
+    assert s3.delete_many(bucket, [(key, "") for key in keys]).texts("Key") == keys
+    assert 0 < len(nodes.asked("container", "UPDATE")) - before <= 3 * nodes.replicas
+    days = {environ["PATH_INFO"].rpartition("/")[2] for environ in nodes.asked("container", "UPDATE")[before:]}
+    listed = b"".join(nodes.proxy().get(f"/v1/.expiring_objects/{day}", query="format=json").body for day in days)
+    assert listed.count(f"{bucket}/\\u0000release".encode()) == len(keys)
+
+
 SECRET = bytes(range(32))
 CUSTOMER_KEY = {
     "x-amz-server-side-encryption-customer-algorithm": "AES256",
