@@ -93,14 +93,14 @@ class S3Site:
         self._settings, problems = S3Settings.from_pairs(settings)
         assert not problems
         self.queued = []
-        self._releases = PartReleases(lambda: InternalClient(self.swift.app, "expirer under test"))
 
     @property
     def deleted_later(self):
         """Executes the queued releases as the expirer does, and returns the objects that are then queued."""
+        releases = PartReleases(InternalClient(self.swift.app, "expirer under test"))
         for container, name in list(self.queued):
             task = ExpiryTask("", ZERO, self._key.account, container, name, is_unconditional=True)
-            if is_release(task) and self._releases.release(task):
+            if is_release(task) and releases.release(task):
                 self.queued.remove((container, name))
         return [(container, name) for container, name in self.queued if parse_release(name) is None]
 

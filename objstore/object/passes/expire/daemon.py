@@ -407,7 +407,7 @@ def factory(surroundings: DaemonContext[ObjectExpirerSettings]) -> ObjectExpirer
     objects = ReloadingRing(cluster.swift_dir / "object.ring.gz")
     path, agent = settings.internal_client_conf_path, "objstore object-expirer"
     client = InternalClient(surroundings.pipeline(path), agent)
-    release = PartReleases(lambda: InternalClient(surroundings.pipeline(path, FILTERS), agent)).release
+    release = PartReleases(InternalClient(surroundings.pipeline(path, FILTERS), agent)).release
     calls = direct_client(unresponsive=RecentTimeouts(surroundings.clock.monotonic))
     queue = QueueRows(calls, lambda: containers.current, cluster.secrets)
     rings = ObjectRings(cluster.swift_dir, cluster.policies)

@@ -1,14 +1,12 @@
 """The queue entries that ask whether the parts of a multipart upload are still needed (core/uploads.py).
 
 The object service decides that, and queues the parts themselves (object_layer/parts.py). The expirer reaches it through
-a pipeline with its filter, which is built for the first such entry.
+a second pipeline, because its other requests must not pass that filter.
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
-from functools import cache
 from typing import Protocol
 
 from objstore.core.uploads import bucket_of, parse_release
@@ -30,10 +28,10 @@ def is_release(task: ExpiryTask) -> bool:
 
 
 class PartReleases:
-    """`client` returns the client of a pipeline that has the FILTERS."""
+    """The pipeline of `client` has the FILTERS."""
 
-    def __init__(self, client: Callable[[], InternalClient]) -> None:
-        self._client = cache(client)
+    def __init__(self, client: InternalClient) -> None:
+        self._client = client
 
     def release(self, task: ExpiryTask) -> bool:
         """Has the parts queued unless they are needed. Returns False if that must be tried again."""
@@ -43,7 +41,7 @@ class PartReleases:
         def call(service: _Service, request: ObjectRequest) -> SubResponse:
             return service.release_parts(request, *named)
 
-        response = self._client().request("HEAD", f"/v1/{task.account}/{bucket}", facts=as_call(call))
+        response = self._client.request("HEAD", f"/v1/{task.account}/{bucket}", facts=as_call(call))
         response.discard()
         if not response.is_success:
             _log.warning(

@@ -52,7 +52,7 @@ class Store:
         self._proxy = nodes.proxy()
         settings, _ = ObjectExpirerSettings.from_pairs({"tasks_per_second": "0"})
         client = InternalClient(self._app, "test")
-        releases = PartReleases(lambda: InternalClient(self.s3.swift.app, "test"))
+        releases = PartReleases(InternalClient(self.s3.swift.app, "test"))
         self._expirer = ObjectExpirer(settings, client, self.rows, lambda _: 0, self.clock, release=releases.release)
 
     def _app(self, environ, start_response):
