@@ -17,29 +17,25 @@ With --minutes, the groups are repeated on objstore alone, and each round prints
 
 from __future__ import annotations
 
-import argparse
 import hashlib
 import operator
 import os
 import re
 import statistics
 import sys
-import tempfile
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from http.client import HTTPConnection
-from pathlib import Path
 from typing import TextIO
-from urllib.parse import SplitResult, urlsplit
 
-from benchmarks.beside import USER, Server, listening, own_cluster
+from benchmarks.beside import Server
 from benchmarks.footprint import memory_bytes
 from benchmarks.load import MIB, LoadError, Small, run
-from objstore.core.policy import PACKED_ENGINE
+from benchmarks.stores import parser_of, stores_of
 from tests.s3.signing import Signer
 from tests.support.s3 import signed_headers
 
@@ -212,68 +208,18 @@ def soak(workload: Workload, groups: Sequence[str], minutes: float) -> Iterator[
         yield f"| {(time.monotonic() - started_s) / 60:.1f} | {memory_bytes(pids) // MIB} | {descriptors} |"
 
 
-def with_descendants(pids: Sequence[int]) -> list[int]:
-    found = list(pids)
-    for pid in found:
-        for children in Path(f"/proc/{pid}/task").glob("*/children"):
-            with suppress(OSError):  # The thread has ended.
-                found += [child for child in map(int, children.read_text().split()) if child not in found]
-    return found
-
-
-def running_server(endpoint: SplitResult, pids: str) -> Server:
-    address = endpoint.hostname or "", endpoint.port or 80
-    found = with_descendants([int(pid) for pid in pids.split(",") if pid] or listening(address[1]))
-    if not found:
-        raise LoadError(f"no process of this machine listens on {endpoint.geturl()}; give its process ids")
-    return Server(address, lambda: found, ())
-
-
-def _parser() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.workloads", description=__doc__.partition("\n")[0])
-    for prefix, whose in (("--", "the other server"), ("--own-", "a running objstore cluster")):
-        parser.add_argument(f"{prefix}endpoint", type=urlsplit, help=f"URL of {whose}, as http://HOST:PORT")
-        parser.add_argument(f"{prefix}user", default="", help=f"access key for {whose}")
-        parser.add_argument(f"{prefix}key", default="", help=f"secret key for {whose}")
-        parser.add_argument(f"{prefix}pids", default="", help=f"process ids of {whose} (default: those on its port)")
-    parser.add_argument("--drives", type=int, default=0, metavar="N", help="run objstore as one node with N drives")
-    parser.add_argument("--erasure", default="", metavar="K+M", help="erasure scheme of objstore's policy")
-    parser.add_argument("--only", default=USUAL, help=f"groups to measure, of {', '.join(GROUPS)}")
-    parser.add_argument("--scale", type=float, default=1.0, help="fraction of the requests of a full run")
-    parser.add_argument("--runs", type=int, default=2)
-    parser.add_argument("--rest", type=float, default=15.0, metavar="SECONDS", help="idle period at the end")
-    parser.add_argument("--minutes", type=float, default=0.0, help="repeat the load, and show memory and descriptors")
-    parser.add_argument("--dir", type=Path, help="parent directory of the cluster; use the other server's drive")
-    return parser
-
-
-def _own_workload(options: argparse.Namespace, stack: ExitStack) -> Workload:
-    if options.own_endpoint:
-        server = running_server(options.own_endpoint, options.own_pids)
-        return Workload(server, options.own_user, options.own_key, options.scale)
-    folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="workloads-", dir=options.dir))
-    cluster, _ = own_cluster(Path(folder), options.drives, PACKED_ENGINE, options.erasure)
-    stack.callback(cluster.close)
-    cluster.start()
-    server = Server(cluster.address, lambda: [cluster.supervisor_pid, *cluster.pids()], ())
-    return Workload(server, USER, cluster.key(USER), options.scale)
-
-
 def main(argv: Sequence[str], *, stdout: TextIO) -> int:
-    parser = _parser()
+    parser = parser_of("workloads", __doc__, GROUPS, usual=USUAL, runs=2)
+    parser.add_argument("--scale", type=float, default=1.0, help="fraction of the requests of a full run")
+    parser.add_argument("--minutes", type=float, default=0.0, help="repeat the load, and show memory and descriptors")
     options = parser.parse_args(argv)
-    groups = options.only.split(",")
-    if unknown := [group for group in groups if group not in GROUPS]:
-        parser.error(f"--only: unknown group {unknown[0]}; choose from {', '.join(GROUPS)}")
     try:
         with ExitStack() as stack:
-            peers = [running_server(options.endpoint, options.pids)] if options.endpoint else []
-            workloads = [Workload(peer, options.user, options.key, options.scale) for peer in peers]
-            workloads.append(_own_workload(options, stack))
+            workloads = [Workload(*store, options.scale) for store in stores_of(options, stack)]
             if options.minutes:
-                lines = soak(workloads[-1], groups, options.minutes)
+                lines = soak(workloads[-1], options.only, options.minutes)
             else:
-                lines = compare(workloads, groups, options.runs, options.rest)
+                lines = compare(workloads, options.only, options.runs, options.rest)
             for line in lines:
                 print(line, file=stdout, flush=True)
     except LoadError as error:
