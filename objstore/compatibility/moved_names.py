@@ -1103,6 +1103,7 @@ NAMES: dict[str, dict[str, str]] = {
         "DatabaseNode": "DatabaseServer",
         "Info": "DatabaseStat",
         "later_headers": "newer_timestamp_headers",
+        "catch_up_for": "objstore.compatibility.retired_databases:catch_up_for",
     },
     "objstore.http.body": {"Sink": "BodySink"},
     "objstore.http.client.api": {"Connection": "PeerConnection"},

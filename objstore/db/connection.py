@@ -21,7 +21,7 @@ import threading
 import time
 import weakref
 from collections import OrderedDict
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TypeVar
@@ -140,12 +140,12 @@ def pace(connection: sqlite3.Connection, share: Callable[[], float]) -> None:
 
 
 def keep_changes_in_memory(connection: sqlite3.Connection) -> None:
-    """Makes a transaction that has not changed anything yet leave the drive alone until its commit.
+    """Makes the following transactions leave the drive alone until their commit.
 
-    That commit would not be atomic, so the caller must close the connection instead.
+    That commit would not be atomic, so the caller must roll them back instead.
     """
-    connection.execute("PRAGMA journal_mode = MEMORY")
     connection.execute("PRAGMA cache_spill = OFF")
+    connection.execute("PRAGMA journal_mode = MEMORY")
 
 
 @functools.cache
@@ -217,6 +217,8 @@ class Handle:
     identity: The (device, inode) of the file when it was opened.
     is_checked: Whether the file is known to have the schema of this release.
     used_s: The monotonic time at which it was last returned to the pool.
+    files: The database's files when the handle was last taken, oldest first.
+    is_volatile: Whether the connection keeps its changes in memory, and therefore must not commit.
     """
 
     path: str
@@ -224,6 +226,8 @@ class Handle:
     identity: tuple[int, int]
     is_checked: bool = False
     used_s: float = 0.0
+    files: Sequence[str] = ()
+    is_volatile: bool = False
 
     def __post_init__(self) -> None:
         # If a caller is killed, its handle stays with the native thread and is closed when that thread releases it.
@@ -234,6 +238,19 @@ class Handle:
 
     def close(self) -> None:
         self.connection.close()
+
+    def begin(self, *, is_volatile: bool = False) -> None:
+        """Takes SQLite's write lock, for a transaction that is volatile if it will be rolled back. Does not wait."""
+        connection = self.connection
+        if is_volatile and not self.is_volatile:
+            keep_changes_in_memory(connection)
+            self.is_volatile = True
+        elif self.is_volatile and not is_volatile:
+            connection.execute(f"PRAGMA cache_spill = {SPILL_PAGES}")
+            (mode,) = connection.execute("PRAGMA journal_mode = DELETE").fetchone()
+            assert mode == "delete"
+            self.is_volatile = False
+        connection.execute("BEGIN IMMEDIATE")
 
     def is_current(self) -> bool:
         """Returns whether the path still refers to the file that was opened."""

@@ -11,7 +11,8 @@ The account and container brokers are built on this module. It keeps these rules
 - An operation that needs both locks takes SQLite's first. Replacing or removing the file needs both; see locked().
 - A read is short work on a handle that stays open. It merges pending rows first. If another writer holds a lock, the
   read waits for 0.1 s and then returns the committed state, because stale reads are allowed.
-- A query needs no free space. If the merge cannot be committed, the query sees it in a transaction that is rolled back.
+- A *preview* merges the pending rows in a transaction that is rolled back, so it writes nothing. It serves a view while
+  few rows are pending, and any query on a full drive. A logged change is a preview whose effect is appended as records.
 - If SQLite or a missing stat row shows that a database is damaged, it is quarantined at once and Corrupt is raised.
 - While a partition power is raised, a database may be in the partition of another power, and may move at any time
   (replication/databases/relocation.py). An instance from Databases.at() that finds no file follows it, and tries again.
@@ -27,12 +28,20 @@ import os
 import sqlite3
 import time
 from collections import deque
-from collections.abc import Callable, Sequence
-from contextlib import closing
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Any, ParamSpec, TypeVar
 
-from objstore.core.errors import Corrupt, DeviceUnavailable, DriveFull, InsufficientStorage, LockTimeout, NotFound
+from objstore.core.errors import (
+    Corrupt,
+    DeviceUnavailable,
+    DomainError,
+    DriveFull,
+    InsufficientStorage,
+    LockTimeout,
+    NotFound,
+)
 from objstore.db.connection import (
     BUSY_TIMEOUT_S,
     CACHE_KIB,
@@ -47,7 +56,6 @@ from objstore.db.connection import (
     is_full,
     is_missing,
     is_write_failure,
-    keep_changes_in_memory,
     leaves_directory_unsynced,
     retry_while_busy,
 )
@@ -70,7 +78,6 @@ from objstore.runtime.process.idle import IDLE_RESOURCES
 
 P = ParamSpec("P")
 T = TypeVar("T")
-F = TypeVar("F")
 
 LOCK_TIMEOUT_S = 10.0
 GIVE_WAY_S = 0.5
@@ -86,6 +93,12 @@ WRITE_CACHE_KIB = 8192
 REOPENED_MAX = 3
 """The number of attempts of an append whose directory is replaced while it runs."""
 
+PREVIEW_BYTES_MAX = 8192
+"""The largest pending file, of about 40 rows, that a view or a logged change previews instead of merging it."""
+PREVIEWS_PER_MERGE_BYTES = 24_576
+"""A merge starts in the background when previews have read this much, and have thus cost about as much as it will."""
+_PREVIEW_COST_BYTES = 512
+
 REMEMBERED = 4096
 """The number of Database objects that a process caches."""
 
@@ -95,7 +108,7 @@ class MissingStat(Exception):
 
 
 class _NeedsWrite(Exception):
-    """A read has found pending rows, or the schema of an older release (is_old)."""
+    """A read or a preview has found pending rows that it must leave to a merge, or an older schema (is_old)."""
 
     def __init__(self, *, is_old: bool) -> None:
         self.is_old = is_old
@@ -163,7 +176,7 @@ class Databases:
 class Database:
     """A database that may or may not exist. An instance is cheap to create and keeps no file open."""
 
-    __slots__ = ("shared", "location", "derived", "_follows", "_key", "_begun", "_merged")
+    __slots__ = ("shared", "location", "derived", "_follows", "_key", "_begun", "_merged", "_previewed_bytes")
 
     def __init__(self, shared: Databases, location: Location, *, follows: bool = False) -> None:
         self._follows = follows
@@ -174,6 +187,7 @@ class Database:
         self.derived: Any = None
         # The number of transactions that this instance has begun, and that of the last one which it has committed.
         self._begun = self._merged = 0
+        self._previewed_bytes = 0
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Database) and self._key == other._key
@@ -211,6 +225,9 @@ class Database:
 
         Raises NotFound, Corrupt, LockTimeout or InsufficientStorage.
         """
+        return self._read_handle(lambda handle: function(handle.connection), path, fresh)
+
+    def _read_handle(self, function: Callable[[Handle], T], path: str | None, fresh: bool) -> T:
         may_be_old = True
         while True:
             location = self.location
@@ -238,13 +255,81 @@ class Database:
 
         The function may see rows that are not committed, and will get other ROWIDs. It must not derive a sync point.
         """
+        return self._query(lambda handle: function(handle.connection), path, fresh)
+
+    def _query(self, function: Callable[[Handle], T], path: str | None, fresh: bool) -> T:
         try:
-            return self.read(function, path=path, fresh=fresh)
+            return self._read_handle(function, path, fresh)
         except InsufficientStorage:
             if path not in (None, self.current()):
-                return self.read(function, path=path, fresh=False)  # Pending rows belong to the current file.
-        with self.shared.writers.held(self.location.directory, LOCK_TIMEOUT_S), disk_errors(self.location.device):
-            return self._run_transaction(self._rehearse, function, LOCK_TIMEOUT_S)[2]
+                return self._read_handle(function, path, False)  # Pending rows belong to the current file.
+        shared, location = self.shared, self.location
+        with shared.writers.held(location.directory, LOCK_TIMEOUT_S), disk_errors(location.device):
+            preview = partial(self._preview, function, None)
+            return self._retry_on_lock_conflict(
+                lambda: self._retry_in_thread(preview, lambda call: shared.threads.run(location.device_path, call)),
+                LOCK_TIMEOUT_S,
+            )
+
+    def view(self, function: Callable[[sqlite3.Connection, Sequence[str]], T], *, is_complete: bool) -> T:
+        """Works like query(), but usually leaves the pending rows in their file, and then needs only one thread call.
+
+        function: Also gets the database's files, of which the connection has the last.
+        is_complete: Waits for another writer, so that the function sees every acknowledged row.
+        """
+
+        def call(handle: Handle) -> T:
+            return function(handle.connection, handle.files)
+
+        with suppress(_NeedsWrite):
+            attempt = partial(self._view, call, self.shared.tails.synced_bytes(self.location))
+            return self._try_preview(self.location, attempt, self.read_in_thread)
+        if is_complete:
+            with suppress(InsufficientStorage):
+                self.flush()
+                return self._query(call, None, False)
+        return self._query(call, None, True)
+
+    def log(self, function: Callable[[sqlite3.Connection], tuple[T, Sequence[bytes] | None]]) -> T:
+        """Works like write(), but usually makes the change durable by an append, with one sync instead of five.
+
+        function: Returns its result, and the pending records whose merge has the same effect as the function. If it
+        returns None for these, or if a merge is due, it is called again in a transaction that is committed.
+        """
+        shared, location = self.shared, self.location
+        synced_bytes = shared.tails.synced_bytes(location)
+
+        def attempt(kept: list[Tail], used: list[str]) -> T:
+            def change(handle: Handle) -> T:
+                value, records = function(handle.connection)
+                if records is None:
+                    raise _NeedsWrite(is_old=False)
+                if records:
+                    _append_at(shared.fs, location, kept, records)
+                return value
+
+            return self._preview(change, synced_bytes, used)
+
+        with suppress(_NeedsWrite), disk_errors(location.device), _holding_tail(shared, location) as kept:
+            run, path = shared.threads.run_short, location.device_path
+            return self._try_preview(location, partial(attempt, kept), lambda call: run(path, call))
+        return self.write(lambda connection: function(connection)[0])
+
+    def _try_preview(
+        self, location: Location, attempt: Callable[[list[str]], T], run: Callable[[Callable[[], T]], T]
+    ) -> T:
+        """Runs one attempt in a thread. Raises _NeedsWrite if it meets a lock, or if the database has moved."""
+        try:
+            return self._retry_in_thread(attempt, run, 0.0)
+        except (LockTimeout, NotFound) as error:
+            if isinstance(error, NotFound) and not self._has_left(location):
+                raise
+            raise _NeedsWrite(is_old=False) from None
+        finally:
+            self.shared.close_evicted()
+            if self._previewed_bytes > PREVIEWS_PER_MERGE_BYTES:
+                self._previewed_bytes = 0
+                _merge_later(self)
 
     def write(self, function: Callable[[sqlite3.Connection], T], *, timeout_s: float = LOCK_TIMEOUT_S) -> T:
         """Merges the pending rows and calls a function, in one durable transaction.
@@ -269,8 +354,18 @@ class Database:
         shared, location = self.shared, self.location
         self._begun = number = self._begun + 1
         with disk_errors(location.device):
-            handle, pending_data, (value, skipped) = self._run_transaction(self._transact, function, timeout_s)
-            self._merged = number
+            handle, pending_data = self._retry_on_lock_conflict(
+                lambda: self._begin_write_with_pending(timeout_s), timeout_s
+            )
+            try:
+                # If the caller is killed, the handle stays with the thread that still uses it.
+                value, skipped = shared.threads.run(
+                    self.location.device_path, self._transact, handle, pending_data, function
+                )
+            except (Exception, sqlite3.Warning) as error:
+                self._drop(handle)
+                raise self._translate_error(error, handle.path, is_open=True) from error
+            self._merged, self._previewed_bytes = number, 0
             shared.handles.give(handle)
             shared.close_evicted()
             if pending_data:
@@ -308,7 +403,7 @@ class Database:
         """Works like create(). fill() gets the descriptor and the path of an empty file, in a native thread."""
         with self.shared.gates.held(self.location.directory, LOCK_TIMEOUT_S), disk_errors(self.location.device):
             try:
-                return self.shared.threads.run(self.location.device_path, self._create, fill)
+                return self.shared.threads.run_short(self.location.device_path, self._create, fill)
             except Exception as error:  # Every error is translated and raised again.
                 raise self._translate_error(error, self.location.new_path) from error
 
@@ -423,21 +518,6 @@ class Database:
             if self.read_in_thread(is_exhausted, self.location.device_path):
                 raise DriveFull(self.location.device, "no space to merge the pending rows") from None
 
-    def _run_transaction(
-        self, complete: Callable[[Handle, bytes, F], T], function: F, timeout_s: float
-    ) -> tuple[Handle, bytes, T]:
-        """Begins a write transaction and calls complete() in a thread. Also returns the handle and the pending data."""
-        handle, pending_data = self._retry_on_lock_conflict(
-            lambda: self._begin_write_with_pending(timeout_s), timeout_s
-        )
-        try:
-            # If the caller is killed, the handle stays with the thread that still uses it.
-            result = self.shared.threads.run(self.location.device_path, complete, handle, pending_data, function)
-        except (Exception, sqlite3.Warning) as error:
-            self._drop(handle)
-            raise self._translate_error(error, handle.path, is_open=True) from error
-        return handle, pending_data, result
-
     def _begin_write(self, timeout_s: float) -> tuple[Handle, int]:
         """Returns a handle of the current file with an open write transaction, and the size of the pending file."""
         threads, path = self.shared.threads, self.location.device_path
@@ -498,7 +578,7 @@ class Database:
 
     def _read(
         self,
-        function: Callable[[sqlite3.Connection], T],
+        function: Callable[[Handle], T],
         location: Location,
         path: str | None,
         fresh: bool,
@@ -513,18 +593,59 @@ class Database:
             if may_be_old and not handle.is_checked and self.shared.kind.needs_migration(handle.connection):
                 raise _NeedsWrite(is_old=True)
             handle.is_checked = True
-            value = function(handle.connection)
+            value = function(handle)
         except BaseException as error:
             self._put_back(handle, error)
             raise
         self.shared.handles.give(handle)
         return value
 
-    def _begin(self, used: list[str]) -> tuple[Handle, int]:
+    def _view(self, function: Callable[[Handle], T], synced_bytes: int, used: list[str]) -> T:
+        try:
+            return self._read(function, self.location, None, True, True, used)
+        except _NeedsWrite:
+            return self._preview(function, synced_bytes, used)
+
+    def _preview(self, function: Callable[[Handle], T], synced_bytes: int | None, used: list[str]) -> T:
+        """Calls a function that sees the pending rows, under SQLite's lock, and rolls all changes back.
+
+        synced_bytes: See pending.read_durable(). It is None for a preview that must succeed whatever it costs. Any
+        other raises _NeedsWrite if a merge would be cheaper.
+        """
+        shared, kind = self.shared, self.shared.kind
+        handle, pending_bytes = self._begin(used, is_volatile=True)
+        connection, location, data = handle.connection, self.location, b""
+        try:
+            is_old = not handle.is_checked and kind.needs_migration(connection)
+            if synced_bytes is not None and (is_old or pending_bytes > PREVIEW_BYTES_MAX):
+                raise _NeedsWrite(is_old=is_old)
+            handle.is_checked = not is_old
+            if is_old:
+                kind.migrate(connection)
+            if pending_bytes:
+                with shared.fs.lock(location.lock_path, GIVE_WAY_S):
+                    data = pending.read_durable(shared.fs, location.pending_path, synced_bytes or 0)
+            rows, skipped = pending.parse(data, kind.parse_row)
+            if synced_bytes is not None and (skipped or kind.is_costly(connection, rows)):
+                raise _NeedsWrite(is_old=False)
+            if rows:
+                kind.merge_rows(connection, rows)
+            self._previewed_bytes += 0 if synced_bytes is None else len(data) + _PREVIEW_COST_BYTES
+            value = function(handle)
+            connection.rollback()
+        except BaseException as error:
+            with suppress(sqlite3.Error):
+                connection.rollback()
+            self._put_back(handle, error)
+            raise
+        shared.handles.give(handle)
+        return value
+
+    def _begin(self, used: list[str], *, is_volatile: bool = False) -> tuple[Handle, int]:
         while True:
             handle = self._open(self.location, None, used)
             try:
-                handle.connection.execute("BEGIN IMMEDIATE")
+                handle.begin(is_volatile=is_volatile)
                 if handle.is_current() and self.location.current() == handle.path:
                     return handle, pending.size(self.location.pending_path)
             except BaseException as error:
@@ -534,22 +655,25 @@ class Database:
 
     def _open(self, location: Location, path: str | None, used: list[str]) -> Handle:
         # The directory may have moved since the caller listed its files.
-        found = location.current() if path is None else f"{location.directory}/{os.path.basename(path)}"
-        if found is None:
+        files = location.files() if path is None else [f"{location.directory}/{os.path.basename(path)}"]
+        if not files:
             raise NotFound(location.hash)
-        used.append(found)
+        used.append(found := files[-1])
         if found != location.new_path:
             self.shared.handles.forget(location.new_path)  # It would keep the space of an unlinked root in use.
         try:
-            return self.shared.handles.take(found)
+            handle = self.shared.handles.take(found)
+            handle.files = files
+            return handle
         except (FileNotFoundError, sqlite3.OperationalError):
             if path is not None or location.current() == found:
                 raise
         return self._open(location, None, used)  # The file of an epoch has just replaced it.
 
     def _put_back(self, handle: Handle, error: BaseException) -> None:
-        """Keeps a handle for the next attempt if it only met a lock, and closes it after any other error."""
-        if isinstance(error, sqlite3.Error) and is_busy(error) and not handle.connection.in_transaction:
+        """Keeps a handle for the next attempt if it only met a lock or pending rows, and otherwise closes it."""
+        is_intact = isinstance(error, _NeedsWrite) or (isinstance(error, sqlite3.Error) and is_busy(error))
+        if is_intact and not handle.connection.in_transaction:
             self.shared.handles.give(handle)
         else:
             handle.close()
@@ -580,13 +704,6 @@ class Database:
         self.location.note_change()
         return value, skipped
 
-    def _rehearse(self, handle: Handle, pending_data: bytes, function: Callable[[sqlite3.Connection], T]) -> T:
-        """Works like _transact(), but writes nothing to the drive. Closing the handle rolls the transaction back."""
-        with closing(handle):
-            keep_changes_in_memory(handle.connection)
-            self._catch_up(handle, pending_data)
-            return function(handle.connection)
-
     def _catch_up(self, handle: Handle, pending_data: bytes) -> int:
         """Migrates the schema and merges the pending rows. Returns the number of unreadable records."""
         connection, kind = handle.connection, self.shared.kind
@@ -599,11 +716,12 @@ class Database:
 
     def _create(self, fill: Callable[[int, str], None]) -> bool:
         fs, location = self.shared.fs, self.location
-        fs.make_directories(location.directory)
+        changed = fs.create_directories(location.directory)
         fd, temporary = fs.open_temporary(location.directory, suffix=".db.tmp")
         try:
             try:
                 fill(fd, temporary)
+                fs.sync_directories(changed)
                 fs.sync(fd)
             finally:
                 os.close(fd)
@@ -642,31 +760,38 @@ def _fill(path: str, initialize: Callable[[sqlite3.Connection], None]) -> None:
 def _append(database: Database, records: Sequence[bytes]) -> None:
     """Writes one batch of records to one database's pending file, on behalf of AppendGroups."""
     shared, location = database.shared, database.location
+    with _holding_tail(shared, location) as kept:
+        size_bytes = shared.threads.run_batch(location.device_path, _append_at, shared.fs, location, kept, records)
+    if size_bytes > pending.PENDING_CAP_BYTES:
+        _merge_later(database)
+
+
+@contextmanager
+def _holding_tail(shared: Databases, location: Location) -> Iterator[list[Tail]]:
+    """Excludes this process's other appends, and yields a list with the database's tail, if one is open."""
     shared.gates.enter(location.directory, LOCK_TIMEOUT_S)
+    kept = [tail] if (tail := shared.tails.take(location)) else []
     try:
-        # If the caller is killed, the tail stays with the thread that may still use it.
-        tail = shared.tails.take(location)
-        try:
-            tail, size_bytes = shared.threads.run_batch(
-                location.device_path, _append_at, shared.fs, location, tail, records
-            )
-        except DeviceUnavailable:
-            if tail is not None:
-                shared.threads.release_later(location.device_path, tail.close)
-            raise
-        shared.tails.give(tail)
+        yield kept
+    except DeviceUnavailable:
+        for tail in kept:
+            shared.threads.release_later(location.device_path, tail.close)
+        kept = []
+        raise
+    except BaseException as error:
+        if not isinstance(error, (_NeedsWrite, DomainError)):
+            kept = []  # If the caller is killed, the tail stays with the thread that may still use it.
+        raise
     finally:
+        for tail in kept:
+            shared.tails.give(tail)
         shared.gates.leave(location.directory)
-    if size_bytes > pending.PENDING_CAP_BYTES and location.directory not in shared.merging:
-        shared.merging.add(location.directory)
-        green.spawn(_merge, database)
 
 
-def _append_at(fs: Fs, location: Location, tail: Tail | None, records: Sequence[bytes]) -> tuple[Tail, int]:
-    """Returns the tail to keep and the new size of the pending file. Raises NotFound."""
+def _append_at(fs: Fs, location: Location, kept: list[Tail], records: Sequence[bytes]) -> int:
+    """Returns the new size of the pending file. `kept` is as in _holding_tail(). Raises NotFound."""
     for _ in range(REOPENED_MAX):
-        if tail is None:
-            tail = Tail.open(fs, location)
+        tail = kept.pop() if kept else Tail.open(fs, location)
         try:
             size_bytes = tail.append(fs, records, LOCK_TIMEOUT_S)
         except Exception:
@@ -674,14 +799,20 @@ def _append_at(fs: Fs, location: Location, tail: Tail | None, records: Sequence[
             raise
         if size_bytes is not None:
             location.note_change()
-            return tail, size_bytes
+            kept.append(tail)
+            return size_bytes
         tail.close()
-        tail = None
     raise LockTimeout(location.lock_path, LOCK_TIMEOUT_S)
 
 
+def _merge_later(database: Database) -> None:
+    if database.location.directory not in database.shared.merging:
+        database.shared.merging.add(database.location.directory)
+        green.spawn(_merge, database)
+
+
 def _merge(database: Database) -> None:
-    """Merges a pending file that has grown too long. The writer that made it so does not wait for the merge."""
+    """Merges a pending file that has grown too long, or has been previewed too often. No request waits for this."""
     shared = database.shared
     try:
         database.flush()

@@ -19,6 +19,7 @@ class DatabaseKind:
     merge_rows: Merges rows inside an open transaction.
     needs_migration: Returns whether tables or columns of newer releases are missing.
     migrate: Adds those tables and columns inside an open transaction.
+    is_costly: Returns whether a merge of these rows has to read the whole table.
     """
 
     datadir: str
@@ -28,3 +29,4 @@ class DatabaseKind:
     merge_rows: Callable[[sqlite3.Connection, Sequence[Any]], None]
     needs_migration: Callable[[sqlite3.Connection], bool]
     migrate: Callable[[sqlite3.Connection], None]
+    is_costly: Callable[[sqlite3.Connection, Sequence[Any]], bool] = lambda connection, rows: False

@@ -15,7 +15,6 @@ from objstore.config.cluster import Cluster
 from objstore.consistency import leases
 from objstore.consistency.leases import Leases
 from objstore.consistency.sync_state import SyncStateStore
-from objstore.core.errors import InsufficientStorage
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import LATER, is_true
 from objstore.core.limits import Limits
@@ -64,6 +63,7 @@ class DatabaseServer:
     leases: Leases
     votes: SyncStateStore
     ring: ReloadingRing
+    stored_format: int = 4
 
     @classmethod
     def of(
@@ -87,6 +87,7 @@ class DatabaseServer:
             leases=leases.create(),
             votes=SyncStateStore(settings.devices, settings.recon_cache_path, kind.datadir, clock),
             ring=ring,
+            stored_format=cluster.stored_format,
         )
 
     def database(self, path: BackendPath, *names: str) -> Database:
@@ -236,23 +237,19 @@ def digest_of(info: DatabaseStat, generation: str = "") -> str:
     return str(DatabaseDigest(hashlib.md5(state, usedforsecurity=False).hexdigest()[:16], info.hash))
 
 
-def catch_up_for(request: Request, database: Database) -> bool:
-    """Merges the pending rows for a quorum read, and returns whether it has done so. Raises what Database.flush() does.
+def is_quorum_read(request: Request) -> bool:
+    """Returns whether a read must include every pending row, because its replica stands for a majority's."""
+    return is_true(request.header(WANTS_DIGEST))
 
-    Any other read skips them if a writer is busy, so this replica could hide an acknowledged row from its majority.
-    """
-    if not is_true(request.header(WANTS_DIGEST)):
-        return False
-    try:
-        database.flush()
-    except InsufficientStorage:
-        return False  # A query includes the rows without storing them.
-    return True
+
+def latest_timestamp(info: DatabaseStat) -> str:
+    """Returns the timestamp of the latest change of a database's existence or metadata."""
+    return max(info.put_timestamp, info.delete_timestamp, *(stamp for _, stamp in meta.parse(info.metadata).values()))
 
 
 def digest_headers(request: Request, info: DatabaseStat | None, generation: str = "") -> dict[str, str]:
     """Returns the digest header if the request asks for it. `info` is None if there is no database."""
-    if not is_true(request.header(WANTS_DIGEST)):
+    if not is_quorum_read(request):
         return {}
     return {DIGEST: str(NO_DATABASE) if info is None else digest_of(info, generation)}
 

@@ -14,7 +14,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
 from objstore.db.account.broker import AccountStat, AccountState
 from objstore.db.walk import Row
-from objstore.dbserver.server import catch_up_for, digest_headers
+from objstore.dbserver.server import digest_headers, is_quorum_read
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.listing import media_type_of, selection_of
 from objstore.http.wsgi.request import Request
@@ -27,8 +27,9 @@ def head(service: AccountService, request: Request) -> Response:
     broker = service.broker(path)
     media_type = media_type_of(request)
     try:
-        catch_up_for(request, broker.database)
-        state = broker.state(for_clients=account_info.is_for_clients(request.header))
+        state = broker.state(
+            for_clients=account_info.is_for_clients(request.header), is_complete=is_quorum_read(request)
+        )
     except NotFound:
         return missing(None, digest_headers(request, None))
     if state.info.is_deleted:
@@ -45,8 +46,9 @@ def get(service: AccountService, request: Request) -> Response:
     selection = selection_of(request, service.node.limits.account_listing_limit)
     media_type = media_type_of(request)
     try:
-        catch_up_for(request, broker.database)
-        state, page = broker.page(selection, for_clients=account_info.is_for_clients(request.header))
+        state, page = broker.page(
+            selection, for_clients=account_info.is_for_clients(request.header), is_complete=is_quorum_read(request)
+        )
     except NotFound:
         return missing(None, digest_headers(request, None))
     if state.info.is_deleted:

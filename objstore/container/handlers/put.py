@@ -12,12 +12,22 @@ from objstore.core.names import BackendPath
 from objstore.core.policy import LEGACY_INDEX
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
-from objstore.db.container.broker import ContainerBroker, PutResult
-from objstore.dbserver.server import newer_timestamp_headers
+from objstore.db.container.broker import ContainerBroker, PutResult, closed_at
+from objstore.db.container.sync_links import may_have_link
+from objstore.dbserver.server import latest_timestamp, newer_timestamp_headers
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
-from objstore.wire.container_change import CLOSED, POLICY_DEFAULT, is_final, keeps_timestamp
+from objstore.wire.consistency.times import LATEST
+from objstore.wire.container_change import (
+    CLOSED,
+    CLOSED_AT,
+    CLOSED_ITEM,
+    IF_EMPTY,
+    POLICY_DEFAULT,
+    is_final,
+    keeps_timestamp,
+)
 from objstore.wire.container_info import SHARD_GENERATION
 from objstore.wire.request import POLICY_INDEX
 from objstore.wire.update_targets import listed
@@ -41,7 +51,7 @@ def put_container(service: ContainerService, request: Request, path: BackendPath
         return plain(HTTPStatus.SERVICE_UNAVAILABLE, "The shards of the deleted container are being removed")
     if result.is_stale and not is_final(request.header):
         return plain(HTTPStatus.CONFLICT, "The container has a newer DELETE timestamp", headers)
-    if result.info.metadata:
+    if may_have_link(result.info.metadata):
         broker.update_sync_link()
     response = plain(HTTPStatus.CREATED if result.is_created else HTTPStatus.ACCEPTED, headers=headers)
     return _reported(request, response, service.report_to_account(request, path, nodes, broker, result.info))
@@ -55,6 +65,8 @@ def post(service: ContainerService, request: Request) -> Response:
     put_timestamp = None if keeps_timestamp(request.header) else timestamp
     broker = service.broker(path)
     items = service.metadata_of(request, timestamp)
+    if put_timestamp is None and items.keys() == {CLOSED_ITEM}:
+        return _close(request, broker, timestamp, items[CLOSED_ITEM][0])
     try:
         before = broker.post(put_timestamp, items, service.check_metadata)
     except NotFound:
@@ -65,6 +77,18 @@ def post(service: ContainerService, request: Request) -> Response:
     if MOVE_HEADER in items:
         service.note_change(path, broker)  # The account must learn of a new policy.
     return plain(HTTPStatus.NO_CONTENT, headers=newer_timestamp_headers(timestamp, before, items))
+
+
+def _close(request: Request, broker: ContainerBroker, timestamp: Timestamp, value: str) -> Response:
+    """Closes or reopens a container."""
+    try:
+        info = broker.close(timestamp, value, if_empty=request.header(IF_EMPTY[0]) is not None)
+    except NotFound:
+        return plain(HTTPStatus.NOT_FOUND, NO_CONTAINER)
+    if info.is_deleted:
+        return plain(HTTPStatus.NOT_FOUND, NO_CONTAINER)
+    headers = {LATEST: latest_timestamp(info), CLOSED_AT: closed_at(info)}
+    return plain(HTTPStatus.NO_CONTENT, headers=headers | newer_timestamp_headers(timestamp, info, [CLOSED_ITEM]))
 
 
 def delete_container(service: ContainerService, request: Request, path: BackendPath) -> Response:
@@ -85,8 +109,11 @@ def delete_container(service: ContainerService, request: Request, path: BackendP
             "The container has a newer PUT timestamp",
             newer_timestamp_headers(timestamp, result.info),
         )
-    broker.update_sync_link()
+    if may_have_link(result.info.metadata):
+        broker.update_sync_link()
     response = plain(HTTPStatus.NO_CONTENT if result.existed else HTTPStatus.NOT_FOUND)
+    if result.closed_at:
+        response.headers[CLOSED_AT] = result.closed_at
     return _reported(request, response, service.report_to_account(request, path, nodes, broker, result.info))
 
 

@@ -3,21 +3,31 @@
 from __future__ import annotations
 
 import json
+import sqlite3
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 
 from objstore.container.handlers.shards import remaining_rows, shard_ranges
 from objstore.container.service import ContainerService
 from objstore.core import listing
-from objstore.core.errors import Corrupt, NotFound
+from objstore.core.errors import Corrupt, InsufficientStorage, NotFound
 from objstore.core.http import metadata_headers
 from objstore.core.timestamp import Timestamp, http_date
 from objstore.db import metadata as meta
 from objstore.db.container import shards
-from objstore.db.container.broker import SHARDED, SHARDING, UNSHARDED, ContainerStat, ContainerState, RowsRetired
+from objstore.db.container.broker import (
+    SHARDED,
+    SHARDING,
+    UNSHARDED,
+    ContainerStat,
+    ContainerState,
+    RowsRetired,
+    page_of,
+)
 from objstore.db.container.listing import ListingPage
 from objstore.db.container.moved import spans_policies
-from objstore.dbserver.server import catch_up_for, digest_headers
+from objstore.dbserver.server import digest_headers, is_quorum_read
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.listing import media_type_of, selection_of
 from objstore.http.wsgi.request import Request
@@ -47,7 +57,7 @@ def head(service: ContainerService, request: Request) -> Response:
     broker = service.broker(path)
     media_type = media_type_of(request)
     try:
-        state = broker.state(fresh=not catch_up_for(request, broker.database))
+        state, _ = broker.view(lambda connection, state: None, is_complete=is_quorum_read(request))
     except (NotFound, Corrupt):
         return plain(HTTPStatus.NOT_FOUND, headers=NO_DATABASE.headers() | digest_headers(request, None))
     headers = backend_headers(state.info) | _digest_headers(request, state)
@@ -65,25 +75,40 @@ def get(service: ContainerService, request: Request) -> Response:
     selection = selection_of(request, service.node.limits.container_listing_limit)
     media_type = media_type_of(request)
     policy_index = service.policy_of(request)
+    is_complete, with_seal = is_quorum_read(request), request.header(SEAL) is not None
+
+    def listed_policy(info: ContainerStat) -> int | None:
+        if spans_policies(info.account, info.metadata):
+            return None
+        return info.storage_policy_index if policy_index is None else policy_index
+
+    def read_page(connection: sqlite3.Connection, state: ContainerState) -> ListingPage | None:
+        is_refused = state.is_gone and not _overrides_deletion(request, state)
+        if is_refused or state.is_retired or _requests_ranges(request, state) or shard_range.wants_rows(request.header):
+            return None
+        is_compared = is_complete and _has_comparable_pages(state)
+        return page_of(connection, selection, listed_policy(state.info), with_unshown=is_compared, with_seal=with_seal)
+
     try:
-        fresh = not catch_up_for(request, broker.database)
-        state = broker.state(fresh=fresh)
+        state, page = broker.view(read_page, is_complete=is_complete)
         info = state.info
         if state.is_gone and not _overrides_deletion(request, state):
             return missing(info, _digest_headers(request, state))
         headers = backend_headers(info) | _digest_headers(request, state)
         if not info.is_deleted:
             add_live_headers(headers, state)
-        if shard_range.requests_ranges(request.header, state.sharding in (SHARDING, SHARDED)):
+        if _requests_ranges(request, state):
             return shard_ranges(request, broker, state, selection, headers)
-        stated = info.storage_policy_index if policy_index is None else policy_index
-        policy_index = None if spans_policies(info.account, info.metadata) else stated
         if shard_range.wants_rows(request.header):
-            return remaining_rows(broker, selection, policy_index, headers)
-        is_compared, page = DIGEST in headers and _has_comparable_pages(state), ListingPage(b"[]")
-        if not state.is_retired:
-            with_seal = request.header(SEAL) is not None
-            page = broker.page(selection, policy_index, fresh=fresh, with_unshown=is_compared, with_seal=with_seal)
+            if is_complete:
+                with suppress(InsufficientStorage):
+                    broker.database.flush()  # Unlike the query of the rows, this waits for another writer.
+            return remaining_rows(broker, selection, listed_policy(info), headers)
+        is_compared = is_complete and _has_comparable_pages(state)
+        if state.is_retired:
+            page = ListingPage(b"[]")
+        else:
+            page = page or broker.page(selection, listed_policy(info), with_unshown=is_compared, with_seal=with_seal)
             headers |= {SEAL: str(page.seal)} if with_seal else {}
     except RowsRetired:
         return get(service, request)
@@ -100,7 +125,7 @@ def get(service: ContainerService, request: Request) -> Response:
         assert path.container is not None
         body = _body(media_type, path.container, json.loads(body))
     headers[RECORD_TYPE] = "object"
-    headers[RECORD_POLICY] = str(stated)
+    headers[RECORD_POLICY] = str(info.storage_policy_index if policy_index is None else policy_index)
     headers["content-type"] = f"{media_type}; charset=utf-8"
     return Response(HTTPStatus.OK if body else HTTPStatus.NO_CONTENT, headers, body)
 
@@ -139,6 +164,10 @@ def add_live_headers(headers: dict[str, str], state: ContainerState) -> None:
     headers["last-modified"] = http_date(Timestamp.parse(put).ceil_seconds)
     if info.metadata:
         headers.update(metadata_headers.sent(meta.live(meta.parse(info.metadata))))
+
+
+def _requests_ranges(request: Request, state: ContainerState) -> bool:
+    return shard_range.requests_ranges(request.header, state.sharding in (SHARDING, SHARDED))
 
 
 def _has_comparable_pages(state: ContainerState) -> bool:

@@ -118,23 +118,30 @@ class AccountBroker:
         """Returns the account's stat row. Raises NotFound if there is no database."""
         return self.database.query(read_info, fresh=fresh)
 
-    def state(self, *, for_clients: bool = False) -> AccountState:
-        """Returns the state of the account. With `for_clients`, usage is counted as hidden_containers.py describes."""
-        return self.database.query(lambda connection: self._read_state(connection, for_clients))
+    def state(self, *, for_clients: bool = False, is_complete: bool = False) -> AccountState:
+        """Returns the state of the account. With `for_clients`, usage is counted as hidden_containers.py describes.
 
-    def page(self, selection: Selection, *, for_clients: bool = False) -> tuple[AccountState, list[Row | str]]:
+        For is_complete, see Database.view().
+        """
+        return self.database.view(
+            lambda connection, _: self._read_state(connection, for_clients), is_complete=is_complete
+        )
+
+    def page(
+        self, selection: Selection, *, for_clients: bool = False, is_complete: bool = False
+    ) -> tuple[AccountState, list[Row | str]]:
         """Returns the state of the account and one page of its listing.
 
         Each item of the page is a subdirectory or a tuple (name, object count, bytes, put timestamp, policy).
         """
 
-        def read(connection: sqlite3.Connection) -> tuple[AccountState, list[Row | str]]:
+        def read(connection: sqlite3.Connection, files: Sequence[str]) -> tuple[AccountState, list[Row | str]]:
             state, page = self._read_state(connection, for_clients), walk(connection, _LIST, "", (), selection)
             # If the listing includes hidden containers, their bytes appear in their own rows.
             adds_bytes = for_clients and not selection.allow_reserved
             return state, hidden_containers.with_hidden_bytes(connection, page) if adds_bytes else page
 
-        return self.database.query(read)
+        return self.database.view(read, is_complete=is_complete)
 
     def put(self, timestamp: Timestamp, items: meta.Metadata, check: Callable[[meta.Metadata], None]) -> AccountStat:
         """Applies an account PUT to an existing database: raises the put timestamp and merges the metadata.

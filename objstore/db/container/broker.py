@@ -12,15 +12,16 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 from objstore.core.bucket_move import MOVE_HEADER
-from objstore.core.errors import NotFound
+from objstore.core.errors import InsufficientStorage, NotFound
 from objstore.core.listing import Selection
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.db import metadata as meta
 from objstore.db.connection import read_transaction
 from objstore.db.container import acknowledged, current, generations, schema, seals, shards, sync_links
+from objstore.db.container.deletion_steps import CLOSED, DELETED, DeletionStep
 from objstore.db.container.listing import OF_POLICY, ListingPage, read_listing, read_page
 from objstore.db.container.moved import move_in, spans_policies
 from objstore.db.database import Database, MissingStat
@@ -31,17 +32,40 @@ from objstore.db.pending import records
 from objstore.db.rows import merge_object_rows, merge_policies
 from objstore.db.walk import rows_and_tombstones, walk
 from objstore.runtime.disk.errors import disk_errors
-from objstore.wire.container_change import is_confirmed
+from objstore.wire.container_change import CLOSED_ITEM, is_confirmed
 from objstore.wire.shard_range import ShardRange
+
+T = TypeVar("T")
+
+
+def _parse_pending(items: tuple[Any, ...]) -> ObjectRow | DeletionStep:
+    return DeletionStep.parse(items) if len(items) == len(DeletionStep._fields) else records.object_row(items)
+
+
+def _rows_among(items: Sequence[ObjectRow | DeletionStep]) -> list[ObjectRow]:
+    return [item for item in items if not isinstance(item, DeletionStep)]
+
+
+def _merge_pending(connection: sqlite3.Connection, items: Sequence[ObjectRow | DeletionStep]) -> None:
+    if rows := _rows_among(items):
+        merge_object_rows(connection, rows)
+    for step in (item for item in items if isinstance(item, DeletionStep)):
+        if step.kind == DELETED:
+            _delete_finally(connection, read_info(connection), step.timestamp)
+        else:
+            closing = meta.with_timestamp([(CLOSED_ITEM, step.value)], step.timestamp)
+            update_metadata(connection, read_info(connection), closing)
+
 
 KIND = DatabaseKind(
     datadir=CONTAINERS,
     server="container",
     stat_table="container_info",
-    parse_row=records.object_row,
-    merge_rows=merge_object_rows,
+    parse_row=_parse_pending,
+    merge_rows=_merge_pending,
     needs_migration=schema.needs_migration,
     migrate=schema.migrate,
+    is_costly=lambda connection, items: current.are_first_entries(connection, _rows_among(items)),
 )
 
 UNSHARDED = "unsharded"
@@ -188,11 +212,13 @@ class DeleteResult:
 
     existed: The container was live before the request.
     is_deleted: The container is not live now.
+    closed_at: The result of closed_at() before the request.
     """
 
     info: ContainerStat
     existed: bool
     is_empty: bool
+    closed_at: str = ""
 
     @property
     def is_deleted(self) -> bool:
@@ -204,12 +230,16 @@ class RowsRetired(Exception):
 
 
 class ContainerBroker:
-    """The operations on one container's database."""
+    """The operations on one container's database.
 
-    __slots__ = ("database",)
+    may_log: Claims and the steps of a deletion may be stored as pending records. This needs stored_format = 5.
+    """
 
-    def __init__(self, database: Database) -> None:
+    __slots__ = ("database", "_may_log")
+
+    def __init__(self, database: Database, *, may_log: bool = False) -> None:
         self.database = database
+        self._may_log = may_log
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, ContainerBroker) and self.database == other.database
@@ -262,6 +292,26 @@ class ContainerBroker:
         info = newest.info.with_counts(old.object_count, old.bytes_used, old.unlisted_count)
         return ContainerState(info, SHARDING, newest.layout)
 
+    def view(
+        self, read_more: Callable[[sqlite3.Connection, ContainerState], T], *, is_complete: bool
+    ) -> tuple[ContainerState, T | None]:
+        """Returns the state and the result of read_more(), both of one moment. See Database.view(). Raises NotFound.
+
+        While Swift shards the container, read_more() is not called, because the rows are in another file.
+        """
+
+        def read(connection: sqlite3.Connection, files: Sequence[str]) -> tuple[ContainerState, T] | None:
+            with read_transaction(connection):
+                state = _state(connection, epoch_of(files[-1]))
+                return (state, read_more(connection, state)) if len(files) == 1 else None
+
+        if (found := self.database.view(read, is_complete=is_complete)) is not None:
+            return found
+        if is_complete:
+            with suppress(InsufficientStorage):
+                self.database.flush()
+        return self.state(), None
+
     def listing(self, selection: Selection, policy_index: int | None, *, fresh: bool = True) -> bytes:
         """Returns one page of the rows of a policy, or of all for None, as a JSON list of objects and subdirectories.
 
@@ -284,8 +334,7 @@ class ContainerBroker:
             with read_transaction(connection):
                 if shards.map_state(connection).is_retired:
                     raise RowsRetired
-                page = read_page(connection, selection, policy_index, with_unshown=with_unshown)
-                return page._replace(seal=seals.seal_of(connection)) if with_seal else page
+                return page_of(connection, selection, policy_index, with_unshown=with_unshown, with_seal=with_seal)
 
         files = self.database.files()
         return self.database.query(read, path=files[0] if len(files) > 1 else None, fresh=fresh)
@@ -417,6 +466,22 @@ class ContainerBroker:
 
         return self.database.write(change)
 
+    def close(self, timestamp: Timestamp, value: str, *, if_empty: bool) -> ContainerStat:
+        """Closes a container for its deletion, or reopens it with the value "". Returns the stat row afterwards.
+
+        A deleted container is not changed, and with if_empty, neither is one with objects.
+        """
+        step = DeletionStep(CLOSED, timestamp, value)
+
+        def change(connection: sqlite3.Connection) -> tuple[ContainerStat, list[bytes] | None]:
+            before = read_totals(connection)
+            if before.is_deleted or (if_empty and _has_objects(connection, before)):
+                return before, []
+            _merge_pending(connection, [step])
+            return read_totals(connection), _records_of(connection, before, step)
+
+        return self._change(change)
+
     def delete(self, timestamp: Timestamp, *, is_final: bool = False, is_checked: bool = False) -> DeleteResult:
         """Deletes an empty container. The result shows if it was kept because it has objects or a newer PUT.
 
@@ -426,27 +491,28 @@ class ContainerBroker:
         removed.
         is_checked: The caller has found the listed databases empty, so the counts of the shards are outdated.
         """
-        retiring = self.database.files()[:-1]
+        needs_no_check = is_checked or is_confirmed(timestamp.internal)
+        retiring = [] if needs_no_check else self.database.files()[:-1]
         is_retiring_empty = all(self.database.read(is_empty, path=path, fresh=False) for path in retiring)
 
-        def change(connection: sqlite3.Connection) -> DeleteResult:
+        def change(connection: sqlite3.Connection) -> tuple[DeleteResult, list[bytes] | None]:
             before = read_totals(connection)
             existed = not before.is_deleted
-            has_sharded_objects = shards.is_root(before) and shards.any_shard_has_objects(connection)
-            has_objects = has_sharded_objects or not (is_retiring_empty and is_empty(connection))
-            if has_objects and not (is_checked or is_confirmed(timestamp.internal)):
-                return DeleteResult(before, existed, is_empty=False)
-            mark_deleted(connection, before, timestamp)
-            if is_final and before.put_timestamp > timestamp.internal:
-                update_metadata(
-                    connection,
-                    before,
-                    meta.cleared_for_deletion(meta.parse(before.metadata), timestamp, meta.KEPT_AT_DELETE),
-                )
+            if not needs_no_check and (not is_retiring_empty or _has_objects(connection, before)):
+                return DeleteResult(before, existed, is_empty=False), []
+            (_delete_finally if is_final else mark_deleted)(connection, before, timestamp)
             after = read_info(connection)
-            return DeleteResult(after.with_counts(0, 0, 0) if is_checked else after, existed, True)
+            result = DeleteResult(after.with_counts(0, 0, 0) if is_checked else after, existed, True, closed_at(before))
+            return result, _records_of(connection, before, DeletionStep(DELETED, timestamp))
 
-        return self.database.write(change)
+        return self._change(change, may_log=is_final)
+
+    def _change(
+        self, change: Callable[[sqlite3.Connection], tuple[T, list[bytes] | None]], *, may_log: bool = True
+    ) -> T:
+        if self._may_log and may_log:
+            return self.database.log(change)
+        return self.database.write(lambda connection: change(connection)[0])
 
     def add(self, row: ObjectRow, content_type_time: str | None = None, meta_time: str | None = None) -> None:
         """Adds an object's row, and returns when it is durable. Raises NotFound if there is no database."""
@@ -465,16 +531,16 @@ class ContainerBroker:
         Raises NotFound if there is no database, or if shards may have such rows.
         """
 
-        def change(connection: sqlite3.Connection) -> bytes | None:
+        def change(connection: sqlite3.Connection) -> tuple[bytes | None, list[bytes]]:
             if shards.layout(connection):
                 raise NotFound(self.database.location.hash)
             if not walk(connection, _ROWS, "", (), rivals):
                 merge_object_rows(connection, [row])
                 if walk(connection, _ROWS, "", (), rivals):  # A newer tombstone would have won.
-                    return None
-            return read_listing(connection, rivals, None)
+                    return None, [records.object_record(row)]
+            return read_listing(connection, rivals, None), []
 
-        return self.database.write(change)
+        return self._change(change)
 
     def update_sync_link(self) -> None:
         """Updates the drive's links to synced and to moving containers from the current metadata (sync_links.py)."""
@@ -523,6 +589,25 @@ class ContainerBroker:
         for path in self.database.location.files():
             acknowledged.remove(path)
         connection.execute(_SET_REPORTED, report)
+
+
+def page_of(
+    connection: sqlite3.Connection,
+    selection: Selection,
+    policy_index: int | None,
+    *,
+    with_unshown: bool,
+    with_seal: bool,
+) -> ListingPage:
+    """Reads the result of ContainerBroker.page() inside a transaction."""
+    page = read_page(connection, selection, policy_index, with_unshown=with_unshown)
+    return page._replace(seal=seals.seal_of(connection)) if with_seal else page
+
+
+def closed_at(info: ContainerStat) -> str:
+    """Returns the timestamp with which a container has been closed for its deletion, or "" if it is open."""
+    value, timestamp = meta.parse(info.metadata).get(CLOSED_ITEM, ("", ""))
+    return timestamp if value else ""
 
 
 def with_last_report(info: ContainerStat, path: str | None) -> ContainerStat:
@@ -670,6 +755,25 @@ def mark_deleted(connection: sqlite3.Connection, info: ContainerStat, timestamp:
             (meta.text_of(blank), timestamp.internal),
         )
         current.follow_policy(connection)
+
+
+def _delete_finally(connection: sqlite3.Connection, info: ContainerStat, timestamp: Timestamp) -> None:
+    """Works like mark_deleted(), but a newer PUT counts as having created the container again."""
+    mark_deleted(connection, info, timestamp)
+    if info.put_timestamp > timestamp.internal:
+        update_metadata(
+            connection, info, meta.cleared_for_deletion(meta.parse(info.metadata), timestamp, meta.KEPT_AT_DELETE)
+        )
+
+
+def _has_objects(connection: sqlite3.Connection, info: ContainerStat) -> bool:
+    return not is_empty(connection) or (shards.is_root(info) and shards.any_shard_has_objects(connection))
+
+
+def _records_of(connection: sqlite3.Connection, info: ContainerStat, step: DeletionStep) -> list[bytes] | None:
+    """Returns None for a container with shards or links, whose upkeep reads only the committed state."""
+    is_plain = not (sync_links.may_have_link(info.metadata) or shards.has_ranges(connection))
+    return [step.record] if is_plain else None
 
 
 def set_policy(connection: sqlite3.Connection, info: ContainerStat, index: int, changed_at: str) -> None:

@@ -109,9 +109,13 @@ def has_entries(rows: Iterable[ObjectRow]) -> bool:
     return any((RESERVED in row.name and entry_id(row.name)) or HIDDEN_PARAMETER in row.content_type for row in rows)
 
 
+def are_first_entries(connection: sqlite3.Connection, rows: Iterable[ObjectRow]) -> bool:
+    return has_entries(rows) and not is_derived(connection) and may_derive(connection)
+
+
 def prepare_for(connection: sqlite3.Connection, rows: Iterable[ObjectRow]) -> None:
     """Derives the current rows if these rows, which are about to be inserted, are the database's first entries."""
-    if has_entries(rows) and not is_derived(connection) and may_derive(connection):
+    if are_first_entries(connection, rows):
         derive(connection)
 
 

@@ -90,6 +90,8 @@ _ADDED_TO_STAT = (
     ("x_container_sync_point2", "INTEGER DEFAULT -1"),
 )
 _ADDED_TO_SHARD_RANGE = (("reported", "INTEGER DEFAULT 0"), ("tombstones", "INTEGER DEFAULT -1"))
+_NEWEST_COLUMNS = """SELECT shard_range.tombstones, shard_range.reported, container_info.reconciler_sync_point,
+    object.storage_policy_index FROM shard_range, container_info, object LIMIT 0"""
 
 
 def create_tables(connection: sqlite3.Connection) -> None:
@@ -110,13 +112,13 @@ def create_tables(connection: sqlite3.Connection) -> None:
 
 
 def needs_migration(connection: sqlite3.Connection) -> bool:
-    shard_columns = columns(connection, "shard_range")
-    return not (
-        "tombstones" in shard_columns
-        and "reported" in shard_columns
-        and "reconciler_sync_point" in columns(connection, "container_info")
-        and "storage_policy_index" in columns(connection, "object")
-    )
+    try:
+        connection.execute(_NEWEST_COLUMNS)
+    except sqlite3.OperationalError as error:
+        if error.sqlite_errorcode != sqlite3.SQLITE_ERROR:
+            raise
+        return True
+    return False
 
 
 def migrate(connection: sqlite3.Connection) -> None:

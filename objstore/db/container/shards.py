@@ -139,12 +139,16 @@ def is_plain_shard(connection: sqlite3.Connection) -> bool:
     return rows == [(1, 0, ShardState.ACTIVE, None)]
 
 
+def has_ranges(connection: sqlite3.Connection) -> bool:
+    return connection.execute("SELECT 1 FROM shard_range LIMIT 1").fetchone() is not None
+
+
 def layout(connection: sqlite3.Connection) -> str:
     """Returns a hash of the bounds and states of the shards, or "" if all rows belong in this database.
 
     Replicas do not exchange rows once sharding has begun, so a quorum read compares this hash instead of their rows.
     """
-    if connection.execute("SELECT 1 FROM shard_range LIMIT 1").fetchone() is None:
+    if not has_ranges(connection):
         return ""
     if (managed := map_state(connection)).generation:
         return managed.generation if managed.is_retired else ""

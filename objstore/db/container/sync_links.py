@@ -17,6 +17,7 @@ import errno
 import os
 from collections.abc import Iterator
 
+from objstore.core.bucket_move import MOVE_HEADER
 from objstore.core.errors import DeviceUnavailable
 from objstore.core.hashing import suffix_of
 from objstore.db import metadata as meta
@@ -40,6 +41,11 @@ def is_synced(metadata_text: str | None) -> bool:
         return False
     names = {name.lower() for name, _ in meta.live(meta.parse(metadata_text))}
     return _NAMES <= names or SYNCED_SHARD.lower() in names
+
+
+def may_have_link(metadata_text: str) -> bool:
+    """Returns whether a container has or has had metadata that needs a link. A removed item keeps its name."""
+    return _HINT in metadata_text.lower() or SYNCED_SHARD in metadata_text or MOVE_HEADER in metadata_text
 
 
 def link_path(location: Location, directory: str = SYNC_CONTAINERS) -> str:

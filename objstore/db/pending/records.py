@@ -5,6 +5,8 @@
     container  (name, created_at, size, content_type, etag, deleted, policy, content type time, meta time)   6 to 9
     account    (name, put, delete, object_count, bytes_used, deleted, policy)                                 6 or 7
 
+With stored_format = 5, a container's file also has the steps of its deletion (container/deletion_steps.py).
+
 Writers append (tail.py) under flock on the directory's `.lock`. A merge has these steps:
 
 1. Begin a transaction, and read the file under that lock.
@@ -121,6 +123,24 @@ def read(path: str) -> bytes:
             return file.read()
     except FileNotFoundError:
         return b""
+
+
+def read_durable(fs: Fs, path: str, synced_bytes: int) -> bytes:
+    """Works like read(), and syncs the file unless it has the size that the caller has synced.
+
+    A writer that was killed may have left records that a power failure would remove after a reader has seen them.
+    """
+    try:
+        fd = fs.open_read(path)
+    except FileNotFoundError:
+        return b""
+    try:
+        data = fs.rest(fd)
+        if data and len(data) != synced_bytes:
+            fs.sync_data(fd)
+        return data
+    finally:
+        os.close(fd)
 
 
 def remove_merged_records(fs: Fs, path: str, merged: bytes) -> None:

@@ -23,9 +23,11 @@ class Tail:
     """The open lock file and pending file of one database, used by one thread at a time.
 
     The owner closes the tail. It is also closed when its last reference is dropped.
+
+    synced_bytes: The size of the pending file after the last append.
     """
 
-    __slots__ = ("_location", "_lock_fd", "_fd", "_lock_identity", "_identity", "_database_path")
+    __slots__ = ("_location", "_lock_fd", "_fd", "_lock_identity", "_identity", "_database_path", "synced_bytes")
 
     def __init__(self, location: Location, lock_fd: int, fd: int, database_path: str) -> None:
         self._location = location
@@ -34,6 +36,7 @@ class Tail:
         self._lock_identity = _identity_of(os.fstat(lock_fd))
         self._identity = _identity_of(os.fstat(fd))
         self._database_path = database_path
+        self.synced_bytes = 0
 
     @classmethod
     def open(cls, fs: Fs, location: Location) -> Tail:
@@ -85,7 +88,8 @@ class Tail:
                     reason = f"no space for pending rows: {error.strerror}"
                     raise DriveFull(self._location.pending_path, reason) from error
                 raise
-            return size_bytes + len(data)
+            self.synced_bytes = size_bytes + len(data)
+            return self.synced_bytes
         finally:
             fs.release(self._lock_fd)
 
@@ -129,6 +133,11 @@ class Tails:
 
     def take(self, location: Location) -> Tail | None:
         return self._idle.pop(location.directory, None)
+
+    def synced_bytes(self, location: Location) -> int:
+        """Returns the size up to which this process has last synced a pending file, or 0."""
+        tail = self._idle.get(location.directory)
+        return 0 if tail is None else tail.synced_bytes
 
     def give(self, tail: Tail) -> None:
         self._idle[tail.directory] = tail

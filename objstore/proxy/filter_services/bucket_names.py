@@ -20,6 +20,7 @@ from typing import NamedTuple
 
 from objstore.consistency.joint_quorum import replica_slots_of
 from objstore.core.errors import DomainError
+from objstore.core.http.headers import title
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus
@@ -30,6 +31,7 @@ from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.services import Services
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.wire.consistency.times import WANTS_DIGEST
 from objstore.wire.container_update import EMPTY_ETAG, ContainerUpdate
 
 ACCOUNT = ".buckets"
@@ -172,7 +174,9 @@ class ClaimedNames:
         partition = ring.partition(self._services.cluster.secrets.digest(ACCOUNT, container))
         nodes = ring.members(partition)
         path = f"{quoted(f'/{partition}/{ACCOUNT}/{container}')}?format=json&{query}"
-        responses = [reply for reply in self._calls.request_all(nodes, "GET", path) if isinstance(reply, Reply)]
+        # Without this header, a busy server would leave out the claims that are still in its pending file.
+        replies = self._calls.request_all(nodes, "GET", path, [(title(WANTS_DIGEST), "yes")])
+        responses = [reply for reply in replies if isinstance(reply, Reply)]
         usable = [reply for reply in responses if reply.is_success or reply.status == 404]
         responded = {reply.node.index or 0 for reply in usable}
         if not usable or (is_majority and not replica_slots_of(nodes).is_majority(responded)):

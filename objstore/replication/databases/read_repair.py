@@ -12,19 +12,17 @@ from __future__ import annotations
 import logging
 import sqlite3
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from objstore.core.errors import BadRequest, DomainError, InsufficientStorage, NotFound
+from objstore.core.errors import BadRequest, DomainError, NotFound
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import ZERO
 from objstore.db import metadata as meta
 from objstore.db import on_disk
 from objstore.db.database import Database
-from objstore.db.pending import records
 from objstore.db.replication import outbound
-from objstore.dbserver.server import DatabaseServer, digest_of
+from objstore.dbserver.server import DatabaseServer, digest_of, latest_timestamp
 from objstore.http.client.api import ConnectionPool
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.dispatch import Handler
@@ -85,14 +83,14 @@ class DatabaseRepairHandlers:
 
     def times(self, request: Request) -> Response:
         database, _ = self._database(request)
+        datadir = database.location.datadir
         try:
-            state = _current_state(database)
+            state = database.view(lambda connection, _: outbound.local_state(connection, datadir), is_complete=True)
         except NotFound:
             return Response(HTTPStatus.NOT_FOUND, {DIGEST: str(NO_DATABASE), LATEST: ZERO.internal})
         metadata = meta.parse(state.metadata)
-        latest = max(state.put_timestamp, state.delete_timestamp, *(stamp for _, stamp in metadata.values()))
         digest = digest_of(replace(state, hash=state.layout) if state.layout else state, state.managed.generation)
-        headers = {DIGEST: digest, LATEST: latest}
+        headers = {DIGEST: digest, LATEST: latest_timestamp(state)}
         if is_closed(dict(meta.live(metadata))):
             headers |= dict([CLOSED])
         return Response(HTTPStatus.NOT_FOUND if state.is_deleted else HTTPStatus.OK, headers)
@@ -225,16 +223,3 @@ class DatabaseRepairHandlers:
         datadir = database.location.datadir
         database.flush()
         return database.read(lambda connection: outbound.local_state(connection, datadir))
-
-
-def _current_state(database: Database) -> outbound.LocalState:
-    """Returns a state that includes every acknowledged row, even on a full drive. Raises NotFound or LockTimeout."""
-    read = partial(outbound.local_state, datadir=database.location.datadir)
-    state = database.query(
-        lambda each: None if records.size(database.location.pending_path) else read(each), fresh=False
-    )
-    if state is not None:
-        return state
-    with suppress(InsufficientStorage):
-        database.flush()  # Unlike a query, this waits for another writer.
-    return database.query(read)
