@@ -51,6 +51,7 @@ class ContainerInfo:
     move: The record of its latest move to another policy, which may have ended.
     shard_generation: The generation of its shard ranges, which sorts as text, or "" unless objstore has sharded it.
     entry_count: All live rows, including noncurrent versions and delete markers. It is at least object_count.
+    is_unused: All replicas have responded, and none has a database of this name.
     """
 
     status: int
@@ -69,6 +70,7 @@ class ContainerInfo:
     move: BucketMove | None = None
     shard_generation: str = ""
     entry_count: int = 0
+    is_unused: bool = field(default=False, compare=False)
 
     def __post_init__(self) -> None:
         if self.entry_count < self.object_count:

@@ -41,6 +41,7 @@ from objstore.proxy.headers import trace_headers
 from objstore.proxy.moves.forms import Names, object_reader, spanned_policies
 from objstore.proxy.object_policy import names_policy, object_policy
 from objstore.proxy.policy_types.interface import ObjectReader, ObjectReadResult
+from objstore.proxy.read.database_quorum import DatabaseQuorumRead
 from objstore.proxy.services import REPLICATION_FLAG, RingLocation, Services, uses_replication
 from objstore.proxy.shards.deletion import head_of_deleted_root
 from objstore.proxy.shards.seals import SealStep, for_listed_databases
@@ -446,7 +447,8 @@ class InfoCache:
             place, request, with_rows=with_rows, answers_required=required, use_replication=replicated
         )
         if read.winner is None:
-            return read.status, read.heads.get(read.status, {})
+            is_unused = isinstance(read, DatabaseQuorumRead) and read.has_found_no_database
+            return read.status, read.heads.get(read.status, {}) | ({container_info.UNUSED: "yes"} if is_unused else {})
         assert read.winner.head is not None
         read.winner.discard()
         return read.winner.head.status, read.winner.head.headers

@@ -41,6 +41,8 @@ SHARDING_STATE = "x-backend-sharding-state"
 HAS_SHARDS = "x-backend-objstore-has-shards"
 SHARD_GENERATION = "x-backend-objstore-shard-generation"
 ENTRY_COUNT = "x-backend-objstore-entry-count"
+UNUSED = "x-backend-objstore-unused"
+"""The proxy adds this header to the result of a quorum read in which all members have reported no database."""
 _PUT = "x-backend-put-timestamp"
 DELETED = "x-backend-delete-timestamp"
 _POLICY_USAGE = "x-backend-objstore-policy-usage"
@@ -108,6 +110,7 @@ def decode(status: int, headers: Mapping[str, str]) -> ContainerInfo:
         move=parse_move(headers.get(_MOVE)),
         shard_generation=headers.get(SHARD_GENERATION, ""),
         entry_count=count(headers, ENTRY_COUNT),
+        is_unused=UNUSED in headers,
     )
 
 

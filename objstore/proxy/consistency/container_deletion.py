@@ -7,6 +7,9 @@
     confirm   When a quorum has the deletion and no object, the proxy repeats the DELETE with a mark. The row of a
               failed PUT that arrives later cannot revive the container (container/passes/update/late_objects.py).
 
+If all replicas were closed with the same timestamp until they applied the DELETE, no proxy can have seen the container
+open since the check. The proxy then confirms the deletion without another read.
+
 No PUT into a deleted container is therefore acknowledged, and no object is lost with its container. The proxy that
 closes a container finishes within CLOSED_S. A request that has waited longer assumes that this proxy has failed, and
 reopens the container. The rows of shards count as their root's (proxy/shards/deletion.py).
@@ -15,10 +18,10 @@ reopens the container. The rows of shards count as their root's (proxy/shards/de
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import NamedTuple
 
-from objstore.consistency.conflicts import (
-    ATTEMPTS,
-)
+from objstore.consistency.conflicts import ATTEMPTS
+from objstore.core.entries import ENTRIES_FORMAT
 from objstore.core.http.headers import title
 from objstore.core.info import ContainerInfo
 from objstore.core.timestamp import Timestamp
@@ -31,9 +34,12 @@ from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.responses import failure, write_response
 from objstore.proxy.shards.deletion import deletion_refusal, shard_refusal
 from objstore.proxy.write.replicated_write import ReplicatedWrite
+from objstore.proxy.write.timestamps import timestamp_after
 from objstore.proxy.write.update_targets import Headers
 from objstore.runtime import green
-from objstore.wire.container_change import CLOSED, OF_METADATA, OPEN, confirmed
+from objstore.wire.consistency.lease import LEASED
+from objstore.wire.consistency.times import LATEST, timestamp_in
+from objstore.wire.container_change import CLOSED, CLOSED_AT, IF_EMPTY, OF_METADATA, OPEN, confirmed
 from objstore.wire.container_info import SHARD_GENERATION, settings
 
 CLOSED_S = 5.0
@@ -43,6 +49,18 @@ OUTCOME_TIMEOUT_S = 8.0
 _POLL_INTERVAL_S = 0.05
 _PAUSES_S = (0.0, 0.05, 0.1, 0.2, 0.4, 0.8, 1.6, 1.6, 1.6)
 """The pause before each attempt, while late PUTs are rolled back. Their proxy may be waiting for a slow server."""
+
+
+class _Closed(NamedTuple):
+    """A container that is closed and empty.
+
+    date: The timestamp for its deletion.
+    since: The timestamp with which all of its replicas are closed, or "" if that is not known.
+    """
+
+    info: ContainerInfo
+    date: DatabaseTimestamp
+    since: str
 
 
 class ContainerDeletions:
@@ -58,21 +76,22 @@ class ContainerDeletions:
         The listing is updated even if the container is already gone, because the request that deleted it may have
         failed with 503.
         """
-        response = self._delete(request, account, container, headers)
+        closed = self._close(request, account, container)
+        response, is_listed = (
+            (closed, False)
+            if isinstance(closed, Response)
+            else self._delete(request, account, container, headers, closed)
+        )
         is_gone = response.status in (HTTPStatus.NO_CONTENT, HTTPStatus.NOT_FOUND)
-        if is_gone and not self._writes.bring_row(request, account, container):
+        if is_gone and not (is_listed or self._writes.bring_row(request, account, container)):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         return response
 
-    def _delete(self, request: Request, account: str, container: str, headers: Headers) -> Response:
-        refused = _refusal(self._inspect(request, account, container))
-        if refused is not None:
-            return refused
-        closed = self._close(request, account, container)
-        if isinstance(closed, Response):
-            self._open(request, account, container)
-            return closed
-        before, date = closed
+    def _delete(
+        self, request: Request, account: str, container: str, headers: Headers, closed: _Closed
+    ) -> tuple[Response, bool]:
+        """Returns the response, and whether the account's listing already reflects it."""
+        before, date, since = closed
         if before.shard_generation:
             headers = [*headers, (title(SHARD_GENERATION), before.shard_generation)]
         is_begun = is_done = False
@@ -85,21 +104,25 @@ class ContainerDeletions:
             is_begun = is_begun or (write.status == HTTPStatus.CONFLICT and bool(write.replicas.unanswered))
             if not is_begun:
                 self._open(request, account, container)
-                return write_response(write)
-            after = self._infos.container_with_rows(request.environ, account, container)
+                return write_response(write), False
+            if since and date.is_final and not before.is_sharded and _closed_since(write) == since:
+                after = ContainerInfo(HTTPStatus.NOT_FOUND)
+            else:
+                after = self._infos.container_with_rows(request.environ, account, container)
             if write.status == HTTPStatus.CONFLICT and not is_done and after.exists and not after.was_deleted:
                 # The replicas that were read rejected the DELETE, and have not synced with the one that applied it.
                 break
             if not (after.exists and after.was_deleted):
-                if after.status == HTTPStatus.NOT_FOUND and not self._confirm(request, account, container, date):
-                    return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+                is_confirmable = date.is_final and after.status == HTTPStatus.NOT_FOUND
+                if is_confirmable and not self._confirm(request, account, container, date):
+                    return failure(HTTPStatus.SERVICE_UNAVAILABLE), False
                 # A repeated DELETE gets 404 if an earlier attempt succeeded.
-                return _outcome(HTTPStatus.NO_CONTENT if is_done else write.status, after)
+                return _outcome(HTTPStatus.NO_CONTENT if is_done else write.status, after), is_confirmable
         # The objects are not being rolled back, so they stay and the container is restored. Later changes are kept.
         undoing = date._replace(stamp=Timestamp(date.stamp.ticks + 1)) if date.is_final else None
         undone = self._writes.send(request, "PUT", account, container, [*settings(before), OPEN], undoing)
         is_back = is_success(undone.status) and self._writes.bring_row(request, account, container)
-        return failure(HTTPStatus.CONFLICT if is_back else HTTPStatus.SERVICE_UNAVAILABLE)
+        return failure(HTTPStatus.CONFLICT if is_back else HTTPStatus.SERVICE_UNAVAILABLE), False
 
     def wait_for_info(self, request: Request, account: str, container: str) -> ContainerInfo:
         """Returns the container's info for an object PUT, waiting while the container is closed."""
@@ -133,36 +156,56 @@ class ContainerDeletions:
             return HTTPStatus.NOT_FOUND if info.was_deleted else None
         return HTTPStatus.NOT_FOUND if info.status == HTTPStatus.NOT_FOUND else HTTPStatus.SERVICE_UNAVAILABLE
 
-    def _close(
-        self, request: Request, account: str, container: str
-    ) -> tuple[ContainerInfo, DatabaseTimestamp] | Response:
-        """Closes the container. Returns its info and the timestamp for its deletion, or an error response."""
+    def _close(self, request: Request, account: str, container: str) -> _Closed | Response:
+        """Closes the container if it is empty. Otherwise the container stays open, and an error is returned."""
+        cached = self._infos.container_leased(request.environ, account, container)
+        seems_empty = cached.exists and not (cached.entry_count or cached.is_sharded or cached.was_deleted)
+        # The servers of earlier releases would close a container with objects, and so delay its writers.
+        if_empty = seems_empty and self._infos.services.cluster.stored_format >= ENTRIES_FORMAT
+        if not if_empty and (refused := _refusal(self._inspect(request, account, container))) is not None:
+            return refused
+        closed = self._close_and_check(request, account, container, if_empty=if_empty)
+        if isinstance(closed, Response):
+            self._open(request, account, container)
+        return closed
+
+    def _close_and_check(self, request: Request, account: str, container: str, *, if_empty: bool) -> _Closed | Response:
         for _ in range(ATTEMPTS):
             give_up_s = green.monotonic() + CLOSED_S
-            write = self._post_state(request, account, container, CLOSED)
+            write = self._post_state(request, account, container, CLOSED, *([IF_EMPTY] if if_empty else []))
             if not is_success(write.status):
                 return write_response(write)
             # Choose the timestamp before the check: an object that the check misses is then newer, and survives.
-            date = self._writes.date(request, account, container)
+            since = _closed_since(write)
+            if since and not any(LEASED in reply.headers for reply in write.replies):
+                latest = (timestamp_in(reply.headers, LATEST) for reply in write.replies)
+                date = DatabaseTimestamp(timestamp_after(self._infos.services.clock, *latest), is_final=True)
+            elif (chosen := self._writes.date(request, account, container)) is not None:
+                date = chosen
+            else:
+                break
             info = self._inspect(request, account, container)
             if (refused := _refusal(info)) is not None:
                 return refused
-            if date is None or green.monotonic() > give_up_s:
+            if green.monotonic() > give_up_s:
                 break
+            was_refused = if_empty and any(
+                is_success(each.status) and not each.headers.get(CLOSED_AT) for each in write.replies
+            )
             # Otherwise a concurrent deletion has reopened the container, or it has been created again.
-            if info.is_closed:
-                return info, date
+            if info.is_closed and not was_refused:
+                return _Closed(info, date, since)
+            if_empty = False
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
 
     def _confirm(self, request: Request, account: str, container: str, date: DatabaseTimestamp) -> bool:
-        """Confirms a deletion after which a quorum had no objects. Returns whether a quorum has the confirmation.
+        """Confirms a deletion after which a quorum had no objects. Returns whether the account has it too.
 
         A PUT that is acknowledged has its row on a quorum before it checks the container, so the count included it.
         """
-        if not date.is_final:
-            return True
         write = self._writes.send(request, "DELETE", account, container, [], date._replace(stamp=confirmed(date.stamp)))
-        return write.status < HTTPStatus.INTERNAL_SERVER_ERROR
+        is_stored = write.status < HTTPStatus.INTERNAL_SERVER_ERROR
+        return is_stored and self._writes.is_listed(request, account, container, write)
 
     def _inspect(self, request: Request, account: str, container: str) -> ContainerInfo:
         """Returns the container's info, counting its rows and those of its shards."""
@@ -193,8 +236,17 @@ class ContainerDeletions:
         """Reopens the container. If this reaches too few replicas, the next request that waits repeats it."""
         self._post_state(request, account, container, OPEN)
 
-    def _post_state(self, request: Request, account: str, container: str, header: tuple[str, str]) -> ReplicatedWrite:
-        return self._writes.send(request, "POST", account, container, [OF_METADATA, header])
+    def _post_state(self, request: Request, account: str, container: str, *headers: tuple[str, str]) -> ReplicatedWrite:
+        return self._writes.send(request, "POST", account, container, [OF_METADATA, *headers])
+
+
+def _closed_since(write: ReplicatedWrite) -> str:
+    """Returns the timestamp with which all replicas were closed at a successful write, or "" if they differ."""
+    replies = write.counted_replies
+    found = {
+        reply.headers.get(CLOSED_AT, "") if reply.is_primary and is_success(reply.status) else "" for reply in replies
+    }
+    return found.pop() if len(found) == 1 and len(replies) == write.replicas.count and write.seats is None else ""
 
 
 def _refusal(info: ContainerInfo) -> Response | None:

@@ -19,7 +19,7 @@ from objstore.proxy.services import Services, uses_replication
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import timestamp_after
 from objstore.proxy.write.update_targets import Headers, Servers, assign_targets, plan_without_targets, target_headers
-from objstore.wire.container_change import FINAL
+from objstore.wire.container_change import FINAL, is_confirmed
 from objstore.wire.update_targets import ACCOUNT, targets_of
 
 
@@ -52,8 +52,9 @@ class ContainerWrites:
         replicated = uses_replication(environ)
         owner = services.account_place(account)
         date = date or DatabaseTimestamp(timestamp_after(services.clock))
-        # A late object can still undo a DELETE, so ContainerDeletions sends its row when the outcome is known.
-        updates_account = method == "PUT" or (method == "DELETE" and not date.is_final)
+        # A late object can undo a final DELETE until that is confirmed.
+        is_decided = not date.is_final or is_confirmed(date.stamp.internal)
+        updates_account = method == "PUT" or (method == "DELETE" and is_decided)
         own = [*headers, *([FINAL] if date.is_final else []), *services.lessee_headers, *trace_headers(environ)]
 
         def write(timestamp: Timestamp) -> ReplicatedWrite:
@@ -76,7 +77,7 @@ class ContainerWrites:
         return written
 
     def is_listed(self, request: Request, account: str, container: str, write: ReplicatedWrite) -> bool:
-        """Returns whether every later listing of the account includes a PUT that has a final timestamp.
+        """Returns whether every later listing of the account includes a final PUT, or a confirmed DELETE.
 
         The container servers usually ensure this. Otherwise the proxy sends the row itself.
         """

@@ -31,7 +31,7 @@ from objstore.proxy.responses import failure, write_response
 from objstore.proxy.services import Services
 from objstore.proxy.shards.deletion import deletion_refusal
 from objstore.proxy.shards.listing import container_listing
-from objstore.proxy.write.timestamps import timestamp_of
+from objstore.proxy.write.timestamps import timestamp_after, timestamp_of
 from objstore.proxy.write.update_targets import Headers
 from objstore.wire import account_info, container_change
 from objstore.wire.container_info import SHARD_GENERATION, is_sharded, last_modified, was_deleted
@@ -112,15 +112,13 @@ class ContainerHandlers:
             return failure(HTTPStatus.CONFLICT)
         default = self._services.cluster.policies.default
         headers.append(container_change.policy(None if policy is None else policy.index, default.index))
-        return self._put(request, account, container, headers + self._creator(environ, account, container))
-
-    def _creator(self, environ: Environ, account: str, container: str) -> Headers:
-        """Returns the header that records who creates a new container, whose stored bytes then count as that user's."""
         user = represented_user(environ) or user_in(environ.get(REMOTE_USER) or "")
         if not user or container.startswith(RESERVED):
-            return []
-        is_new = self._infos.container(environ, account, container).status == HTTPStatus.NOT_FOUND
-        return [(title(CREATOR_SYSMETA), quoted(user))] if is_new else []
+            return self._put(request, account, container, headers)
+        info = self._infos.container(environ, account, container)
+        if info.status == HTTPStatus.NOT_FOUND:
+            headers.append((title(CREATOR_SYSMETA), quoted(user)))  # The stored bytes count as this user's.
+        return self._put(request, account, container, headers, is_unused=info.is_unused)
 
     def _has_other_policy(self, environ: Environ, account: str, container: str, policy: Policy) -> bool:
         """Returns whether a strong read shows that the replicas will refuse a PUT with this policy.
@@ -132,9 +130,14 @@ class ContainerHandlers:
         info = self._infos.container_now(environ, account, container)
         return info.exists and not (info.was_deleted or info.is_moving) and info.policy_index != policy.index
 
-    def _put(self, request: Request, account: str, container: str, headers: Headers) -> Response:
-        date = self._writes.date(request, account, container)
-        if date is None:
+    def _put(
+        self, request: Request, account: str, container: str, headers: Headers, *, is_unused: bool = False
+    ) -> Response:
+        """is_unused: A read during this request has found no database, so any timestamp follows all changes."""
+        date: DatabaseTimestamp | None
+        if is_unused and request.header("x-timestamp") is None:
+            date = DatabaseTimestamp(timestamp_after(self._services.clock), is_final=True)
+        elif (date := self._writes.date(request, account, container)) is None:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         write = self._writes.send(request, "PUT", account, container, headers, date)
         if date.is_final and is_success(write.status):

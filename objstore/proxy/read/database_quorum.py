@@ -61,6 +61,11 @@ class DatabaseQuorumRead:
         self.status: int = HTTPStatus.SERVICE_UNAVAILABLE
         self.is_unknown = self.is_unrepaired = False
 
+    @property
+    def has_found_no_database(self) -> bool:
+        """Whether all members have responded, and none has the database."""
+        return list(self._digests.values()) == [NO_DATABASE] * len(self._calls.nodes) and not self.is_unknown
+
     def run(self) -> None:
         calls = self._calls
         needed = self._needed

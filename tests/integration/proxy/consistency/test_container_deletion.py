@@ -1,6 +1,7 @@
 """Deleting a container while other clients use it, over real storage servers and through several proxies."""
 
 import json
+import math
 
 import pytest
 
@@ -52,7 +53,12 @@ def test_a_delete_that_is_refused_changes_nothing_that_others_see(strong_nodes, 
 
 @pytest.fixture
 def at_look(monkeypatch):
-    """at_look(number, action): just before a DELETE looks at its container for the third time, say."""
+    """at_look(number, action): just before a DELETE looks at its container for the third time, say.
+
+    The DELETE omits no step, as with the servers of release 0.4. test_quick_deletion.py covers the omissions.
+    """
+    monkeypatch.setattr(container_deletion, "ENTRIES_FORMAT", math.inf)
+    monkeypatch.setattr(container_deletion, "_closed_since", lambda write: "")
     look, looks, actions = InfoCache.container_with_rows, [], {}
 
     def looked(self, *names):
@@ -172,6 +178,7 @@ def test_it_is_not_said_to_stay_where_its_deletion_could_not_be_undone(
 @pytest.mark.long
 def test_what_is_to_be_taken_back_does_not_keep_it_in_the_listing_of_its_account(machines, monkeypatch):
     bring_row = ContainerWrites.bring_row
+    monkeypatch.setattr(ContainerWrites, "is_listed", lambda self, *args: self.bring_row(*args[:3]))
     monkeypatch.setattr(ContainerWrites, "bring_row", lambda *args: send_row(machines[1]) or bring_row(*args))
     assert [row["name"] for row in json.loads(machines[1].get("/v1/AUTH_a").body)] == ["c"]
     assert machines[0].delete(CONTAINER).status == 204
