@@ -117,6 +117,7 @@ class ShardWorld:
     def run(self, without=()):
         """Runs one pass on all nodes except `without`, and returns the sum of the counters."""
         total = Counter()
+        self.nodes.merge_pending_rows()
         for number, daemon in enumerate(self.daemons):
             if number not in without:
                 counts = Counter()

@@ -18,13 +18,14 @@ import socket
 import tempfile
 from array import array
 from collections import deque
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass
 from unittest.mock import patch
 
 from objstore.account.app import app_factory as account_factory
 from objstore.container import account_update
 from objstore.container.app import app_factory as container_factory
+from objstore.core.errors import DomainError
 from objstore.http.server.listener import Server
 from objstore.http.wsgi.response import plain
 from objstore.http.wsgi.subrequest import BytesInput, IteratorInput, call
@@ -34,6 +35,7 @@ from objstore.ring.formats.ring_file import save
 from objstore.ring.model import HASH_BITS, Ring, RingHeader
 from objstore.runtime import green
 from tests.support import idle_clock
+from tests.support.databases import container_databases
 from tests.support.pipeline import make_environ
 from tests.support.rings import make_device
 from tests.support.stored_formats import STORED_FORMAT
@@ -189,6 +191,14 @@ class StorageNodes:
                 service.server = Server(service.listener, recorded, logger=logging.getLogger("test"))
                 service.task = green.spawn(service.server.serve)
         green.sleep(0)  # Let the servers start. One that is stopped earlier would close its listener.
+
+    def merge_pending_rows(self):
+        """Does now what the container servers do soon after a write. Daemons find work in the committed rows."""
+        with closing(container_databases()) as databases:
+            for node in range(self.node_count):
+                for path in self.device_root(node).glob("*/containers/*/*/*/*.db.pending"):
+                    with suppress(DomainError):
+                        databases.at(str(path.parents[4]), path.parts[-4], path.parts[-2]).flush()
 
     def replace(self, node, kind, app):
         """Replaces a server with another application."""

@@ -112,6 +112,8 @@ def delete_container(service: ContainerService, request: Request, path: BackendP
     if may_have_link(result.info.metadata):
         broker.update_sync_link()
     response = plain(HTTPStatus.NO_CONTENT if result.existed else HTTPStatus.NOT_FOUND)
+    if is_confirmed(timestamp.internal):
+        service.note_change(path, broker)  # The reporter merges the steps, which the daemons do not read.
     if result.closed_at:
         response.headers[CLOSED_AT] = result.closed_at
     return _reported(request, response, service.report_to_account(request, path, nodes, broker, result.info))
