@@ -25,6 +25,7 @@ from objstore.wire.container_change import (
     CLOSED_ITEM,
     IF_EMPTY,
     POLICY_DEFAULT,
+    is_confirmed,
     is_final,
     keeps_timestamp,
 )
