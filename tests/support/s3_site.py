@@ -89,8 +89,8 @@ class S3Site:
         assert not problems
         self.deleted_later = []
 
-    def request(self, method, path, query="", headers=(), body=b""):
-        answer = self.swift.request(method, path, headers, body, query, environ={_IS_S3: True})
+    def request(self, method, path, query="", headers=(), body=b"", environ=()):
+        answer = self.swift.request(method, path, headers, body, query, environ={_IS_S3: True, **dict(environ)})
         return Reply(answer)
 
     def __call__(self, method, bucket, key=None, *, query=(), headers=(), body=b""):

@@ -9,11 +9,14 @@ has no drives of its own, and its leases on accounts and containers are valid.
 
 import os
 from contextlib import contextmanager
+from itertools import count
 
 import pytest
 
 from objstore.core.policy import ErasureScheme
+from objstore.http.wsgi.environ import REMOTE_USER, TRANSACTION_ID
 from objstore.proxy import info_cache
+from objstore.proxy.filter_services.bucket_names import _place
 from tests.support.backend_messages import recorded_messages
 from tests.support.object_lock import BYPASS, WITH_LOCK, hold, retained, retention, versioning
 from tests.support.s3_site import S3Site
@@ -70,6 +73,8 @@ ListObjectsV2, bucket with uploads          2             2          2          
 UploadPart, replacement                    33            35         35         49             51          51
 UploadPartCopy                             16            20         20         23             29          29
 AbortMultipartUpload                       19            21         21         18             20          20
+CreateBucket                                9             9          9          9              9           9
+DeleteBucket                               16            16         16         16             16          16
 """
 NATIVE_LIMITS = """
                                      3x plain  3x versioned  3x locked  2+2 plain  2+2 versioned  2+2 locked
@@ -121,6 +126,8 @@ ListObjectsV2, bucket with uploads          2             2          2          
 UploadPart, replacement                    33            35         35         49             51          51
 UploadPartCopy                             16            16         16         23             23          23
 AbortMultipartUpload                       19            21         21         18             20          20
+CreateBucket                                9             9          9          9              9           9
+DeleteBucket                               14            14         14         14             14          14
 """
 SCHEMES = {"3x": None, "2+2": ErasureScheme(2, 2)}
 COLUMNS = [(scheme, kind) for scheme in SCHEMES for kind in ("plain", "versioned", "locked")]
@@ -250,6 +257,18 @@ def use_uploads(bucket):
     assert measure("AbortMultipartUpload", bucket.upload("aborted").abort).status == 204
 
 
+def use_bucket(s3, recorder, names):
+    """Returns the messages of the creation and the deletion of a bucket."""
+    name = next(each for each in names if _place(each) == _place("one"))  # Its registry container exists.
+    with recorder.messages() as creation:
+        # A real pipeline names the user and the request, for which the proxy remembers that the bucket is absent.
+        assert s3.request("PUT", f"/{name}", environ={REMOTE_USER: "owner:me", TRANSACTION_ID: name}).status == 200
+    assert s3("HEAD", name).status == 200
+    with recorder.messages() as deletion:
+        assert s3("DELETE", name).status == 204
+    return {"CreateBucket": creation, "DeleteBucket": deletion}
+
+
 @pytest.fixture(scope="module", params=[4, 5], ids=["swift", "native"])
 def stored_format(request):
     return request.param
@@ -274,7 +293,7 @@ def messages(tmp_path_factory, stored_format):
                     bucket = Bucket(s3, recorder, column[1])
                     use_objects(bucket)
                     use_uploads(bucket)
-                    found[column] = bucket.messages
+                    found[column] = bucket.messages | use_bucket(s3, recorder, (f"{column[1]}-{n}" for n in count()))
     print(f"\n{table_of(found)}")
     for column, operations in found.items():
         if shown := operations.get(os.environ.get("SHOW")):

@@ -142,7 +142,7 @@ def arrive(tmp_path, device="sdb2", name="sender-id"):
 
 
 def flushed(app):
-    assert call(app, "HEAD", PATH).status == 204
+    assert rpc(app, "merge_syncs", []).status == 202  # Any write merges the pending rows.
 
 
 def test_complete_rsync_makes_a_replica_of_its_own(app, tmp_path):
