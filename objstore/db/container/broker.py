@@ -690,6 +690,8 @@ def read_info(connection: sqlite3.Connection) -> ContainerStat:
 def read_totals(connection: sqlite3.Connection) -> ContainerStat:
     """Returns the stat row like read_info(), but with the counts of the shards for a sharded root."""
     info = read_info(connection)
+    if not shards.has_ranges(connection):
+        return info
     if (managed := shards.map_state(connection)).generation:
         counted = info.with_counts(managed.object_count, managed.bytes_used, managed.unlisted_count)
         return counted if managed.is_retired and shards.is_root(info) else info
@@ -705,7 +707,9 @@ def _read_state(connection: sqlite3.Connection, epoch: str | None) -> ContainerS
 
 
 def _state(connection: sqlite3.Connection, epoch: str | None) -> ContainerState:
-    managed, layout = shards.map_state(connection), shards.layout(connection)
+    managed, layout = generations.MapState(), ""
+    if shards.has_ranges(connection):
+        managed, layout = shards.map_state(connection), shards.layout(connection)
     info = read_totals(connection) if layout else read_info(connection)
     if managed.is_retired:
         return ContainerState(info, SHARDED if shards.is_root(info) else UNSHARDED, layout, None, *managed[:2])
