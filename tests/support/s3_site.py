@@ -104,8 +104,8 @@ class S3Site:
                 self.queued.remove((container, name))
         return [(container, name) for container, name in self.queued if parse_release(name) is None]
 
-    def request(self, method, path, query="", headers=(), body=b""):
-        answer = self.swift.request(method, path, headers, body, query, environ={_IS_S3: True})
+    def request(self, method, path, query="", headers=(), body=b"", environ=()):
+        answer = self.swift.request(method, path, headers, body, query, environ={_IS_S3: True, **dict(environ)})
         return Reply(answer)
 
     def __call__(self, method, bucket, key=None, *, query=(), headers=(), body=b""):
