@@ -476,8 +476,9 @@ def test_repair_removes_only_leaks(checked):
     def queued(report):
         return next(each["objects"] for each in report["space"] if each["use"] == "compaction")
 
-    # An upload has two parts and a record.
-    leaked = sum(3 if "parts" in name else 1 for name in checked.cases if "leaked" in name)
+    # An upload has two parts. In Swift's layout, it also has a record.
+    sizes = {name: 2 + (each.policy == "files") if "parts" in name else 1 for name, each in checked.cases.items()}
+    leaked = sum(size for name, size in sizes.items() if "leaked" in name)
     assert queued(checked.after) - queued(checked.read) == leaked
 
 

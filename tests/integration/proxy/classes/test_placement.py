@@ -165,6 +165,7 @@ def test_the_parts_of_an_upload_are_placed_and_the_expirer_deletes_their_bodies(
     assert (world.bodies(bucket), world.listed(bucket)) == ([("COLD", 3), ("COLD", 20_000)], [("COLD", 20_003)])
     assert world.s3("GET", bucket, "k", headers={"range": "bytes=19998-"}).body == BODY[-2:] + b"end"
     assert world.s3("DELETE", bucket, "k").status == 204
+    assert world.s3.deleted_later
     eventually(lambda: run_expirer(world) or world.bodies(bucket) == [], "the bodies are deleted")
 
 
