@@ -5,7 +5,8 @@ They are defined here because Request and Response are themselves built on the e
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
 from typing import Protocol
 
 from objstore.http.wsgi.request import Request
@@ -20,6 +21,30 @@ CopyObserver = Callable[[Iterable[bytes]], Iterable[bytes]]
 """A callback that receives the body of a copy's source, and yields it unchanged for the target."""
 COPY_OBSERVER = "objstore.copy_observer"
 """The environ key of a copy's CopyObserver. It is usually absent."""
+
+
+@dataclass(frozen=True, slots=True)
+class BodyCheck:
+    """A BeforeCommit that only verifies the body, so the conditions of the write need not be evaluated before it."""
+
+    check: BeforeCommit
+
+    def __call__(self) -> Response | None:
+        return self.check()
+
+
+@dataclass(frozen=True, slots=True)
+class PassedCondition:
+    """The CONDITION of a write that depends only on the object, and that the proxy skips while that is unchanged.
+
+    timestamps: X-Backend-Timestamp and X-Backend-Data-Timestamp of the read for which it has passed, in lower case.
+    """
+
+    check: BeforeCommit
+    timestamps: Mapping[str, str]
+
+    def __call__(self) -> Response | None:
+        return self.check()
 
 
 class CorsService(Protocol):

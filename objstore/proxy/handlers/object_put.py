@@ -25,7 +25,7 @@ from objstore.core.version_names import ID_TAKEN
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION, ON_CONFLICT, UPLOAD_FOOTERS, ConflictRule
 from objstore.http.wsgi.free_space import is_part_of_deletion
-from objstore.http.wsgi.hooks import BeforeCommit
+from objstore.http.wsgi.hooks import BeforeCommit, BodyCheck
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page
 from objstore.object_access.unversioned_writes import NOT_WRITTEN
@@ -135,9 +135,7 @@ class ObjectPuts:
     def _put_small(self, change: ObjectChange, length: int) -> Response:
         request = change.request
         conditional = self.comparison(change)
-        if conditional is not None and (request.header("expect") is not None or BEFORE_COMMIT in request.environ):
-            # Check the condition before the client sends a body after 100 Continue, and before a filter changes the
-            # object.
+        if conditional is not None and _is_checked_early(request, length):
             refused = conditional.evaluate()
             if refused is not None:
                 return refused
@@ -398,6 +396,16 @@ class ObjectPuts:
             return doubt
         is_in_doubt = self._changes.roll_back(change, stamp).status >= HTTPStatus.INTERNAL_SERVER_ERROR
         return HTTPStatus.SERVICE_UNAVAILABLE if is_in_doubt else doubt
+
+
+def _is_checked_early(request: Request, length: int) -> bool:
+    """Returns whether a condition is checked before the client sends its body, or before a filter changes the object.
+
+    That costs a round, which is not worth saving the transfer of a small body for a filter's BodyCheck.
+    """
+    hook = request.environ.get(BEFORE_COMMIT)
+    is_harmless = hook is None or (isinstance(hook, BodyCheck) and length <= SMALL_PUT_BYTES)
+    return request.header("expect") is not None or not is_harmless
 
 
 def _has_taken_id(change: ObjectChange, write: ReplicatedWrite) -> bool:

@@ -21,7 +21,7 @@ from objstore.core.http.headers import title
 from objstore.http.body import RequestBody
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import BEFORE_COMMIT, UPLOAD_FOOTERS, Environ
-from objstore.http.wsgi.hooks import BeforeCommit
+from objstore.http.wsgi.hooks import BeforeCommit, BodyCheck
 from objstore.http.wsgi.response import Response
 from objstore.s3.protocol import checksums
 from objstore.s3.protocol.checksums import Checksum
@@ -238,7 +238,7 @@ class Payload:
         """Installs this payload as the body in an object PUT's environ. An existing BeforeCommit hook still runs."""
         others: BeforeCommit | None = environ.get(BEFORE_COMMIT)
         environ["wsgi.input"] = self
-        environ[BEFORE_COMMIT] = self.refusal if others is None else lambda: self.refusal() or others()
+        environ[BEFORE_COMMIT] = BodyCheck(self.refusal) if others is None else lambda: self.refusal() or others()
         if self._trailing is not None or self._requested is not None:
             environ[UPLOAD_FOOTERS] = self
 
