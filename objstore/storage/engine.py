@@ -294,6 +294,27 @@ class Batch(Protocol):
     ) -> CommitResult: ...
 
 
+class PromiseStore(Protocol):
+    """The methods of Engine and KeyEngine that concern promises. A Batch whose writes share a sync has them too.
+
+    A promise of such a batch shares that sync, and release 0.4 does not find it.
+    """
+
+    def live(self, address: ObjectAddress) -> LiveSet: ...
+
+    def latest_entry(self, null: ObjectAddress) -> LatestEntry: ...
+
+    def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None: ...
+
+    def promise_key(
+        self, null: ObjectAddress, timestamp: Timestamp, seen: KeyHead, touched: Timestamp
+    ) -> LatestEntry: ...
+
+    def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None: ...
+
+    def unresolved_promises(self, address: ObjectAddress) -> list[UnresolvedPromise]: ...
+
+
 class StoredPartition(Protocol):
     """One partition on one drive, which need not exist. Objects are identified by the hashes of their names.
 

@@ -1,7 +1,8 @@
 """Promises, which isolate a conditional write from all other writes (proxy/consistency/conditional_write.py).
 
 An engine keeps two promises for an object: the last one, and the newest unresolved one that a later promise has
-replaced. A promise's file holds its timestamp, monotonic seconds, boot id and live names, separated by spaces.
+replaced. A promise's file holds its timestamp, monotonic seconds, boot id and live names, separated by spaces. The
+packed engine can keep that text in its log instead (packed/promise_files.py).
 
 A proxy that wants to write only if an object is unchanged first obtains a promise from each of its servers, as in
 Paxos. A server that has promised accepts no write with an earlier timestamp. It accepts the promised write only while
@@ -19,6 +20,7 @@ A promise whose write never arrived shows that another server may have that writ
 from __future__ import annotations
 
 from collections.abc import Callable
+from hashlib import sha256
 from typing import NamedTuple
 
 from objstore.core.errors import Conflict, LostPromise, Promised
@@ -56,8 +58,11 @@ class Promise(NamedTuple):
 
     @classmethod
     def read(cls, fs: Fs, path: str) -> Promise | None:
-        content = fs.content(path)
-        if content is None:
+        return cls.decode(fs.content(path))
+
+    @classmethod
+    def decode(cls, content: bytes | None) -> Promise | None:
+        if not content:
             return None
         try:
             timestamp, given_s, boot, *names = content.decode("ascii").split(" ")
@@ -65,9 +70,15 @@ class Promise(NamedTuple):
         except ValueError:
             return None  # The file is foreign or incomplete, so this promise was never acknowledged.
 
+    def encode(self, size_bytes_max: int | None = None) -> bytes:
+        """Returns the content of the file. If that would be too long, a digest takes the place of the names."""
+        content = " ".join([self.timestamp.internal, f"{self.given_s:.3f}", self.boot, *self.names]).encode("ascii")
+        is_too_long = size_bytes_max is not None and len(content) > size_bytes_max
+        return self._replace(names=_digest(self.names)).encode() if is_too_long else content
+
     def write(self, fs: Fs, path: str) -> None:
         """Writes the promise durably."""
-        content = " ".join([self.timestamp.internal, f"{self.given_s:.3f}", self.boot, *self.names]).encode("ascii")
+        content = self.encode()
         try:
             fs.create_file(path, content, mode=0o600)
         except FileExistsError:
@@ -86,7 +97,15 @@ class Promise(NamedTuple):
 
     def is_kept(self, timestamp: Timestamp, names: tuple[str, ...], machine: BootTime) -> bool:
         is_in_time = machine.boot == self.boot and machine.now_s - self.given_s <= KEPT_S
-        return is_in_time and self.timestamp == timestamp and self.names == names
+        return is_in_time and self.timestamp == timestamp and self.has_names(names)
+
+    def has_names(self, names: tuple[str, ...]) -> bool:
+        """Returns whether the object had these names at the time of the promise."""
+        return self.names == names or self.names == _digest(names)
+
+
+def _digest(names: tuple[str, ...]) -> tuple[str]:
+    return (sha256(" ".join(names).encode()).hexdigest(),)
 
 
 def unresolved_promises(last: Promise | None, earlier: Promise | None, machine: BootTime) -> list[UnresolvedPromise]:
@@ -169,7 +188,7 @@ class WriteAdmission(NamedTuple):
         """
         if self.timestamp < found.timestamp:
             return True
-        return self.is_post and self.timestamp > found.timestamp and found.names == live().visible_names
+        return self.is_post and self.timestamp > found.timestamp and found.has_names(live().visible_names)
 
 
 def refuse_newer(name: str, live: LiveSet, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:

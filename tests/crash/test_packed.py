@@ -10,6 +10,7 @@ from objstore.core.pieces import COPIED_BYTES_MAX
 from objstore.runtime.checksum import crc32c
 from objstore.storage.engine import Absent
 from objstore.storage.packed.compaction import MERGE_AFTER_S
+from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.staging import StagedBody
 from tests.crash import power_cuts
 from tests.crash.power_cuts import Operation, before_and_after, every_power_cut
@@ -161,6 +162,49 @@ OPERATIONS = {
 }
 
 
+def promise(engine):
+    with engine.batch("sda", 0) as batch:
+        batch.promise(address(0), ts(NOW + 2), ts(NOW), ts(NOW + 1))
+
+
+def promised(place, then=lambda place: None):
+    churned(place)
+    engine_at(place).drive("sda", 0).log.seal()
+    promise(engine_at(place))
+    then(place)
+
+
+def promised_write(body):
+    return changed(lambda e: e.store(address(0), body, crc32c(body), ts(NOW + 2), {}, order=WriteOrder.PROMISED))
+
+
+def evidence(place):
+    """Returns whether a new process finds the promise or its write, also after maintenance and a rebuild.
+
+    A stale drive counts in no quorum, so it may have lost both.
+    """
+
+    def look():
+        maintain(engine := later_engine_at(place))
+        promises = [each.stamp for each in engine.unresolved_promises(address(0))]
+        return ts(NOW + 2) in (*promises, engine.live(address(0)).timestamp)
+
+    found = look()
+    remove_index(place)
+    assert look() == found
+    return found or is_stale(place)
+
+
+OPERATIONS |= {
+    "promise": Operation(changed(promise), evidence, churned),
+    "promised record": Operation(promised_write(b"new"), evidence, promised),
+    "promised file": Operation(promised_write(LARGE), evidence, promised),
+    "promise in a merge": Operation(changed(lambda e: e.drive("sda", 0).log.seal()), evidence, promised),
+    "promise in a compaction": Operation(lambda place, fs: maintain(later_engine_at(place, fs)), evidence, promised),
+    "promise in a rebuild": Operation(changed(maintain), evidence, lambda place: promised(place, remove_index)),
+}
+
+
 @pytest.fixture
 def no_collection():
     """Collecting an engine closes its index, which removes files while a power cut is being computed."""
@@ -177,5 +221,6 @@ def test_a_power_cut_leaves_the_old_or_the_new_objects(tmp_path, monkeypatch, no
     prepare = OPERATIONS[name].prepare
     operation = replace(OPERATIONS[name], prepare=lambda place: (prepare(place), gc.collect(0)))
     old, new = before_and_after(operation, tmp_path)
+    assert new, "the operation leaves something to find"
     for found in every_power_cut(operation, tmp_path):
         assert operation.fits(found.state, old, new, found.is_done), f"after {found.after} effects"

@@ -48,7 +48,7 @@ from objstore.storage.files.writer import (
     PREALLOCATE_FROM_BYTES,
     AnonymousFile,
     DiskWriter,
-    KeyCheck,
+    FileCheck,
     OtherRecords,
     no_other_records,
 )
@@ -82,7 +82,7 @@ class DiskEngine:
     reclaim_age_s: How long tombstones are kept.
     horizon: Returns the reclaim horizon (storage/reclaim.py).
     other_records: The records of an engine that leaves only some objects to this one.
-    check_key: That engine's check of a file against the other entries of its key.
+    check_file: That engine's check of a file against its promises, and the other entries of the file's key.
     erasure_coded: The indexes of the policies whose hashes.pkl has a hash for each fragment index.
     part_power: Returns the partition power of a policy's ring, or None without a ring.
     """
@@ -101,9 +101,9 @@ class DiskEngine:
         erasure_coded: Collection[int] = (),
         horizon: Callable[[], float] = no_horizon,
         part_power: Callable[[int], int | None] = lambda policy_index: None,
-        check_key: KeyCheck | None = None,
+        check_file: FileCheck | None = None,
     ) -> None:
-        self._check_key = check_key
+        self._check_file = check_file
         self.devices = devices
         self._secrets = secrets
         self._clock = clock
@@ -177,7 +177,7 @@ class DiskEngine:
     def _new_file(self, address: ObjectAddress) -> AnonymousFile:
         layout = self._layout(address.device, address.policy_index)
         placed, places = self.placed(address), self._places_of(address)
-        return AnonymousFile(self.fs, layout, placed, self._other_records, places, self._check_key)
+        return AnonymousFile(self.fs, layout, placed, self._other_records, places, self._check_file)
 
     def _begin(self, file: AnonymousFile, open_file: Callable[[], None], writer: DiskWriter, size: int | None) -> None:
         if not file.address.may_use_reserve:
@@ -486,7 +486,7 @@ class DiskEngine:
     ) -> None:
         """Durably writes one complete file of a hash directory."""
         placed, places = self.placed(address), self._places_of(address)
-        file = AnonymousFile(self.fs, layout, placed, self._other_records, places, self._check_key)
+        file = AnonymousFile(self.fs, layout, placed, self._other_records, places, self._check_file)
         with disk_errors(address.device):
             try:
                 # A POST or DELETE usually targets an existing object.

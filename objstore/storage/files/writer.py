@@ -43,7 +43,7 @@ from objstore.storage.files.places import ObjectMoved, ObjectPlaces
 from objstore.storage.files.reader import live_in
 from objstore.storage.promises import BootTime, Promise, WriteAdmission
 from objstore.storage.reclaim import CleaningRules
-from objstore.storage.resolve import data_name, overflow_name, overflow_owner, resolve
+from objstore.storage.resolve import LiveSet, data_name, overflow_name, overflow_owner, resolve
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.fragments import Fragment
 
@@ -62,8 +62,11 @@ It is entered under the partition's lock. The second argument says whether a pro
 """
 
 
-KeyCheck = Callable[[ObjectAddress, str, WriteAdmission], tuple[WriteAdmission, str | None]]
-"""Checks a file with this name against the other entries of its key, as DriveKeys.admit() does."""
+FileCheck = Callable[[ObjectAddress, str, WriteAdmission, Callable[[], LiveSet]], Callable[[], None] | None]
+"""Takes the place of WriteAdmission.check() for the file with this name, under the locks.
+
+If the write fulfils a promise, it returns the function that releases it once the file is durable.
+"""
 
 
 def no_other_records(address: ObjectAddress, is_promise: bool) -> AbstractContextManager[tuple[str, ...]]:
@@ -89,10 +92,11 @@ class AnonymousFile:
         address: ObjectAddress,
         other_records: OtherRecords = no_other_records,
         places: ObjectPlaces | None = None,
-        check_key: KeyCheck | None = None,
+        check_file: FileCheck | None = None,
     ) -> None:
         self.fs = fs
-        self._check_key = check_key
+        self._check_file = check_file
+        self._release_promise: Callable[[], None] | None = None
         self._other_records = other_records
         self.layout = layout
         self._places = places
@@ -183,6 +187,8 @@ class AnonymousFile:
                 if not self._follow():
                     raise
         self._finish(name, blob, rules)
+        if self._release_promise is not None:
+            self._release_promise()
         if checksums is not None:
             store = FileChecksums(self.fs, self.fd, self.directory, name, checksums.size, found.headers)
             with suppress(OSError):  # The object is stored, and the auditor adds the file.
@@ -290,13 +296,14 @@ class AnonymousFile:
         self._unsynced.extend(self._recreating(self.directory, link))
 
     def _admit(self, name: str, admission: WriteAdmission, others: tuple[str, ...]) -> str | None:
-        """Checks the write under the locks, and returns the path of the promise that it fulfils."""
-        address, promise, of_key = self.address, self.layout.promise(self.address), None
+        """Checks the write under the locks, and returns the path of a fulfilled promise that must be removed now."""
+        address, live = self.address, partial(live_in, self.directory, others)
         refuse_aborted(self.layout, address, admission)
-        if self._check_key is not None:
-            admission, of_key = self._check_key(address, name, admission)
-        admission.check(Promise.read(self.fs, promise), address.name, partial(live_in, self.directory, others))
-        return promise if admission.order is WriteOrder.PROMISED else of_key
+        if self._check_file is not None:
+            self._release_promise = self._check_file(address, name, admission, live)
+            return None
+        admission.check(Promise.read(self.fs, promise := self.layout.promise(address)), address.name, live)
+        return promise if admission.order is WriteOrder.PROMISED else None
 
     def _link_or_replace(self, path: str) -> None:
         if self._temporary is not None:

@@ -7,6 +7,7 @@ The live set of an object is resolve() over the names of both forms.
     rows, index, tail           where the live records of each object are
     view                        a process's read-only, current picture of one log
     log, recovery               appends, and the repair of whatever a crash or a fault has left
+    promises, promise_files     the promises of conditional writes, as records or as files
     compaction                  erasing dead records and reclaiming their space
 
     objects, batch, writer      reads and writes of objects, in either form

@@ -19,17 +19,20 @@ from typing import Any, TypeVar
 from objstore.core.errors import DomainError
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.disk.errors import disk_errors
+from objstore.storage import keys
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_TYPE_TIMESTAMP, TIMESTAMP, Absent, StoredObject
 from objstore.storage.files.metadata import BadMetadata
 from objstore.storage.files.writer import refuse_aborted
 from objstore.storage.fragments import commit_result, files_of, unmarked
+from objstore.storage.keys import LatestEntry
 from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.log import Transaction
 from objstore.storage.packed.objects import ObjectParts, never_read
+from objstore.storage.packed.promises import PromiseChanges
 from objstore.storage.packed.records import ADDED, BODY_BYTES_MAX, ONLY, encode_metadata
 from objstore.storage.packed.rows import ENTRY_BYTES, NAME_SIZE_AT, awaits_marker, committed_index, names_of
-from objstore.storage.promises import HELD_S, Promise, WriteAdmission
+from objstore.storage.promises import HELD_S, Promise, WriteAdmission, refuse_newer
 from objstore.storage.replicas import DamagedObject, NameMismatch
 from objstore.storage.resolve import (
     META,
@@ -41,7 +44,8 @@ from objstore.storage.resolve import (
     resolve,
     tombstone_name,
 )
-from objstore.wire.consistency.promise import WriteOrder
+from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
+from objstore.wire.entries import KeyHead
 from objstore.wire.fragments import CommitResult, Fragment
 
 T = TypeVar("T")
@@ -62,9 +66,9 @@ class RecordWrites:
         self._has_aborts: bool | None = None
         self._has_ring = drive.log.power() is not None
         self._files: dict[str, tuple[str, tuple[str, ...]]] = {}
-        self._fulfilled: list[str] = []
         self._superseded: list[tuple[ObjectAddress, tuple[str, ...]]] = []
         self._transaction: Transaction = drive.log.begin()
+        self.promises = PromiseChanges(drive.log.promise_files, self._transaction)
         try:
             self._has_files = not drive.has_no_files()
             self._has_promises = drive.log.clock.monotonic() - self._transaction.view.head.promised_s < HELD_S
@@ -107,16 +111,22 @@ class RecordWrites:
         if not self._has_ring:
             return False
         row, files = transaction.row(key), self._files_of(address) if self._has_files else ()
-        encoded, kind, key_promise = name.encode(), ONLY, None
+        encoded, kind, fulfilled = name.encode(), ONLY, None
         if self._has_promises or address.is_keyed or "\0" in address.name:
             admission = WriteAdmission(timestamp, order, self._drive.files.boot_time, META in name, fragment)
-            admission, key_promise = self._drive.keys.admit(
-                address, name, admission, transaction.view, transaction.rows, has_files=self._has_files
+            admission, fulfilled = self._drive.keys.admit(
+                address,
+                name,
+                admission,
+                self.promises.last,
+                transaction.view,
+                transaction.rows,
+                has_files=self._has_files,
             )
             order = admission.order
         # The usual write has no promise to observe, and is a PUT or DELETE that is newer than the only record, if any.
         is_plain = (
-            not files and order is not WriteOrder.PROMISED and not (self._has_promises and self._promise(address))
+            not files and order is not WriteOrder.PROMISED and not (self._has_promises and self.promises.last(address))
         )
         is_prepare = fragment is not None and not fragment.is_committed
         if is_prepare and self._may_have_aborts():
@@ -130,16 +140,56 @@ class RecordWrites:
                 return False
             boot_time = self._drive.files.boot_time
             self._admit(address, before, WriteAdmission(timestamp, order, boot_time, META in name, fragment))
+            fulfilled = address if order is WriteOrder.PROMISED else fulfilled
             if name not in after:
+                if order is WriteOrder.PROMISED:
+                    self.promises.fulfil(address)
                 return True
             if files:
                 self._superseded.append((address, (name, *live.obsolete)))
             kind = ONLY if len(after) == 1 else ADDED
         metadata = encode_metadata(address.name, headers, body)
         transaction.add(kind, key, encoded, metadata, body, crc, transaction.now_ticks)
-        if key_promise is not None:
-            self._fulfilled.append(key_promise)
+        if fulfilled is not None:
+            self.promises.fulfil(fulfilled)  # Its record follows the write's, so a crash cannot lose both.
         return True
+
+    def live(self, address: ObjectAddress) -> LiveSet:
+        records = names_of(self._transaction.row(bytes.fromhex(address.hash_hex)))
+        return resolve({*records, *self._files_of(address)} if self._has_files else records)
+
+    def latest_entry(self, null: ObjectAddress) -> LatestEntry:
+        return keys.latest_entry(self._drive.keys.locked(null, self._transaction, has_files=self._has_files))
+
+    def promise(
+        self, address: ObjectAddress, stamp: Timestamp, data: Timestamp, touched: Timestamp, *, is_logged: bool
+    ) -> None:
+        """Implements Engine.promise(). For is_logged, see PromiseChanges.give()."""
+        live = self.live(address)
+        refuse_newer(address.name, live, stamp, data, touched)
+        self._give(address, stamp, live.visible_names, self.promises.last(address), is_logged)
+
+    def promise_key(
+        self, null: ObjectAddress, stamp: Timestamp, seen: KeyHead, touched: Timestamp, *, is_logged: bool
+    ) -> LatestEntry:
+        """Implements KeyEngine.promise_key()."""
+        key, whole = self._drive.keys.locked(null, self._transaction, has_files=self._has_files), keys.key_address(null)
+        latest = keys.latest_entry(key)
+        keys.check_promise(null.name, stamp, latest, seen, touched)
+        self._give(whole, stamp, latest.names, keys.open_promise(self.promises.last(whole), key), is_logged)
+        return latest
+
+    def _give(
+        self,
+        address: ObjectAddress,
+        stamp: Timestamp,
+        names: tuple[str, ...],
+        replaced: Promise | None,
+        is_logged: bool,
+    ) -> None:
+        now = self._drive.files.boot_time()
+        self.promises.give(address, Promise(stamp, now.now_s, now.boot, names), replaced, is_logged=is_logged)
+        self._has_promises = True
 
     def commit_version(self, address: ObjectAddress, timestamp: Timestamp, is_forced: bool) -> CommitResult:
         """Commits the records of a version. It is MISSING if it also has a file, which needs its own commit."""
@@ -165,11 +215,10 @@ class RecordWrites:
         return CommitResult.MISSING if has_file else result
 
     def finish(self, when_durable: Callable[[], object] | None = None) -> None:
-        """Commits the writes, and then removes the promises that they fulfil and the files that they supersede."""
+        """Commits the writes, and then changes the promise files and removes the files that they supersede."""
         try:
             self._transaction.commit()
-            for path in self._fulfilled:
-                self._drive.fs.unlink(path)
+            self.promises.write_files()
             if when_durable is not None:
                 when_durable()
         finally:
@@ -188,15 +237,8 @@ class RecordWrites:
         return self._has_aborts
 
     def _admit(self, address: ObjectAddress, names: tuple[str, ...], admission: WriteAdmission) -> None:
-        is_promised = admission.order is WriteOrder.PROMISED
-        promise = self._promise(address) if self._has_promises or is_promised else None
-        admission.check(promise, address.name, lambda: resolve(set(names)))
-        if is_promised:
-            self._fulfilled.append(self._drive.layout.promise(address))
-
-    def _promise(self, address: ObjectAddress) -> Promise | None:
-        path = self._drive.layout.promise(address)
-        return None if path in self._fulfilled or not os.access(path, os.F_OK) else Promise.read(self._drive.fs, path)
+        is_needed = self._has_promises or admission.order is WriteOrder.PROMISED
+        admission.check(self.promises.last(address) if is_needed else None, address.name, lambda: resolve(set(names)))
 
     def _files_of(self, address: ObjectAddress) -> tuple[str, ...]:
         found = self._files.get(address.hash_hex)
@@ -228,10 +270,14 @@ def posted_headers(timestamp: Timestamp, headers: Mapping[str, str], typed_at: T
 
 
 class PackedBatch:
-    """The Batch of one drive and policy. It takes the log's lock at its first call, and holds it until its end."""
+    """The Batch and PromiseStore of one drive and policy. It holds the log's lock from its first call until its end.
 
-    def __init__(self, drive: PolicyDrive) -> None:
+    logs_promises: Whether new promises are records, and not files.
+    """
+
+    def __init__(self, drive: PolicyDrive, logs_promises: bool = True) -> None:
         self._drive = drive
+        self._logs_promises = logs_promises
         self._writes: RecordWrites | None = None
         self._failure: BaseException | None = None
         self._errors = disk_errors(drive.device)
@@ -319,6 +365,31 @@ class PackedBatch:
             self._pause()
             return self._drive.commit_files(address, timestamp, is_forced)
         return result
+
+    def live(self, address: ObjectAddress) -> LiveSet:
+        with self._errors:
+            return (self._writes or self._resume()).live(address)
+
+    def latest_entry(self, null: ObjectAddress) -> LatestEntry:
+        with self._errors:
+            return (self._writes or self._resume()).latest_entry(null)
+
+    def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
+        with self._errors:
+            (self._writes or self._resume()).promise(address, timestamp, data, touched, is_logged=self._logs_promises)
+
+    def promise_key(self, null: ObjectAddress, timestamp: Timestamp, seen: KeyHead, touched: Timestamp) -> LatestEntry:
+        with self._errors:
+            writes = self._writes or self._resume()
+            return writes.promise_key(null, timestamp, seen, touched, is_logged=self._logs_promises)
+
+    def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
+        with self._errors:
+            (self._writes or self._resume()).promises.release(address, timestamp)
+
+    def unresolved_promises(self, address: ObjectAddress) -> list[UnresolvedPromise]:
+        with self._errors:
+            return (self._writes or self._resume()).promises.unresolved(address, self._drive.files.boot_time())
 
     def _add(
         self,

@@ -135,7 +135,8 @@ class Compaction(NamedTuple):
     def _is_merge_due(self, view: LogView) -> bool:
         tail = view.tail
         age_s = abs(self.log.clock.now().ticks - tail.first_ticks) / TICKS_PER_SECOND
-        return bool(tail.rows) and (age_s >= MERGE_AFTER_S or tail.is_full or self._is_short_of_space(view))
+        has_changes = bool(tail.rows or tail.promises)
+        return has_changes and (age_s >= MERGE_AFTER_S or tail.is_full or self._is_short_of_space(view))
 
     def _is_short_of_space(self, view: LogView) -> bool:
         free_bytes, total_bytes = self.log.fs.free_space(self.log.directory)

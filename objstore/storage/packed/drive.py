@@ -61,7 +61,7 @@ class PolicyDrive:
         self.secrets = secrets
         self.is_packing = is_packing
         self.aborts = AbortCensus(layout.temporary(policy_index))
-        self.keys = DriveKeys(layout, log, self.places, secrets, files.boot_time)
+        self.keys = DriveKeys(log, self.places, secrets, files.boot_time)
 
     # Lookups
 

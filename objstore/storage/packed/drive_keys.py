@@ -2,36 +2,29 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Mapping
 from functools import partial
 
 from objstore.core.entries import key_of, null_position
-from objstore.core.errors import Promised
 from objstore.core.hashing import HashSecrets
-from objstore.core.timestamp import Timestamp
 from objstore.storage import keys
 from objstore.storage.address import ObjectAddress
-from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.files.places import ObjectPlaces
 from objstore.storage.keys import LatestEntry, id_in, key_address
 from objstore.storage.packed.keys import DriveKey, consistently
-from objstore.storage.packed.log import Log
+from objstore.storage.packed.log import Log, Transaction
 from objstore.storage.packed.view import LogView
 from objstore.storage.packed.volumes import note_entries
 from objstore.storage.promises import BootTime, Promise, WriteAdmission
 from objstore.storage.resolve import TOMBSTONE
 from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.entries import EntryPage, KeyHead
+from objstore.wire.entries import EntryPage
 
 
 class DriveKeys:
     """The keys of one policy on one drive. `null` is the address of a key's null entry. The methods raise OSError."""
 
-    def __init__(
-        self, layout: DeviceLayout, log: Log, places: ObjectPlaces, secrets: HashSecrets, now: Callable[[], BootTime]
-    ) -> None:
-        self._layout = layout
+    def __init__(self, log: Log, places: ObjectPlaces, secrets: HashSecrets, now: Callable[[], BootTime]) -> None:
         self._log = log
         self._places = places
         self._secrets = secrets
@@ -44,37 +37,24 @@ class DriveKeys:
     def page(self, null: ObjectAddress, below: int, reclaimable_ticks: int) -> EntryPage:
         return consistently(partial(self._look, null), lambda key: keys.entry_page(key, below, reclaimable_ticks))[1]
 
-    def promise(self, null: ObjectAddress, stamp: Timestamp, seen: KeyHead, touched: Timestamp) -> LatestEntry:
-        """Implements KeyEngine.promise_key()."""
-        fs, whole = self._log.fs, key_address(null)
-        path, earlier = self._layout.promise(whole), self._layout.earlier_promise(whole)
-        fs.make_directories(self._layout.temporary(null.policy_index))
-        with self._log.begin() as transaction:
-            key = self._key(null, lambda: transaction.view)
-            latest, now = keys.latest_entry(key), self._now()
-            keys.check_promise(null.name, stamp, latest, seen, touched)
-            found = keys.open_promise(Promise.read(fs, path), key)
-            if found is not None and found.blocks_others(now):
-                raise Promised(null.name, found.timestamp)
-            if found is not None and found.is_later_than(Promise.read(fs, earlier)):
-                found.write(fs, earlier)
-            transaction.note_promise()
-            Promise(stamp, now.now_s, now.boot, latest.names).write(fs, path)
-        return latest
+    def locked(self, null: ObjectAddress, transaction: Transaction, *, has_files: bool) -> DriveKey:
+        """Returns a key as the holder of the log's lock sees it."""
+        return self._key(null, lambda: transaction.view, transaction.rows, has_files)
 
     def admit(
         self,
         address: ObjectAddress,
         name: str,
         admission: WriteAdmission,
+        last_promise: Callable[[ObjectAddress], Promise | None],
         view: LogView | None,
         written: Mapping[bytes, bytes] = {},
         *,
         has_files: bool = True,
-    ) -> tuple[WriteAdmission, str | None]:
+    ) -> tuple[WriteAdmission, ObjectAddress | None]:
         """Checks the write of a record or file against its key, under the log's lock. Raises Conflict or LostPromise.
 
-        Returns the checks that remain for the entry itself, and the path of the promise that the write fulfils.
+        Returns the checks that remain for the entry itself, and the address of the promise that the write fulfils.
         """
         own, stamp, is_removal = id_in(address), admission.timestamp, name.endswith(TOMBSTONE)
         if own is not None and view is not None and view.identity != self._marked:
@@ -82,8 +62,8 @@ class DriveKeys:
             self._marked = view.identity
         if admission.is_post:
             return admission, None
-        path = self._layout.promise(key_address(address))
-        promise = Promise.read(self._log.fs, path) if os.access(path, os.F_OK) else None
+        whole = key_address(address)
+        promise = last_promise(whole)
         is_addition = address.is_keyed and not is_removal
         if promise is None and not is_addition:
             return admission, None
@@ -100,7 +80,7 @@ class DriveKeys:
             keys.check_addition(address.name, stamp, key, promise)
         if not is_addition:
             return admission, None
-        return admission._replace(order=WriteOrder.LAST), path if admission.order is WriteOrder.PROMISED else None
+        return admission._replace(order=WriteOrder.LAST), whole if admission.order is WriteOrder.PROMISED else None
 
     def _null_of(self, entry: ObjectAddress) -> ObjectAddress:
         _, account, container, name = entry.name.split("/", 3)

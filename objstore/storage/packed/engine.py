@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from functools import partial
 from hashlib import blake2b
 
 from objstore.core.change_tokens import TOKEN_BYTES, UNSTABLE
+from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
 from objstore.core.part_power import PowerState
 from objstore.core.timestamp import Timestamp
@@ -37,11 +38,12 @@ from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.hashes import suffix_hashes
 from objstore.storage.packed.log import Log
 from objstore.storage.packed.objects import ObjectParts, base_timestamp
+from objstore.storage.packed.promise_files import EARLIER, LAST, slot_of
 from objstore.storage.packed.records import BODY_BYTES_MAX
 from objstore.storage.packed.rows import names_of
 from objstore.storage.packed.stored_partition import PackedPartition
 from objstore.storage.packed.writer import PackedWriter
-from objstore.storage.promises import WriteAdmission
+from objstore.storage.promises import Promise, WriteAdmission, unresolved_promises
 from objstore.storage.reclaim import RECLAIM_AGE_S, CleaningRules, no_horizon
 from objstore.storage.replicas import ScrubResult
 from objstore.storage.resolve import LiveSet, data_name, meta_name, resolve, tombstone_name
@@ -101,7 +103,7 @@ class PackedEngine:
             erasure_coded=erasure_coded,
             horizon=horizon,
             part_power=part_power,
-            check_key=self._check_key,
+            check_file=self._admit_file,
         )
         self._drives: dict[tuple[str, int], tuple[PolicyDrive, GroupCommit]] = {}
 
@@ -226,13 +228,45 @@ class PackedEngine:
         return PackedBatch(drive) if self._is_packing else nullcontext(SeparateWrites(self))
 
     def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
-        self._files.promise(address, timestamp, data, touched)
+        with self._promises_of(address) as store:
+            store.promise(address, timestamp, data, touched)
 
     def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
-        self._files.withdraw(address, timestamp)
+        with self._promises_of(address) as store:
+            store.withdraw(address, timestamp)
 
     def unresolved_promises(self, address: ObjectAddress) -> list[UnresolvedPromise]:
-        return self._files.unresolved_promises(address)
+        with disk_errors(address.device):
+            # Read in this order, so that a promise that concurrently becomes the earlier one is not missed.
+            last = self._stored_promise(address)
+            return unresolved_promises(last, self._stored_promise(address, EARLIER), self._files.boot_time())
+
+    def _stored_promise(self, address: ObjectAddress, letter: bytes = LAST) -> Promise | None:
+        log = self.drive(address.device, address.policy_index).log
+        view = log.view()
+        return log.promise_files.read(slot_of(address, letter), {} if view is None else view.tail.promises)
+
+    def _promises_of(self, address: ObjectAddress) -> AbstractContextManager[PackedBatch | DiskEngine]:
+        drive = self.drive(address.device, address.policy_index)
+        with disk_errors(address.device):
+            return PackedBatch(drive, logs_promises=False) if self._uses_log(drive.log) else nullcontext(self._files)
+
+    def _uses_log(self, log: Log) -> bool:
+        return (self._is_packing and log.power() is not None) or log.view() is not None
+
+    def _admit_file(
+        self, address: ObjectAddress, name: str, admission: WriteAdmission, live: Callable[[], LiveSet]
+    ) -> Callable[[], None] | None:
+        """The FileCheck of the file engine."""
+        drive = self.drive(address.device, address.policy_index)
+        admission, of_key = drive.keys.admit(address, name, admission, self._stored_promise, drive.log.view())
+        admission.check(self._stored_promise(address), address.name, live)
+        fulfilled = address if admission.order is WriteOrder.PROMISED else of_key
+        return None if fulfilled is None else partial(self._release_fulfilled, fulfilled, admission.timestamp)
+
+    def _release_fulfilled(self, address: ObjectAddress, timestamp: Timestamp) -> None:
+        with suppress(DomainError):  # The write is durable, and the promise expires.
+            self.withdraw(address, timestamp)
 
     def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None, index: int | None = None) -> str | None:
         if seen is not None and is_one_of_several(self.live(address), seen, index):
@@ -258,14 +292,8 @@ class PackedEngine:
             return self.drive(null.device, null.policy_index).keys.page(null, below.ticks, reclaimable.ticks)
 
     def promise_key(self, null: ObjectAddress, timestamp: Timestamp, seen: KeyHead, touched: Timestamp) -> LatestEntry:
-        with disk_errors(null.device):
-            return self.drive(null.device, null.policy_index).keys.promise(null, timestamp, seen, touched)
-
-    def _check_key(
-        self, address: ObjectAddress, name: str, admission: WriteAdmission
-    ) -> tuple[WriteAdmission, str | None]:
-        drive = self.drive(address.device, address.policy_index)
-        return drive.keys.admit(address, name, admission, drive.log.view())
+        with PackedBatch(self.drive(null.device, null.policy_index), logs_promises=False) as batch:
+            return batch.promise_key(null, timestamp, seen, touched)
 
     # Partitions
 
@@ -381,7 +409,7 @@ class PackedEngine:
     def _records_locked(self, address: ObjectAddress, is_promise: bool) -> Iterator[tuple[str, ...]]:
         """Holds the log's lock while the file engine links a file or gives a promise. Yields the object's records."""
         log = self.drive(address.device, address.policy_index).log
-        if (not self._is_packing or log.power() is None) and log.view() is None:
+        if not self._uses_log(log):
             yield ()
             return
         with log.begin() as transaction:

@@ -31,8 +31,9 @@ from objstore.storage.drive import DriveDirectories
 from objstore.storage.packed import records
 from objstore.storage.packed.head import HEAD, Head, has_log, witness_path
 from objstore.storage.packed.index import Index, IndexDamaged, wait_for_sqlite
-from objstore.storage.packed.records import ALL_BUT, FIELDS, HEADER, HEADER_BYTES, KEEP, ONLY, PREFIX, Record
-from objstore.storage.packed.recovery import Recovery
+from objstore.storage.packed.promise_files import PromiseFiles
+from objstore.storage.packed.records import ALL_BUT, FIELDS, FILLER, HEADER, HEADER_BYTES, KEEP, ONLY, PREFIX, Record
+from objstore.storage.packed.recovery import INDEX_LOCK, Recovery
 from objstore.storage.packed.rows import ENTRY, NAME_BYTES_MAX, OFFSET_BITS, OFFSET_MASK, applied, names_of
 from objstore.storage.packed.view import ClosedView, LogView, Outdated
 from objstore.storage.packed.volumes import (
@@ -45,7 +46,7 @@ from objstore.storage.packed.volumes import (
     write_manifest,
 )
 
-LOCK, INDEX_LOCK, RESERVE = ".lock", ".lock-index", "reserve"
+LOCK, RESERVE = ".lock", "reserve"
 LOCK_TIMEOUT_S = 10.0
 VOLUME_BYTES_MIN, VOLUME_BYTES_MAX = 64 << 20, 1 << 30
 """A volume is sealed at a sixteenth of the log's size, within these limits."""
@@ -87,6 +88,7 @@ class Log:
         self.clock = clock
         self.directory = drive.packed(policy_index)
         self.power = power
+        self.promise_files = PromiseFiles(fs, drive, policy_index)
         self._drive = drive
         self._policy_index = policy_index
         self._view = IdleFiles[LogView](idle_s, self._keep_closed)
@@ -281,6 +283,7 @@ class Log:
             raise IndexDamaged(index.path, "its checkpoint contradicts the head")
         if progress.checkpoint != start or start == tail.end:
             return progress.checkpoint
+        self.promise_files.apply(tail.promises)
         index.merge(tail, power, changed)
         return tail.end
 
@@ -526,6 +529,14 @@ class Transaction:
             lists = [ALL_BUT + name for name in names_of(self.row(key)) if name not in names]
         for text in lists:
             self.add(KEEP, key, text.encode(), b"", b"", 0, self.now_ticks)
+
+    def add_promise(self, slot: bytes, content: bytes) -> None:
+        """Adds the record that changes a slot for a promise (promise_files.py)."""
+        offset, key, name = self._end & OFFSET_MASK, slot[:-1], slot[-1:] + content
+        fields, size = FIELDS.pack(FILLER, len(name), 0, 0, 0, 0, key, self.now_ticks), HEADER_BYTES + len(name)
+        self._parts.append((records.placed(self._salt, offset, fields + name), b""))
+        self._added.append((offset, size, FILLER, key, name, 0, self.now_ticks, False))
+        self._end += size
 
     def note_promise(self) -> None:
         """Makes the writers of all processes look for promises from now on."""

@@ -49,7 +49,9 @@ KEEP = 3
 If its name begins with ALL_BUT, it removes only the record that the rest of the name names."""
 ALL_BUT = "!"
 FILLER = 4
-"""The kind that covers bytes without records. Its body size says how many, and its body is not checked."""
+"""The kind that covers bytes without records. Its body size says how many, and its body is not checked.
+
+A filler with a name holds a promise until the checkpoint passes it (promise_files.py)."""
 
 ERASED = 0xE5
 ERASED_OFFSET = 8

@@ -21,7 +21,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass
 
 from objstore.runtime.disk.fs import Fs
@@ -29,6 +29,7 @@ from objstore.storage.drive import DriveDirectories
 from objstore.storage.packed import index as indexes
 from objstore.storage.packed.head import HEAD, HEAD_BYTES, Head, contradicts_witness, witness_path
 from objstore.storage.packed.index import Index, IndexDamaged, index_path
+from objstore.storage.packed.promise_files import PromiseFiles
 from objstore.storage.packed.records import FILLER, HEADER_BYTES, KEEP, filler, is_complete
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK
 from objstore.storage.packed.tail import LogTail
@@ -44,11 +45,12 @@ from objstore.storage.packed.volumes import (
     write_manifest,
 )
 
+INDEX_LOCK = ".lock-index"
 STEP_RECORDS = 32_768
 STEP_BYTES = 256 << 20
 """The limits of one step of a rebuild, which a client's request may have to wait for."""
 _EVIDENCE_BYTES_MAX = 1 << 20
-_SYNC_STATE_LOCK_S = 10.0
+_LOCK_TIMEOUT_S = 10.0
 _EMPTY_END = 1 << OFFSET_BITS
 """The end of a log that has never had a record."""
 
@@ -79,7 +81,7 @@ class Recovery:
         Raises OSError or UnknownVersion.
         """
         head_file = self._open_head()
-        head = Head.decode(os.pread(head_file.fd, HEAD_BYTES, 0))
+        head = found = Head.decode(os.pread(head_file.fd, HEAD_BYTES, 0))
         if contradicts_witness(self.fs, self._directory, head_file.fd):
             self._mark_stale()
             must_rebuild = True
@@ -95,7 +97,12 @@ class Recovery:
         end = last.number << OFFSET_BITS | size
         checkpoint = None if head is None or must_rebuild or has_gaps or not is_as_listed else self._checkpoint(head)
         if head is None or checkpoint is None or checkpoint > end:
-            head = self._begin_rebuild(head_file, min(volumes) << OFFSET_BITS, end)
+            # A rebuild ignores promises, because it also replays those that their files have superseded.
+            promises = {} if found is None or found.is_rebuilding else self._logged_promises(volumes, found.checkpoint)
+            # The lock keeps a merge into the old index from writing earlier promises afterwards.
+            with self.fs.lock(f"{self._directory}/{INDEX_LOCK}", _LOCK_TIMEOUT_S) if promises else nullcontext():
+                PromiseFiles(self.fs, self.drive, self.policy_index).apply(promises)
+                head = self._begin_rebuild(head_file, min(volumes) << OFFSET_BITS, end)
         else:
             # Promises of an earlier boot, or of the file engine, are not noted in the head.
             status = os.fstat(head_file.fd)
@@ -107,6 +114,8 @@ class Recovery:
             head = self._rebuild_step(head, volumes)
         if os.pread(head_file.fd, HEAD_BYTES, 0) != head.encode():
             self.fs.write_at(head_file.fd, head.encode(), 0)
+            if found is not None and found.checkpoint != head.checkpoint and not head.is_rebuilding:
+                self.fs.sync_data(head_file.fd)  # From now on, promises before the checkpoint may be outdated.
         self._link_witness(head_file)
         return None if head.is_rebuilding else head_file
 
@@ -206,6 +215,17 @@ class Recovery:
             return None
         return checkpoint if checkpoint >= head.checkpoint else None
 
+    def _logged_promises(self, volumes: dict[int, Volume], start: int) -> dict[bytes, bytes]:
+        """Returns LogTail.promises for the records from a position on."""
+        tail = LogTail(start)
+        for volume in volumes.values():
+            if volume.number >= start >> OFFSET_BITS:
+                file = Descriptor(self.fs.open_read(f"{self._directory}/{volume.name}"))
+                offset = start & OFFSET_MASK if volume.number == start >> OFFSET_BITS else 0
+                fillers = (record for record in scan(file.fd, volume.salt, offset, volume.size) if record[2] == FILLER)
+                tail.add(volume.number, fillers, lambda key: b"")
+        return tail.promises
+
     def _begin_rebuild(self, head_file: Descriptor, start: int, end: int) -> Head:
         head = Head(int.from_bytes(os.urandom(8)), end, start, self.now_s, is_rebuilding=True)
         self.fs.write_at(head_file.fd, head.encode(), 0)
@@ -261,7 +281,7 @@ class Recovery:
     def _mark_stale(self) -> None:
         path = self.drive.sync_state(self.policy_index)
         self.fs.make_directories(os.path.dirname(path))
-        with self.fs.lock_directory(os.path.dirname(path), _SYNC_STATE_LOCK_S):
+        with self.fs.lock_directory(os.path.dirname(path), _LOCK_TIMEOUT_S):
             self.fs.replace_file(path, b"")
 
 

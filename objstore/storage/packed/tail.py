@@ -41,6 +41,7 @@ class LogTail:
 
     rows: The current row of each changed object, by key. It takes precedence over the index.
     replaced: The key, the old row and the new row of each change that kills a record of a row in `rows`.
+    promises: The content of each slot for a promise that has changed (promise_files.py).
     first_ticks: The time of writing of the first record.
     dead_bytes: By volume number, the size of the records that were never live or are already erased.
     runs: Long runs of a key's tombstones (keys.py), each with the position up to which it is known to be valid.
@@ -52,6 +53,8 @@ class LogTail:
         "first_ticks",
         "rows",
         "replaced",
+        "promises",
+        "_promise_count",
         "dead_bytes",
         "_start",
         "_keys",
@@ -69,6 +72,8 @@ class LogTail:
         self.size = 0
         self.rows: dict[bytes, bytes] = {}
         self.replaced: list[tuple[bytes, bytes, bytes]] = []
+        self.promises: dict[bytes, bytes] = {}
+        self._promise_count = 0
         self.first_ticks = 0
         self.dead_bytes = Counter[int]()
         self._keys: list[bytes] = []
@@ -83,16 +88,16 @@ class LogTail:
     @property
     def is_nearly_full(self) -> bool:
         """Whether a merge should begin in the background, so that it ends before a write has to wait for it."""
-        return len(self._keys) >= _NEARLY * RECORDS_MAX or self.size >= _NEARLY * BYTES_MAX
+        return len(self._keys) + self._promise_count >= _NEARLY * RECORDS_MAX or self.size >= _NEARLY * BYTES_MAX
 
     @property
     def is_full(self) -> bool:
-        return len(self._keys) >= RECORDS_MAX or self.size >= BYTES_MAX
+        return len(self._keys) + self._promise_count >= RECORDS_MAX or self.size >= BYTES_MAX
 
     @property
     def is_overfull(self) -> bool:
         """Whether merges have failed for so long that the log must not grow until one succeeds."""
-        return len(self._keys) >= _OVERFULL * RECORDS_MAX or self.size >= _OVERFULL * BYTES_MAX
+        return len(self._keys) + self._promise_count >= _OVERFULL * RECORDS_MAX or self.size >= _OVERFULL * BYTES_MAX
 
     def may_have_changed(self, key: bytes, position: int) -> bool:
         """Returns False if the log is known to have no record for a key after a position."""
@@ -119,6 +124,7 @@ class LogTail:
         """Returns a copy of what a merge needs, which later records do not change."""
         copy = LogTail(self.end)
         copy.rows, copy.replaced, copy.dead_bytes = self.rows.copy(), self.replaced.copy(), self.dead_bytes.copy()
+        copy.promises = self.promises.copy()
         return copy
 
     def add(self, number: int, records: Iterable[Scanned], stored: Callable[[bytes], bytes]) -> bool:
@@ -141,12 +147,16 @@ class LogTail:
                         self.replaced.append((key, entry, row))
                 if before and not row.startswith(before):
                     self.replaced.append((key, before, row))
-                elif not rows:
+                elif not rows and not self.promises:
                     self.first_ticks = written_ticks
                 rows[key] = row
                 self._keys.append(key)
                 self._positions.append(base + offset + size)
                 self.size += size
+            elif name:
+                self.first_ticks = self.first_ticks or written_ticks
+                self.promises[key + name[:1]] = name[1:]
+                self._promise_count += 1
             self.end = base + offset + size
         return True
 
