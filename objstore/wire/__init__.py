@@ -30,6 +30,7 @@ The folder consistency/ holds:
     times                 the version of a replica, and read repair
     lease                 the time for which a proxy may use cached info
     promise               promises for conditional writes, and the abort of a write
+    promised_read         the read that requests such a promise too
     backfill              the transfer of all data to a stale replica
 
 Each module documents its part of the protocol, represents the message as a typed value, and has both the sender's

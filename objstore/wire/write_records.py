@@ -12,6 +12,11 @@
                                  fields  [/partition/account/container/object, timestamp]
                                  result  201 or 202, as for COMMIT (fragments.py)
 
+    a PROMISE                    lane    device/policy index
+                                 fields  [/partition/account/container/object, timestamp, headers]
+                                 result  204 or 409, as for the request (consistency/promise.py); it can also read the
+                                         object (consistency/promised_read.py)
+
     an object's row              lane    /device/partition/account/container
                                  fields  [name, timestamp, size, content type, ETag, deleted, policy index]
                                  result  201
@@ -121,6 +126,21 @@ class CommitRecord(NamedTuple):
         return cls(backend_path(f"/{device}{path}", 5, 5), Timestamp.parse(timestamp))
 
 
+class PromiseRecord(NamedTuple):
+    """A parsed request for a promise, or for its release."""
+
+    path: BackendPath
+    timestamp: Timestamp
+    headers: dict[str, str]
+
+    @classmethod
+    def parse(cls, device: str, fields: Any) -> PromiseRecord:
+        """Raises the errors of ObjectRecord.parse()."""
+        path, timestamp, headers = fields
+        _check_headers(headers)
+        return cls(backend_path(f"/{device}{path}", 5, 5), Timestamp.parse(timestamp), headers)
+
+
 def _check_headers(headers: Any) -> None:
     text = "".join([*headers, *headers.values()])
     if "\0" in text or "\r" in text or "\n" in text or not (text.isascii() or max(text) <= "\xff"):
@@ -162,6 +182,11 @@ def post_fields(path: str, timestamp: str, order: WriteOrder, headers: Mapping[s
 def commit_fields(path: str, timestamp: str) -> str:
     """Encodes the fields of the record that commits a prepared fragment."""
     return to_json([path, timestamp])
+
+
+def promise_fields(path: str, timestamp: str, headers: Mapping[str, str]) -> str:
+    """Encodes the fields of the record of a PROMISE."""
+    return to_json([path, timestamp, headers])
 
 
 def row_fields(name: str, timestamp: str, policy_index: int, size: int | None, headers: Mapping[str, str]) -> str:

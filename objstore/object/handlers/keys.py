@@ -1,4 +1,4 @@
-"""The requests that concern a key as a whole, apart from reads of its latest entry (wire/entries.py)."""
+"""The response with a page of the entries of a key (wire/entries.py)."""
 
 from __future__ import annotations
 
@@ -7,12 +7,10 @@ from http import HTTPStatus
 
 from objstore.core.errors import BadRequest
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
-from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.object.context import ObjectContext
 from objstore.storage.address import ObjectAddress
-from objstore.wire.consistency.promise import observed_timestamps
-from objstore.wire.entries import ENTRIES_BELOW, KEY_HEAD, PREPARED_ENTRIES, KeyHead
+from objstore.wire.entries import ENTRIES_BELOW
 
 
 def page_response(context: ObjectContext, whole_key: ObjectAddress, below: str) -> Response:
@@ -25,11 +23,3 @@ def page_response(context: ObjectContext, whole_key: ObjectAddress, below: str) 
     sync_headers, page = context.threads.read_short(null.device, context.read_vouched, null, read)
     headers = {"content-type": "application/json", ENTRIES_BELOW: below, **sync_headers, **context.primaries(null)}
     return Response(HTTPStatus.OK, headers, page.encode())
-
-
-def promise_key(context: ObjectContext, whole_key: ObjectAddress, stamp: Timestamp, request: Request) -> dict[str, str]:
-    """Gives the promise for a new entry, and returns the headers of the response. Raises Conflict or BadRequest."""
-    null, seen = context.null_address(whole_key), KeyHead.parse(request.header(KEY_HEAD) or "")
-    touched = observed_timestamps(request.header)[1]
-    latest = context.threads.run_short(null.device, context.key_engine(null).promise_key, null, stamp, seen, touched)
-    return {PREPARED_ENTRIES: " ".join(Timestamp(ticks).normal for ticks in latest.prepared)} if latest.prepared else {}

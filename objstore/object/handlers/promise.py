@@ -3,28 +3,31 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
+from typing import TypeVar, cast
 
 from objstore.core.errors import Promised
+from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.object.consistency.aborted_writes import AbortedWrites
 from objstore.object.context import ObjectContext
-from objstore.object.handlers.keys import promise_key
 from objstore.object.handlers.times import times_response
 from objstore.runtime import green
 from objstore.storage.address import ObjectAddress
+from objstore.storage.engine import PromiseStore
 from objstore.storage.keys import names_whole_key
 from objstore.storage.promises import HELD_S
+from objstore.storage.resolve import versions_of
 from objstore.wire.consistency.promise import (
-    UnresolvedPromise,
     WriteOrder,
     is_abort,
     observed_timestamps,
     unresolved_headers,
 )
 from objstore.wire.consistency.times import PRIMARIES, TO, devices_in
+from objstore.wire.entries import KEY_HEAD, PREPARED_ENTRIES, KeyHead
+from objstore.wire.header_values import Header
 
 T = TypeVar("T")
 _POLL_S = 0.05
@@ -60,34 +63,41 @@ class PromiseHandler:
         if is_abort(request.header) and WriteOrder.of(request.header) is WriteOrder.LAST:
             primaries = {*devices_in(request.header(TO)), *devices_in(own.get(PRIMARIES))}
             own |= self._withdrawals.withdraw(address, timestamp, primaries).headers()
-        elif is_abort(request.header):
-            context.threads.run_short(address.device, context.engine(address).withdraw, address, timestamp)
-        elif names_whole_key(address):
-            own |= promise_key(context, address, timestamp, request)
-            own |= unresolved_headers(each for each in self._unresolved(address) if not each.is_held)
-            own |= context.sync_headers(address)
         else:
-            context.threads.run_short(
-                address.device,
-                context.engine(address).promise,
-                address,
-                timestamp,
-                *observed_timestamps(request.header),
+            store = cast(PromiseStore, context.engine(address))  # Only a KeyEngine gets requests for a key.
+            own |= context.threads.run_short(
+                address.device, apply_promise, context, store, address, timestamp, request.header
             )
-            own |= unresolved_headers(each for each in self._unresolved(address) if not each.is_held)
             own |= context.sync_headers(address)  # The drive may have turned out to lack records meanwhile.
-            if address.policy_index in context.schemes:
-                own |= context.fragment_state(address)
         return Response(HTTPStatus.NO_CONTENT, own)
 
     def _query(self, address: ObjectAddress) -> Response:
         # Read the promises first. A write is committed before its promise is removed, so at least one of them is seen.
-        unkept = unresolved_headers(self._unresolved(address))
-        response = times_response(self._context, address)
-        response.headers |= unkept
+        context = self._context
+        unresolved = context.threads.read_short(address.device, context.engine(address).unresolved_promises, address)
+        response = times_response(context, address)
+        response.headers |= unresolved_headers(unresolved)
         return response
 
-    def _unresolved(self, address: ObjectAddress) -> list[UnresolvedPromise]:
-        return self._context.threads.read_short(
-            address.device, self._context.engine(address).unresolved_promises, address
-        )
+
+def apply_promise(
+    context: ObjectContext, store: PromiseStore, address: ObjectAddress, timestamp: Timestamp, header: Header
+) -> dict[str, str]:
+    """Gives or releases a promise in a thread of the drive, and returns the headers of the response.
+
+    Raises Conflict, BadRequest or DeviceUnavailable.
+    """
+    if is_abort(header):
+        store.withdraw(address, timestamp)
+        return {}
+    (data, touched), headers = observed_timestamps(header), dict[str, str]()
+    if names_whole_key(address):
+        null, seen = context.null_address(address), KeyHead.parse(header(KEY_HEAD) or "")
+        context.key_engine(null)
+        if prepared := store.promise_key(null, timestamp, seen, touched).prepared:
+            headers[PREPARED_ENTRIES] = " ".join(Timestamp(ticks).normal for ticks in prepared)
+    else:
+        store.promise(address, timestamp, data, touched)
+        if address.policy_index in context.schemes:
+            headers = versions_of(store.live(address)).headers()
+    return headers | unresolved_headers(each for each in store.unresolved_promises(address) if not each.is_held)

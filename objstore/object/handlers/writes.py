@@ -5,6 +5,8 @@ update of the expiry queue. The server declines every other record, and also one
 caller then sends the HTTP request, so conflicts, late writes and errors have one implementation (put.py, post.py,
 delete.py).
 
+A batch can also give the promises of conditional writes (promise_records.py).
+
 On an erasure-coded policy, one record prepares a fragment, and a later one commits it. Only the second has a row.
 
 A record that names a staged body has a lane to itself, because a file needs syncs that the drive's batch should not
@@ -15,9 +17,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext, suppress
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
-from objstore.core.errors import DomainError
+from objstore.core.errors import DomainError, DriveFull
 from objstore.core.names import BackendPath
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.errors import status_of
@@ -25,23 +27,25 @@ from objstore.http.wsgi.write_channel import ReceivedRecord
 from objstore.object.consistency.late_writes import LateWrites
 from objstore.object.context import ObjectContext
 from objstore.object.handlers.post_records import PostBatch
+from objstore.object.handlers.promise_records import PromiseBatch, ReceivedPromise
 from objstore.object.updates.held_rows import HeldRow, HeldRows
 from objstore.object.updates.stored_row import row_of
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.green import Task, spawn
 from objstore.storage.address import ObjectAddress
-from objstore.storage.engine import CONTENT_TYPE, ETAG, Absent, Batch, StoredObject
+from objstore.storage.engine import CONTENT_TYPE, ETAG, Absent, Batch, PromiseStore, StoredObject
 from objstore.storage.separate_writes import SeparateWrites
-from objstore.wire.consistency.promise import WriteOrder
+from objstore.wire.consistency.promise import PROMISE, WriteOrder
 from objstore.wire.consistency.times import STALE_HEADERS
 from objstore.wire.container_update import ContainerUpdate
 from objstore.wire.entries import KEYED
 from objstore.wire.fragments import COMMIT, NO_COMMIT, CommitResult, is_prepare_only
 from objstore.wire.object_change import cleans_queue, if_delete_at, replacement_headers
 from objstore.wire.object_lock import is_unchecked
+from objstore.wire.request import DRIVE_FULL
 from objstore.wire.staging import STAGED, StagedBody
 from objstore.wire.write_batches import DECLINED
-from objstore.wire.write_records import CommitRecord, ObjectRecord, PostRecord
+from objstore.wire.write_records import CommitRecord, ObjectRecord, PostRecord, PromiseRecord
 
 _Write = tuple[ReceivedRecord, ObjectRecord | CommitRecord, ObjectAddress]
 _MALFORMED = (DomainError, AttributeError, KeyError, TypeError, ValueError)
@@ -83,13 +87,20 @@ class RecordCommits:
             writes = [write for record in records if (write := self._parse(device, policy_index, record))]
             if not is_apart:
                 writes = [write for write in writes if _staged_of(write[1]) is None]
-            if not writes and posts is None:
+            promises = [
+                promise
+                for record in records
+                if record.method == PROMISE and (promise := self._parse_promise(device, policy_index, record))
+            ]
+            if not writes and posts is None and not promises:
                 return
             change.begin()
         except (DomainError, OSError):
             return
         try:
-            follow_up = context.threads.run_batch(device, self._commit, device, policy_index, writes, posts, is_apart)
+            follow_up = context.threads.run_batch(
+                device, self._commit, device, policy_index, writes, posts, promises, is_apart
+            )
             if posts is not None:
                 posts.finish()
         except BaseException as error:
@@ -99,6 +110,8 @@ class RecordCommits:
                 raise
             for record in written:
                 record.status = status_of(error) or HTTPStatus.INTERNAL_SERVER_ERROR
+            for record, _, _ in promises:
+                record.headers = {DRIVE_FULL: "yes"} if isinstance(error, DriveFull) else {}
             if written:
                 context.logger.error("device=%s records=%d: a batch failed: %s", device, len(written), error)
             return
@@ -115,6 +128,8 @@ class RecordCommits:
             if record.status != DECLINED:
                 record.headers = {**record.headers, **context.primaries(address)}
                 rows.append(HeldRow(record, _CommittedRow(context, posted.path, address), 0))
+        for record, _, address in promises:
+            record.headers = {**record.headers, **context.primaries(address)}
         self._held.hold(change, device, policy_index, rows)
         if follow_up is not None:
             running = self._follow_ups.get((device, policy_index))
@@ -126,9 +141,12 @@ class RecordCommits:
             self._context.threads.run(device, work)
 
     def _parse(self, device: str, policy_index: int, record: ReceivedRecord) -> _Write | None:
-        """Returns None for a record that is malformed, or whose body was damaged in transit."""
+        """Returns None for a record of another kind, a malformed one, or one whose body was damaged in transit."""
         is_erasure_coded = policy_index in self._context.schemes
         try:
+            if len(record.fields) == len(PromiseRecord._fields):
+                record.method = PROMISE
+                return None
             if is_erasure_coded and len(record.fields) == len(CommitRecord._fields):
                 return self._parse_commit(device, policy_index, record)
             parsed = ObjectRecord.parse(device, record.fields)
@@ -165,6 +183,13 @@ class RecordCommits:
         except _MALFORMED:
             return None
 
+    def _parse_promise(self, device: str, policy_index: int, record: ReceivedRecord) -> ReceivedPromise | None:
+        try:
+            parsed = PromiseRecord.parse(device, record.fields)
+            return record, parsed, self._context.address_for_change(parsed.path, policy_index)
+        except _MALFORMED:
+            return None
+
     def _parse_commit(self, device: str, policy_index: int, record: ReceivedRecord) -> _Write:
         record.method = COMMIT
         if expected := self._expected.pop((device, policy_index, *record.fields), None):
@@ -173,12 +198,19 @@ class RecordCommits:
         return record, parsed, self._context.address_for_change(parsed.path, policy_index)
 
     def _commit(
-        self, device: str, policy_index: int, writes: list[_Write], posts: PostBatch | None, is_apart: bool
+        self,
+        device: str,
+        policy_index: int,
+        writes: list[_Write],
+        posts: PostBatch | None,
+        promises: list[ReceivedPromise],
+        is_apart: bool,
     ) -> Callable[[], None] | None:
         """Runs in a thread of the drive, and returns Batch.follow_up. The statuses are valid only if it returns."""
         context = self._context
         # The sync state is read first, as in ObjectContext.sync_headers().
-        state = context.votes[policy_index].ballot(device)
+        votes = context.votes[policy_index]
+        state = votes.ballot(device)
         engine = context.engines[policy_index]
         opened: AbstractContextManager[Batch] = (
             nullcontext(SeparateWrites(engine)) if is_apart else engine.batch(device, policy_index)
@@ -200,6 +232,13 @@ class RecordCommits:
                     record.headers = {**record.headers, **STALE_HEADERS}
             if posts is not None:
                 posts.apply(batch, lambda address: state is not None and not state.covers(address.hash_hex))
+            if promises:
+                store = cast(PromiseStore, engine if isinstance(batch, SeparateWrites) else batch)
+                PromiseBatch(context, batch, store).apply(promises)
+        for record, _, address in promises:
+            # The drive may also have turned out to lack records meanwhile.
+            if (state is not None and not state.covers(address.hash_hex)) or not votes.covers(device, address.hash_hex):
+                record.headers = {**record.headers, **STALE_HEADERS}
         return batch.follow_up
 
     def _write(

@@ -5,6 +5,8 @@
               since the read, or another write holds the promise, the proxy starts again.
     write     Each primary stores the write only while its promise holds.
 
+The first two steps are usually one round (promised_read.py).
+
 Of several writers that expect the same state, one succeeds and the others see its result, because two majorities share
 a server and that server has promised to only one of them. A proxy that fails before it writes delays the others until
 its promises expire. The next conditional write resolves a write that is in doubt. A PUT or DELETE takes a later
@@ -31,18 +33,18 @@ from objstore.consistency.conflicts import (
 )
 from objstore.consistency.write_quorum import is_done
 from objstore.core.http.conditional import WRITE_CONDITIONS
-from objstore.core.http.headers import title
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import CONDITION
-from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.backoff import backoff_s
 from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
+from objstore.proxy.consistency.promised_read import can_promise_at_once, filter_refusal, read_and_promise
 from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
 from objstore.proxy.consistency.removal_check import RemovalCheck
+from objstore.proxy.policy_types.interface import ObjectReadResult
 from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.responses import failure
 from objstore.proxy.services import RingLocation, Services
@@ -51,6 +53,7 @@ from objstore.proxy.write.timestamps import Sent, timestamp_after
 from objstore.proxy.write.update_targets import Headers
 from objstore.runtime import green
 from objstore.wire.consistency.promise import WriteOrder
+from objstore.wire.consistency.promised_read import conditions_hold, conditions_of
 from objstore.wire.consistency.times import NOTHING, ReplicaTimes, timestamp_in
 from objstore.wire.object_change import if_delete_at, is_replaced_since_read
 from objstore.wire.object_read import CHANGED
@@ -191,8 +194,7 @@ class PromisedWrite(ABC):
             outcome = self._promise(stamp)
             round_s = green.monotonic() - started_s
             if outcome is PromiseOutcome.GIVEN:
-                # An in-doubt write could appear below a POST, or above a write with an earlier timestamp.
-                if not self._unsettled.is_set() or (stamp > self._unsettled and not is_post):
+                if self._supersedes_unsettled(stamp):
                     return WriteAttempt(stamp, WriteOrder.PROMISED, promised_s=started_s)
                 self._withdraw(stamp)
                 if (fixed is not None or is_post) and not self._resolve():  # A new timestamp would supersede it.
@@ -203,6 +205,10 @@ class PromisedWrite(ABC):
                 break
             green.sleep(backoff_s(retry_count, round_s))
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+
+    def _supersedes_unsettled(self, stamp: Timestamp) -> bool:
+        """An in-doubt write could appear below a POST, or above a write with an earlier timestamp."""
+        return not self._unsettled.is_set() or (stamp > self._unsettled and self._request.method != "POST")
 
     def _after(self, *stored: Timestamp) -> Timestamp:
         """Returns a new timestamp that follows these, and the latest in-doubt write."""
@@ -243,8 +249,7 @@ class ConditionalWrite(PromisedWrite):
         """Takes the headers of the write without its conditions, and the removal check if that is one of them."""
         super().__init__(services, request, removal)
         self._place = place
-        conditions = [(title(name), value) for name in WRITE_CONDITIONS if (value := request.header(name)) is not None]
-        self._read_headers = [*headers, *conditions]
+        self._read_headers = headers
         self._use_replication = use_replication
         self._promises = PromiseRound(services, place, headers, use_replication=use_replication)
         self._resolver = InDoubtResolver(services, place, headers, use_replication=use_replication)
@@ -264,6 +269,32 @@ class ConditionalWrite(PromisedWrite):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         return refusal if self._seen.covers(resolved) else self._evaluate()
 
+    def admit(self, fixed: Timestamp | None) -> WriteAttempt | Response:
+        is_first = fixed is None and not self._read_count
+        if is_first and can_promise_at_once(self._request) and self._promises.reaches_all():
+            if (decided := self._admit_at_once(self._after())) is not None:
+                return decided
+        return super().admit(fixed)
+
+    def _admit_at_once(self, stamp: Timestamp) -> WriteAttempt | Response | None:
+        """Works like admit() in one round. Returns None, and keeps no promise, if that does not decide the write."""
+        promises = self._promises
+        read = read_and_promise(self._services, self._place, promises, self._request, stamp)
+        if read is None:
+            return None
+        self._read_count += 1
+        refusal = self._refusal(read.found, stored=read.found)
+        if refusal is not None or not read.given:
+            promises.withdraw(stamp, read.given)
+            return refusal if read.is_settled else None
+        outcome = promises.accept(stamp, self._seen, read.results, has_body=self._request.method == "PUT")
+        self._unsettled, self._has_read = promises.unsettled, False
+        if outcome is PromiseOutcome.GIVEN:
+            if self._supersedes_unsettled(stamp):
+                return WriteAttempt(stamp, WriteOrder.PROMISED, promised_s=read.started_s)
+            self._withdraw(stamp)
+        return None
+
     def _evaluate(self) -> Response | None:
         self._read_count += 1
         read = reader_of(self._services, self._place, self._use_replication).head(
@@ -272,22 +303,20 @@ class ConditionalWrite(PromisedWrite):
             # If promises are refused although nothing has changed, a minority has a newer version.
             is_thorough=self._read_count > 2,
         )
-        if read.is_found:
-            self._seen = ReplicaTimes.of(True, read.headers)
-            if not is_success(read.status):
-                return failure(HTTPStatus.PRECONDITION_FAILED)
-            if (refused := refusal_by_servers(self._request, self._seen, read.headers)) is not None:
-                return refused
-        elif read.status == HTTPStatus.NOT_FOUND:
-            self._seen = ReplicaTimes.of(False, read.headers)
-            if self._request.header("if-match") is not None:
-                return failure(HTTPStatus.PRECONDITION_FAILED)
-        else:
+        return self._refusal(read, stored=read if read.is_found else None)
+
+    def _refusal(self, read: ObjectReadResult, stored: ObjectReadResult | None) -> Response | None:
+        """Evaluates the conditions. `stored` is the same read, unless that may have hidden an expired object."""
+        if not read.is_found and read.status != HTTPStatus.NOT_FOUND:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-        check: BeforeCommit | None = self._request.environ.get(CONDITION)
-        refusal = None if check is None else check()
+        request, headers = self._request, read.headers if read.is_found else None
+        self._seen = ReplicaTimes.of(read.is_found, read.headers)
+        if not conditions_hold(conditions_of(request.header), headers):
+            return failure(HTTPStatus.PRECONDITION_FAILED)
+        refusal = None if headers is None else refusal_by_servers(request, self._seen, headers)
+        refusal = refusal or filter_refusal(request, headers)
         if refusal is None and self._removal is not None:
-            refusal = self._removal.refusal()
+            refusal = self._removal.refusal(stored)
         self._has_read = refusal is None
         return refusal
 

@@ -1,17 +1,24 @@
-"""The promise phase of a conditional write: a quorum of primaries promises, or none (wire/consistency/promise.py)."""
+"""The promise phase of a conditional write: a quorum of primaries promises, or none (wire/consistency/promise.py).
+
+The requests travel as records where the policy has write batches, unless the cluster's stored format admits release
+0.4, which would not find such a promise on a drive.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence, Set
+from collections.abc import Mapping, Sequence, Set
 from enum import Enum
+from urllib.parse import unquote
 
 from objstore.consistency.fragment_quorum import FragmentQuorum
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.joint_quorum import replica_slots_of
 from objstore.consistency.quorum import fragment_write_quorum
+from objstore.core.entries import ENTRIES_FORMAT
 from objstore.core.policy import ERASURE_CODING
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.client.api import PeerTimedOut, ResponseHead
+from objstore.http.client.write_channels import RecordCall, WriteChannel
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.free_space import lacks_space
 from objstore.peers.exchange import BackendExchange, BackendRequest, wait_for_completed
@@ -28,9 +35,12 @@ from objstore.wire.consistency.promise import (
 from objstore.wire.consistency.times import ReplicaTimes
 from objstore.wire.fragments import FragmentVersions
 from objstore.wire.request import DRIVE_FULL
+from objstore.wire.write_records import promise_fields
 
 PROMISE_TIMEOUT_S = 2.0
 """How long servers may take to promise. storage/promises.py allows for slightly more."""
+
+PromiseResults = Mapping[ReplicaLocation, ResponseHead]
 
 
 class PromiseOutcome(Enum):
@@ -48,8 +58,10 @@ class PromiseRound:
     ) -> None:
         self._services = services
         self._place = place
-        self._headers = plain_headers(headers)
-        self._use_replication = use_replication
+        self.headers = plain_headers(headers)
+        self.use_replication = use_replication
+        index = None if place.policy is None else place.policy.index
+        self._sends_records = services.cluster.stored_format >= ENTRIES_FORMAT and index in services.batched_policies
         self.given: list[ReplicaLocation] = []
         self.heads: dict[int, ResponseHead] = {}
         """The responses to the last request for promises, by member."""
@@ -69,40 +81,42 @@ class PromiseRound:
         Promises that do not add up to a quorum are released. The quorum is a majority, unless the write stores a body
         (has_body) as fragments. It then needs its write quorum, because only servers that have promised accept it.
         """
-        members = self._place.members
-        slots = replica_slots_of(members)
-        is_coded = self._place.policy_type == ERASURE_CODING
-        needed = fragment_write_quorum(self._place.erasure) if is_coded and has_body else slots.majority
-        pending = self._start(members, [*promise_headers(stamp, seen), *more_headers])
+        needed, results = self._needed(has_body), dict[ReplicaLocation, ResponseHead]()
+        pending = self._start(self._place.members, stamp, [*promise_headers(stamp, seen), *more_headers])
         deadline_s = green.monotonic() + PROMISE_TIMEOUT_S
-        statuses: list[int] = []
-        self.given, self.unsettled, in_sync = [], ZERO, InSyncReplicas(slots)
-        heads = self.heads = {}
-        while pending and HTTPStatus.METHOD_NOT_ALLOWED not in statuses:
-            completed = wait_for_completed(pending, deadline_s)
-            if not completed:
-                break
+        in_sync, is_supported = InSyncReplicas(replica_slots_of(self._place.members)), True
+        while pending and is_supported and (completed := wait_for_completed(pending, deadline_s)):
             for exchange in completed:
                 pending.remove(exchange)
-                status = self._status_of(exchange)
-                statuses.append(status)
-                if exchange.head is not None:
-                    heads[exchange.node.index or 0] = exchange.head
-                if exchange.head is not None and is_success(status):
-                    self.given.append(exchange.node)
-                    earlier = [
-                        each.stamp for each in UnresolvedPromise.all_in(exchange.head.headers) if each.is_open(seen)
-                    ]
-                    self.unsettled = max([self.unsettled, *earlier])
-                    in_sync.record(exchange.node, exchange.head.headers)
-            if len(in_sync.slots) == needed:
+                if (head := self._head_of(exchange)) is not None:
+                    results[exchange.node] = head
+                    is_supported &= head.status != HTTPStatus.METHOD_NOT_ALLOWED
+                    if is_success(head.status):
+                        in_sync.record(exchange.node, head.headers)
+            if len(in_sync.slots) >= needed:
                 # Wait briefly for the rest: a server that promises a little later will store the write too.
                 deadline_s = min(deadline_s, green.monotonic() + self._place.settings.post_quorum_timeout)
         for exchange in pending:
             self._services.faults.failed(exchange.node, PeerTimedOut(f"no response to {PROMISE}"))
             exchange.discard()
+        return self.accept(stamp, seen, results, has_body=has_body)
+
+    def accept(
+        self, stamp: Timestamp, seen: ReplicaTimes, results: PromiseResults, *, has_body: bool
+    ) -> PromiseOutcome:
+        """Works like acquire(), for responses that have arrived."""
+        members, needed = self._place.members, self._needed(has_body)
+        heads = self.heads = {node.index or 0: head for node, head in results.items()}
+        statuses = [head.status for head in heads.values()]
+        self.given = [node for node, head in results.items() if is_success(head.status)]
+        self.unsettled, in_sync = ZERO, InSyncReplicas(replica_slots_of(members))
+        for node in self.given:
+            earlier = [each.stamp for each in UnresolvedPromise.all_in(results[node].headers) if each.is_open(seen)]
+            self.unsettled = max([self.unsettled, *earlier])
+            in_sync.record(node, results[node].headers)
         # A stale replica may have forgotten an earlier promise, so it counts only if every member has promised.
         is_given = len(in_sync.slots) >= needed or len(self.given) == len(members)
+        is_coded = self._place.policy_type == ERASURE_CODING
         if is_coded and self._is_contested(stamp, seen, heads, in_sync.indexes):
             is_given, statuses = False, [*statuses, HTTPStatus.CONFLICT]
         if is_given and HTTPStatus.METHOD_NOT_ALLOWED not in statuses:
@@ -113,6 +127,11 @@ class PromiseRound:
         if HTTPStatus.METHOD_NOT_ALLOWED in statuses:
             return PromiseOutcome.UNKNOWN
         return PromiseOutcome.REFUSED if HTTPStatus.CONFLICT in statuses else PromiseOutcome.NO_QUORUM
+
+    def _needed(self, has_body: bool) -> int:
+        if has_body and self._place.policy_type == ERASURE_CODING:
+            return fragment_write_quorum(self._place.erasure)
+        return replica_slots_of(self._place.members).majority
 
     def _is_contested(
         self, stamp: Timestamp, seen: ReplicaTimes, heads: dict[int, ResponseHead], promised: Set[int]
@@ -136,28 +155,57 @@ class PromiseRound:
     def withdraw(self, stamp: Timestamp, nodes: Sequence[ReplicaLocation]) -> None:
         """Releases the promises for a write that will not be sent. A server that misses this lets its promise
         expire."""
-        pending = self._start(nodes, release_headers(stamp))
+        pending = self._start(nodes, stamp, release_headers(stamp))
         deadline_s = green.monotonic() + self._place.settings.post_quorum_timeout
         while pending and (completed := wait_for_completed(pending, deadline_s)):
             for exchange in completed:
                 pending.remove(exchange)
-                self._status_of(exchange)
+                self._head_of(exchange)
         for exchange in pending:
             exchange.discard()
 
-    def _start(self, nodes: Sequence[ReplicaLocation], own: Sequence[tuple[str, str]]) -> list[BackendExchange]:
-        request = BackendRequest(PROMISE, self._place.path, [*self._headers, *own])
-        caller = self._services.caller
-        return [caller.start(node, request, use_replication=self._use_replication) for node in nodes]
+    def reaches_all(self) -> bool:
+        """Returns whether every member would get a record now, and is expected to respond."""
+        is_limited, is_silent = self._services.errors.is_limited, self._services.faults.is_silent
+        return all([self._channel(node) and not (is_limited(node) or is_silent(node)) for node in self._place.members])
 
-    def _status_of(self, exchange: BackendExchange) -> int:
-        """Returns the status of the response, or 503 if there was none."""
-        if exchange.head is None:
+    def submit(self, node: ReplicaLocation, stamp: Timestamp, headers: Mapping[str, str]) -> RecordCall | None:
+        """Submits the record of a PROMISE. Returns None if the request must use HTTP."""
+        if (channel := self._channel(node)) is None:
+            return None
+        assert self._place.policy is not None
+        fields = promise_fields(unquote(self._place.path, "latin-1"), stamp.internal, headers)
+        return channel.submit(f"{node.name}/{self._place.policy.index}", fields)
+
+    def _channel(self, node: ReplicaLocation) -> WriteChannel | None:
+        if not self._sends_records:
+            return None
+        address = node.replication_address if self.use_replication else node.address
+        return self._services.caller.pool.write_channel(address, self._place.settings.conn_timeout)
+
+    def _start(
+        self, nodes: Sequence[ReplicaLocation], stamp: Timestamp, own: Sequence[tuple[str, str]]
+    ) -> list[BackendExchange]:
+        """Sends a record to each server that takes one, and the HTTP request to the others."""
+        request, caller = BackendRequest(PROMISE, self._place.path, [*self.headers, *own]), self._services.caller
+        headers = {name.lower(): value for name, value in own if name != "X-Timestamp"}
+        exchanges = []
+        for node, call in [(node, self.submit(node, stamp, headers)) for node in nodes]:
+            if call is None:
+                exchanges.append(caller.start(node, request, use_replication=self.use_replication))
+            else:
+                exchanges.append(caller.adopt(node, call, slot=0, use_replication=self.use_replication))
+                exchanges[-1].send(request)
+        return exchanges
+
+    def _head_of(self, exchange: BackendExchange) -> ResponseHead | None:
+        """Returns the head of the response, if there was one, and records a failure."""
+        head = exchange.head
+        if head is None:
             assert exchange.failure is not None
             self._services.faults.failed(exchange.node, exchange.failure)
-            return HTTPStatus.SERVICE_UNAVAILABLE
-        status = exchange.head.status
-        if status >= HTTPStatus.INTERNAL_SERVER_ERROR:
-            self._services.faults.refused(exchange.node, status, exchange.head.headers)
+            return None
+        if head.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            self._services.faults.refused(exchange.node, head.status, head.headers)
         exchange.let_go(self._place.settings.post_quorum_timeout)
-        return status
+        return head

@@ -46,12 +46,12 @@ class RemovalCheck:
     now: Now
     stored_at: Timestamp = ZERO
 
-    def refusal(self) -> Response | None:
-        """Reads the object, and returns a response if the write is refused or cannot be checked."""
+    def refusal(self, read: ObjectReadResult | None = None) -> Response | None:
+        """Returns a response if the write is refused or cannot be checked. Without `read`, it reads the object."""
         if is_unavailable(self.container):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         environ = self.request.environ
-        read = read_stored(self.reader, self.path, self.policy_index, environ)
+        read = read or read_stored(self.reader, self.path, self.policy_index, environ)
         if not is_success(read.status) and read.status != HTTPStatus.NOT_FOUND:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         self.stored_at = ReplicaTimes.of(read.is_found, read.headers).data

@@ -10,6 +10,8 @@ PROMISE requests that an object server accept no write before a given one:
     204                                                   promised, for the few seconds set in storage/promises.py
     409  X-Backend-Timestamp                              there is a newer version, or another write holds the promise
 
+The request can also travel as a record (wire/write_records.py), which may read the object too (promised_read.py).
+
 With X-Objstore-Withdrawn: yes, the request releases the promise instead. The write itself is a PUT, POST or DELETE with
 the same X-Timestamp, and with this header (or footer, in a PUT):
 

@@ -189,6 +189,7 @@ def test_who_is_gone_before_it_writes_holds_others_up_for_a_while(proxy, contain
 def test_a_write_that_one_server_may_have_is_not_refused(tmp_path, how, third):
     """Two have lost their promise. The third stores it; then its answer is late, or its drive fails."""
     with StorageNodes(tmp_path, nodes=3, consistency="strong", **FAST) as nodes:
+        nodes.unknown_methods.add("WRITES")
         proxy, over = nodes.proxy(), green.Future()
         path = f"{proxy.new_container()}/o"
         proxy.put(path, body=OLD)

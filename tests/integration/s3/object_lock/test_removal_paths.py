@@ -362,8 +362,8 @@ def test_a_lock_that_is_set_after_the_check_is_not_overlooked(nodes, locked, mon
     other, version = LockedBucket(S3Site(nodes.proxy()), locked.name), locked.put()
     check = RemovalCheck.refusal
 
-    def check_and_then_lock(self):
-        refusal = check(self)
+    def check_and_then_lock(*arguments):
+        refusal = check(*arguments)
         monkeypatch.undo()
         assert refusal is None and other.set(hold(), version).status == 200
 
