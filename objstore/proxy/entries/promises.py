@@ -22,7 +22,7 @@ from objstore.core.http.headers import title
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.in_doubt_writes import RESOLVE_TIMEOUT_S
-from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
+from objstore.proxy.consistency.promises import PromiseOutcome, PromiseResults, PromiseRound
 from objstore.proxy.consistency.write_abort import abort_write
 from objstore.proxy.entries.survey import EntriesUnavailable, KeySurvey, write_quorum_of
 from objstore.proxy.moves.forms import for_policy
@@ -59,17 +59,23 @@ class KeyPromises:
         self._headers = for_policy(plain_headers(headers), survey.policy_index)
         self._withdraw = withdraw
         self._use_replication = use_replication
-        self._round = PromiseRound(services, survey.place, self._headers, use_replication=use_replication)
+        self.round = PromiseRound(services, survey.place, self._headers, use_replication=use_replication)
         self.met = ZERO
         """The latest timestamp that a refusal has named."""
 
-    def acquire(self, stamp: Timestamp, head: KeyHead, touched: Timestamp) -> bool:
+    def acquire(
+        self, stamp: Timestamp, head: KeyHead, touched: Timestamp, results: PromiseResults | None = None
+    ) -> bool:
         """Obtains the promises for a new entry if the key still has this head. Returns False if that must be retried.
 
         touched: The timestamp of the last change of the latest entry.
+        results: The responses, if the read of that head has requested the promises.
         """
-        promises, more = self._round, [(title(KEY_HEAD), head.dump())]
-        outcome = promises.acquire(stamp, ReplicaTimes(ZERO, touched, True), has_body=True, more_headers=more)
+        promises, seen = self.round, ReplicaTimes(ZERO, touched, True)
+        if results is None:
+            outcome = promises.acquire(stamp, seen, has_body=True, more_headers=[(title(KEY_HEAD), head.dump())])
+        else:
+            outcome = promises.accept(stamp, seen, results, has_body=True)
         refusals = [each.headers for each in promises.heads.values() if each.status == HTTPStatus.CONFLICT]
         self.met = max([self.met, *(timestamp_in(headers, CHANGED) for headers in refusals)])
         if outcome in (PromiseOutcome.NO_QUORUM, PromiseOutcome.UNKNOWN):
@@ -84,11 +90,11 @@ class KeyPromises:
         return False
 
     def release(self, stamp: Timestamp) -> None:
-        self._round.withdraw(stamp, self._round.given)
+        self.round.withdraw(stamp, self.round.given)
 
     def _has_open_write(self) -> bool:
         """Returns whether a prepared entry may have a quorum. A promise does not stop its commit."""
-        given, place = [self._round.heads[node.index or 0] for node in self._round.given], self.survey.place
+        given, place = [self.round.heads[node.index or 0] for node in self.round.given], self.survey.place
         counts = Counter(each for head in given for each in head.headers.get(PREPARED_ENTRIES, "").split())
         return any(count + len(place.members) - len(given) >= write_quorum_of(place) for count in counts.values())
 
@@ -140,4 +146,4 @@ class KeyPromises:
                 )  # fmt: skip
                 if not (is_aborted and self._withdraw(survey.policy_index, stamp)):
                     raise EntriesUnavailable
-        self._round.withdraw(stamp, place.members)
+        self.round.withdraw(stamp, place.members)
