@@ -5,13 +5,13 @@ tombstone and promise of the key. Conflicts follow the table in consistency/conf
 stored again if another write has had its id. One that is retried is first aborted, and its id gets a tombstone, unless
 another write may have won that id. The retry then waits until that write has replaced it everywhere.
 
-A conditional write first reads the latest entry, and obtains the key's promises (entries/promises.py). So does every
-write while the bucket is moved, from both policies.
+A conditional write first reads the latest entry, and obtains the key's promises (entries/promises.py), usually in
+one round. So does every write while the bucket is moved, from both policies.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from http import HTTPStatus
 from random import randrange
 
@@ -22,14 +22,12 @@ from objstore.consistency.conflicts import (
 )
 from objstore.consistency.entry_quorum import Position
 from objstore.core.entries import BODY_OF, entry_name
-from objstore.core.http.conditional import WRITE_CONDITIONS
-from objstore.core.http.headers import environ_key, title
+from objstore.core.http.headers import environ_key
 from objstore.core.replicas import JITTER_OFFSETS
 from objstore.core.stubs import STUB
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.core.version_names import CHOSEN_ID, ID_TAKEN, follow_up_timestamp
 from objstore.http.status import is_success
-from objstore.http.wsgi.environ import CONDITION
 from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.response import Response, page
 from objstore.proxy.consistency.backoff import pause_before_retry
@@ -39,8 +37,9 @@ from objstore.proxy.consistency.conditional_write import (
     is_conditional,
     may_be_stored,
 )
+from objstore.proxy.consistency.promised_read import PromisedRead, can_promise_at_once, filter_refusal, read_and_promise
 from objstore.proxy.entries.promises import KeyPromises
-from objstore.proxy.entries.reads import Headers, KeyReader, LatestRead
+from objstore.proxy.entries.reads import KeyReader, LatestRead
 from objstore.proxy.entries.survey import EntriesUnavailable, write_quorum_of
 from objstore.proxy.handlers.object_change import ObjectChange, ObjectChanges
 from objstore.proxy.responses import failure
@@ -49,15 +48,16 @@ from objstore.proxy.write.replicated_write import ReplicatedWrite, WriteReply
 from objstore.proxy.write.timestamps import Sent, timestamp_after
 from objstore.runtime import green
 from objstore.wire.consistency.promise import WriteOrder
+from objstore.wire.consistency.promised_read import conditions_hold, conditions_of
 from objstore.wire.consistency.times import timestamp_in
-from objstore.wire.entries import ABOVE_ALL, KeyHead
+from objstore.wire.entries import ABOVE_ALL, KEY_HEAD, KeyHead
 from objstore.wire.object_put import SAME_WRITE
 from objstore.wire.object_read import CHANGED, ETAG_IS_AT, WRITTEN
 
 _ORIGINAL_IDS = 10
 """How many consecutive ids an imported version tries if versions with those ids have been removed."""
 _RIVAL_PAUSES_S = (0.0, 0.01, 0.05, 0.2, 0.5, 1.0, 2.0)
-_OF_ETAGS = ("If-Match", "If-None-Match", title(ETAG_IS_AT))
+_OF_ETAGS = ("if-match", "if-none-match", ETAG_IS_AT)
 _STUB_KEY = environ_key(STUB)
 _REPEATED = "The object already has a version with this time."
 
@@ -147,6 +147,8 @@ class EntryAddition:
     def _next_attempt(self, retry_count: int) -> WriteAttempt | Response | None:
         """Returns the attempt, a final response, or None if the promises were refused."""
         if self._is_conditional or self._change.spans_policies:
+            if not retry_count and not self._promises and (decided := self._promised_at_once()) is not None:
+                return decided
             if self._latest is None and (refusal := self._checked(is_thorough=retry_count > 1)) is not None:
                 return refusal
             return self._promised()
@@ -223,64 +225,85 @@ class EntryAddition:
         return self._evaluated(is_thorough=True)
 
     def _evaluated(self, *, is_thorough: bool) -> Response | None:
-        change, request = self._change, self._change.request
+        change = self._change
         reader = key_reader(self._services, change)
         self._promises = self._promises or key_promises(self._services, self._changes, change)
-        names = (*WRITE_CONDITIONS, ETAG_IS_AT)
-        conditions = [(title(name), value) for name in names if (value := request.header(name)) is not None]
-        latest = None if is_thorough or len(self._promises) > 1 else reader.stored(conditions)
+        latest = None if is_thorough or len(self._promises) > 1 else reader.stored()
         if latest is not None and latest.head is not None:
             self._heads = [latest.head]
         else:
-            latest = self._read_agreed(reader, conditions)
+            latest = self._read_agreed(reader)
+        return self._refusal(reader, latest)
+
+    def _refusal(self, reader: KeyReader, latest: LatestRead) -> Response | None:
         self._latest = None
-        if not self._holds(reader, latest, conditions):
+        stored = latest.found.headers if latest.exists(self._services.clock.now()) else None
+        if not self._holds(reader, stored):
             return failure(HTTPStatus.PRECONDITION_FAILED)
         if latest.position == Position(self._terms.original.ticks if self._terms.original else -1, True):
             return page(HTTPStatus.PRECONDITION_FAILED, _REPEATED)
-        check: BeforeCommit | None = request.environ.get(CONDITION)
-        if check is not None and (refusal := check()) is not None:
+        if (refusal := filter_refusal(self._change.request, stored)) is not None:
             return refusal
         self._latest = latest
         return None
 
-    def _read_agreed(self, reader: KeyReader, conditions: Headers) -> LatestRead:
+    def _read_agreed(self, reader: KeyReader) -> LatestRead:
         for _ in range(_ORIGINAL_IDS):
             self._heads = [each.survey.agreed_head() for each in self._promises]
-            if latest := reader.latest_among([*map(Position.of, self._heads)], "HEAD", reader.headers(conditions)):
+            if latest := reader.latest_among([*map(Position.of, self._heads)], "HEAD", reader.headers()):
                 return latest
         raise EntriesUnavailable
 
-    def _holds(self, reader: KeyReader, latest: LatestRead, conditions: Headers) -> bool:
-        """Returns whether the client's conditional headers hold. The servers have evaluated them."""
-        if not latest.exists(self._services.clock.now()):
-            return self._change.request.header("if-match") is None
-        holder = latest.found.headers.get(BODY_OF)
-        if holder is None or not conditions:
-            return is_success(latest.found.status)
+    def _holds(self, reader: KeyReader, stored: Mapping[str, str] | None) -> bool:
+        """Returns whether the client's conditional headers hold. `stored` is None if the key has no current object."""
+        conditions = conditions_of(self._change.request.header)
+        if stored is None or BODY_OF not in stored or not conditions:
+            return conditions_hold(conditions, stored)
         # The ETag of a version that shares a body is that of the body's holder.
-        names = {False: Timestamp(latest.position.ticks), True: Timestamp.parse(holder)}
-        for is_of_etag, at in names.items():
-            own = reader.headers([item for item in conditions if (item[0] in _OF_ETAGS) == is_of_etag])
-            found = reader.read_entry(entry_name(self._change.key, at), "HEAD", own, is_agreed=True)
-            if not found.is_found:
-                raise EntriesUnavailable
-            if not is_success(found.status):
-                return False
-        return True
+        name = entry_name(self._change.key, Timestamp.parse(stored[BODY_OF]))
+        holder = reader.read_entry(name, "HEAD", reader.headers(), is_agreed=True)
+        if not holder.is_found:
+            raise EntriesUnavailable
+        of_etags = {name: conditions.pop(name) for name in _OF_ETAGS if name in conditions}
+        return conditions_hold(conditions, stored) and conditions_hold(of_etags, holder.headers)
 
-    def _promised(self) -> WriteAttempt | Response | None:
+    def _promised_at_once(self) -> WriteAttempt | Response | None:
+        """Reads the key and obtains its promises in one round. Returns None if that does not decide the attempt."""
+        change, terms = self._change, self._terms
+        if change.spans_policies or (terms.fixed, terms.original) != (None, None):
+            return None
+        self._promises = [promises] = key_promises(self._services, self._changes, change)
+        if not (can_promise_at_once(change.request) and promises.round.reaches_all()):
+            return None
+        stamp = self._stamp(self._met)
+        assert isinstance(stamp, Timestamp), "only a fixed timestamp can be taken"
+        read = read_and_promise(self._services, promises.survey.place, promises.round, change.request, stamp)
+        if read is None:
+            self._met = stamp
+            return None
+        self._heads = [head] = [KeyHead.parse(read.found.headers[KEY_HEAD])]
+        latest = LatestRead(Position.of(head) if read.found.is_found else Position(), read.found, head)
+        refusal = self._refusal(key_reader(self._services, change), latest)
+        if refusal is None and read.given and stamp > self._floor(latest):
+            return self._promised(read)
+        promises.round.withdraw(stamp, read.given)
+        return refusal if read.is_settled else None
+
+    def _floor(self, latest: LatestRead) -> Timestamp:
+        """Returns the timestamp that a promised entry must follow."""
+        return max(
+            Timestamp(max(latest.position.ticks, *(each.survey.greatest for each in self._promises))),
+            timestamp_in(latest.found.headers, CHANGED) if self._terms.is_null else ZERO,
+            self._met,
+            *(each.met for each in self._promises),
+        )
+
+    def _promised(self, read: PromisedRead | None = None) -> WriteAttempt | Response | None:
+        """Requests the promises, unless `read` has done so. Returns None if they were refused."""
         latest, self._latest = self._latest, None
         assert latest is not None
-        started_s, touched = green.monotonic(), timestamp_in(latest.found.headers, CHANGED)
-        stamp = self._original_id(latest) or self._stamp(
-            max(
-                Timestamp(max(latest.position.ticks, *(each.survey.greatest for each in self._promises))),
-                touched if self._terms.is_null else ZERO,
-                self._met,
-                *(each.met for each in self._promises),
-            )
-        )
+        started_s, touched = read.started_s if read else green.monotonic(), timestamp_in(latest.found.headers, CHANGED)
+        stamp = read.stamp if read else self._original_id(latest) or self._stamp(self._floor(latest))
         if isinstance(stamp, Response):
             return stamp
         given: list[KeyPromises] = []
@@ -288,7 +311,7 @@ class EntryAddition:
             for promises, head in zip(self._promises, self._heads, strict=True):
                 # Only the latest entry matters for the conditions, so that of the other policy may change.
                 seen = touched if Position.of(head) == latest.position else ABOVE_ALL
-                if not promises.acquire(stamp, head, seen):
+                if not promises.acquire(stamp, head, seen, read.results if read else None):
                     return None
                 given.append(promises)
             if not self._is_policy_current():
