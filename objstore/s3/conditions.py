@@ -1,22 +1,25 @@
 """The If-Match and If-None-Match preconditions of a write, which refer to the object that it would replace.
 
 They are checked before the body is read, so that a refusal wastes no transfer, and again when the whole body has
-arrived. The proxy then stores the object only if no other write intervenes (proxy/consistency/conditional_write.py).
+arrived, unless the object is unchanged. The proxy then stores the object only if no other write intervenes
+(proxy/consistency/conditional_write.py).
 The proxy handles `If-None-Match: *` by itself, except in a copy, where the Swift API would apply it to the source.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from objstore.core.http.conditional import entity_tags
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import RESOLVES_IN_DOUBT
+from objstore.http.wsgi.environ import CONDITION, RESOLVES_IN_DOUBT
+from objstore.http.wsgi.hooks import PassedCondition
 from objstore.http.wsgi.response import Response
 from objstore.s3.call import S3Call
 from objstore.s3.protocol import etags
 from objstore.s3.protocol.errors import S3Error
+from objstore.wire.object_read import CHANGED, WRITTEN
 
 EnvironEntries = Mapping[str, object]
 
@@ -52,6 +55,8 @@ class WriteCondition(Precondition):
     call: S3Call
     match: tuple[str, ...] | None
     none_match: tuple[str, ...] | None
+    _timestamps: dict[str, str] = field(default_factory=dict, init=False, compare=False)
+    """Those of the object that judge() has last found."""
 
     @classmethod
     def of(cls, call: S3Call) -> WriteCondition | None:
@@ -66,8 +71,17 @@ class WriteCondition(Precondition):
             None if none_match is None else entity_tags(none_match, weakly=True),
         )
 
+    def passed(self) -> EnvironEntries:
+        """Works like check(). Returns environ entries that let the proxy skip it while the object is unchanged."""
+        self.check()
+        return {CONDITION: PassedCondition(self.refusal, dict(self._timestamps))} if self._timestamps else {}
+
     def judge(self, facts: EnvironEntries) -> None:
-        etag = _current_etag(self.call, facts)
+        headers = _current_headers(self.call, facts)
+        etag = None if headers is None else etags.etag_of(headers)
+        self._timestamps.clear()
+        if headers is not None and WRITTEN in headers and CHANGED in headers:
+            self._timestamps.update({WRITTEN: headers[WRITTEN], CHANGED: headers[CHANGED]})
         if self.match is not None:
             if etag is None:
                 raise S3Error("NoSuchKey", fields={"Key": self.call.key})
@@ -77,8 +91,8 @@ class WriteCondition(Precondition):
             raise S3Error("PreconditionFailed", fields={"Condition": "If-None-Match"})
 
 
-def _current_etag(call: S3Call, facts: EnvironEntries) -> str | None:
-    """Returns the ETag of the call's object, or None if the object does not exist. Raises S3Error."""
+def _current_headers(call: S3Call, facts: EnvironEntries) -> Mapping[str, str] | None:
+    """Returns the headers of the call's object, or None if the object does not exist. Raises S3Error."""
     response = call.subrequest("HEAD", key=call.key, headers={"x-newest": "true"}, facts=facts)
     if response.status == HTTPStatus.NOT_FOUND:
         response.discard()
@@ -86,4 +100,4 @@ def _current_etag(call: S3Call, facts: EnvironEntries) -> str | None:
     if not response.is_success:
         raise call.failure(response)
     response.discard()
-    return etags.etag_of(response.headers)
+    return response.headers

@@ -177,8 +177,7 @@ def put(call: S3Call) -> Response:
     if SOURCE_HEADER in call.environ:
         return copy(call)
     condition = WriteCondition.of(call)
-    if condition is not None:
-        condition.check()
+    facts = None if condition is None else condition.passed()
     headers = stored_headers(call.environ) | new_object_headers(call) | tags.of_upload(call.environ)
     headers.update(encryption.of_new_object(call))
     headers.update(object_lock.of_new_object(call))
@@ -192,7 +191,7 @@ def put(call: S3Call) -> Response:
         headers[checksums.STORED_KEY] = payload.stated.stored
     elif payload.algorithm is None:
         payload.find(algorithm or checksums.DEFAULT)
-    response = call.forward("PUT", headers=headers, has_body=True, condition=condition)
+    response = call.forward("PUT", headers=headers, has_body=True, condition=condition, facts=facts)
     if response.status == HTTPStatus.NOT_FOUND and condition is None:  # The bucket was deleted during the upload.
         response.discard()
         raise S3Error("NoSuchBucket", fields={"BucketName": call.bucket})
