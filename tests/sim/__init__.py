@@ -11,6 +11,7 @@
     python -m tests.sim --mix reads --seeds 1..40      every read must see every acknowledged write (reads.py)
     python -m tests.sim --mix churn --seeds 1..40      the same, for a container that is repeatedly created and deleted
     python -m tests.sim --mix race --seeds 1..40       the same, for one object that all clients keep writing
+    python -m tests.sim --mix swaps --engine native    the same, with conditional writes
     python -m tests.sim --mix versions --seeds 1..10   the same through S3, with versions and wrong clocks (versions.py)
     python -m tests.sim --mix moves --seeds 1..40      no request may fail when a drive is lost during a ring change
     python -m tests.sim --mix growth --seeds 1..40     reads stay consistent while the replica count rises (growing.py)

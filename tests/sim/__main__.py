@@ -146,7 +146,8 @@ def _parser() -> argparse.ArgumentParser:
         default=MIXES[0],
         help="what goes wrong (deep: losses.py; accounts: reaped.py; rsync: rsync.py; policies: policy_split.py); "
         "reads: whether every read sees what was acknowledged (reads.py); churn: the same, of one container; "
-        "race: of one object; moves: whether every request succeeds when a drive is lost during a change (moving.py); "
+        "race: of one object; swaps: the same with conditional writes; "
+        "moves: whether every request succeeds when a drive is lost during a change (moving.py); "
         "growth: the same while the replica count rises (growing.py); "
         "power: the same while the partition power rises (power.py); "
         "versions: the check of reads for versions, multipart uploads and conditions through S3 (versions.py); "

@@ -46,6 +46,7 @@ class Request:
     is_listing: bool = False
     is_swap: bool = False
     """See Conversation._swap."""
+    meets_every_s: float = _MEET_EVERY_S
 
 
 Script = Callable[[int, int], Iterator[tuple[float, list[Request]]]]
@@ -149,6 +150,25 @@ def race(seed: int, client: int) -> Iterator[tuple[float, list[Request]]]:
         yield chance.choice(_RACING_PAUSES_S) + chance.uniform(0, 0.05), [first, read]
 
 
+def swaps(seed: int, client: int) -> Iterator[tuple[float, list[Request]]]:
+    """The workload of the mix `swaps`, in which most writes of that object are conditional and begin together."""
+    chance = random.Random(f"client {client} of {seed}")
+    for step in range(_RACING_STEPS):
+        here, there = chance.choices((0, 1), k=2)
+        tag, path = f"{client}.{step}", OBJECTS[0]
+        write = chance.choices(
+            (
+                Request(Verb.PUT, path, here, tag, _SIZES[0], is_swap=True, meets_every_s=chance.choice((0.1, 2.0))),
+                Request(Verb.PUT, path, here, tag, _SIZES[0], condition=_CREATES),
+                Request(Verb.PUT, path, here, tag, _SIZES[0]),
+                Request(Verb.POST, path, here, tag),
+                Request(Verb.DELETE, path, here),
+            ),
+            (12, 2, 1, 1, 2),
+        )[0]
+        yield chance.choice(_RACING_PAUSES_S), [write, Request(Verb.GET, path, there)]
+
+
 class Site(Protocol):
     """A cluster with two proxies, 0 and 1, and its clock."""
 
@@ -220,7 +240,7 @@ class Conversation:
     def _swap(self, request: Request) -> Request:
         """Waits for a moment at which other clients do the same, and returns a compare-and-swap of the current
         version."""
-        self._site.wait(-self._site.moment() % _MEET_EVERY_S)
+        self._site.wait(-self._site.moment() % request.meets_every_s)
         seen = self._ask(Request(Verb.HEAD, request.path, request.proxy)).found
         return replace(request, condition=Condition(frozenset({seen.content})) if seen else _CREATES)
 

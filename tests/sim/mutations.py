@@ -48,9 +48,11 @@ from objstore.storage.files.engine import DiskEngine
 from objstore.storage.memory.engine import MemoryEngine
 from objstore.storage.packed.batch import RecordWrites
 from objstore.storage.packed.compaction import Compaction
+from objstore.storage.packed.promises import PromiseChanges
 from objstore.storage.packed.recovery import Recovery
-from objstore.storage.promises import WriteAdmission
+from objstore.storage.promises import Promise, WriteAdmission
 from objstore.storage.reclaim import CleaningRules
+from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.consistency.times import DatabaseDigest
 from tests.sim import (
     buckets,
@@ -215,6 +217,19 @@ def _promises_forgotten() -> None:
     WriteAdmission.check = lambda *_: None
 
 
+def _logged_promises_forgotten() -> None:
+    """A server grants every promise that arrives as a record, and stores every promised write."""
+    give = PromiseChanges.give
+    PromiseChanges.give = lambda *arguments, is_logged: None if is_logged else give(*arguments, is_logged=False)
+    check = WriteAdmission.check
+
+    def check_unless_logged(admission: WriteAdmission, found: Promise | None, *others: Any) -> None:
+        is_logged = found is None and admission.order is WriteOrder.PROMISED
+        check(admission._replace(order=WriteOrder.LAST) if is_logged else admission, found, *others)
+
+    WriteAdmission.check = check_unless_logged
+
+
 def _a_vote_for_an_emptied_disk() -> None:
     """Every replica counts as in sync, whatever has happened to its drive."""
     SyncState.covers = SyncStateStore.has = lambda *_: True
@@ -337,6 +352,7 @@ MUTATIONS: dict[str, Callable[[], None]] = {
     "handoffs vote": _handoffs_vote,
     "digests ignored": _digests_ignored,
     "promises forgotten": _promises_forgotten,
+    "logged promises forgotten": _logged_promises_forgotten,
     "a vote for an emptied disk": _a_vote_for_an_emptied_disk,
     "a quorum less": _a_quorum_less,
     "old rings trusted": _old_rings_trusted,

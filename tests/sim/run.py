@@ -22,7 +22,7 @@ from objstore.replication import backfill
 from tests.sim import blackout, buckets, classes, growing, lost_write, moving, power, rsync, shards
 from tests.sim.checks import Checks
 from tests.sim.clients import ACCOUNT, Clients
-from tests.sim.conversation import Conversation, Script, churn, race, script
+from tests.sim.conversation import Conversation, Script, churn, race, script, swaps
 from tests.sim.disk import SimFs
 from tests.sim.events import EventScenario
 from tests.sim.faults import Faults
@@ -51,6 +51,7 @@ ROUNDS_AT_LEAST, ROUNDS_AT_MOST = 2, 7
 JUDGED = {
     "reads": script, "churn": churn, "race": race, "moves": moving.script, "growth": growing.script,
     "buckets": buckets.script, "classes": buckets.script, "shards": shards.script, "power": power.script,
+    "swaps": swaps,
 }  # fmt: skip
 """The mixes that check the responses to clients, and the script that the clients follow in each."""
 MIXES = (

@@ -286,6 +286,17 @@ def test_clients_hear_of_it_when_a_write_comes_twice(mutation):
     assert_heard("race", mutation, RACE_CAUGHT_BY[mutation])
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("options", ["--faults busy,clocks", "--faults cut-off,killed", "--faults 3 --scheme 2+2"])
+def test_of_competing_conditional_writes_at_most_one_succeeds(options):
+    seeds_pass(1, 4, "--mix", "swaps", "--engine", "native", *options.split())
+
+
+@pytest.mark.long
+def test_clients_hear_of_it_when_promises_in_the_log_are_forgotten():
+    assert_heard("swaps", "logged promises forgotten", "none", "--engine", "native")
+
+
 @pytest.mark.parametrize("engine", ["packed", "native"])
 def test_s3_clients_with_wrong_clocks_see_no_impossible_version_in_one_run(engine):
     told = passes("--mix", "versions", "--engine", engine, "--seeds", "1..1", "--faults", "none")
