@@ -56,13 +56,14 @@ def use_huge_pages(fd: int, size_bytes: int) -> None:
 
 
 def replace_mapping(region: mmap.mmap, fd: int | None) -> None:
-    """Makes an anonymous mapping show a file, or zeros if fd is None. Nothing may write to the mapping afterwards.
+    """Makes an anonymous mapping show a file, or zeros if fd is None.
 
     Unlike mmap.close(), this can let go of a file while views of it exist. Raises OSError.
     """
     start = ctypes.c_void_p(ctypes.addressof(ctypes.c_char.from_buffer(region)))
     flags, source = (mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS, -1) if fd is None else (mmap.MAP_SHARED, fd)
-    _checked(_libc.mmap(start, ctypes.c_size_t(len(region)), mmap.PROT_READ, flags | _MAP_FIXED, source, _NONE))
+    size, access = ctypes.c_size_t(len(region)), mmap.PROT_READ | mmap.PROT_WRITE
+    _checked(_libc.mmap(start, size, access, flags | _MAP_FIXED, source, _NONE))
 
 
 def pidfd_open(pid: int) -> int:

@@ -1,25 +1,50 @@
-"""What the pool of files in memory does after a failed upload or a late creation."""
+"""The pool of files in memory: its limit, and what it does after a failed upload or a late creation."""
 
+import logging
 import threading
 from pathlib import Path
 
 import pytest
 
 from objstore.core.errors import ClientDisconnected
-from objstore.object import shared_upload
-from objstore.runtime.shared_memory import memory_file
+from objstore.runtime.shared_memory import file_pool, memory_file
 from objstore.runtime.shared_memory.memory_file import open_memory_file
+
+PAGE = 4096
 
 
 @pytest.fixture
 def pool(monkeypatch):
     monkeypatch.setattr(memory_file, "use_huge_pages", lambda *_: None)
-    monkeypatch.setattr(shared_upload, "_CREATION_S", 60.0)
-    return shared_upload.SharedMemoryFilePool()
+    monkeypatch.setattr(file_pool, "_CREATION_S", 60.0)
+    return file_pool.MemoryFilePool(8 * PAGE, logging.getLogger("objstore.object"))
+
+
+def used(pool, page_count):
+    with pool.borrowed(page_count * PAGE) as file:
+        return file
+
+
+def test_an_idle_file_serves_a_size_that_fills_at_least_half_of_it(pool):
+    first = used(pool, 4)
+    assert [used(pool, count) is first for count in (4, 2, 1, 5)] == [True, True, False, False]
+
+
+def test_idle_files_make_room_but_borrowed_ones_do_not(pool):
+    idle = used(pool, 3)
+    with pool.borrowed(6 * PAGE) as file:
+        assert (file.size_bytes, idle.is_closed, used(pool, 3)) == (6 * PAGE, True, None)
+    assert used(pool, 8) is not None
+
+
+def test_a_file_that_its_borrower_has_closed_is_not_reused(pool):
+    with pool.borrowed(8 * PAGE) as file:
+        file.close()
+    assert used(pool, 8) not in (file, None)
 
 
 def test_the_file_of_a_failed_upload_is_freed_while_a_block_is_still_referenced(pool):
-    with pytest.raises(ClientDisconnected), pool.borrowed() as file:
+    with pytest.raises(ClientDisconnected), pool.borrowed(PAGE) as file:
         block, (sender, _) = file.view[:4], open_memory_file(file.address, 4)
         raise ClientDisconnected("the body ended")
     with sender:
@@ -33,8 +58,8 @@ def test_the_file_of_a_failed_upload_is_freed_while_a_block_is_still_referenced(
 @pytest.mark.parametrize("is_queued", [True, False], ids=["behind another file", "alone"])
 def test_a_timeout_suspends_creation_only_if_one_file_took_all_the_time(pool, monkeypatch, is_queued):
     def gets_file(timeout_s):
-        monkeypatch.setattr(shared_upload, "_CREATION_S", timeout_s)
-        with pool.borrowed() as file:
+        monkeypatch.setattr(file_pool, "_CREATION_S", timeout_s)
+        with pool.borrowed(PAGE) as file:
             return file is not None
 
     resumed = threading.Event()
@@ -51,7 +76,7 @@ def test_the_first_fallback_to_sockets_is_logged_with_its_reason(pool, monkeypat
         raise OSError("no such advice")
 
     monkeypatch.setattr(memory_file, "use_huge_pages", refuse)
-    monkeypatch.setattr(shared_upload, "RETRY_S", 0.0)
-    with caplog.at_level("INFO", "objstore.object"), pool.borrowed() as first, pool.borrowed() as second:
+    monkeypatch.setattr(file_pool, "RETRY_S", 0.0)
+    with caplog.at_level("INFO", "objstore.object"), pool.borrowed(PAGE) as first, pool.borrowed(PAGE) as second:
         assert first is second is None
     assert caplog.text.count("reason='no such advice'") == 1
