@@ -52,17 +52,21 @@ class FileChecksums:
 
     def save_attribute(self, checksums: BlockChecksums) -> None:
         """Stores the finest table that fits, if any."""
-        if self._size <= BLOCK_BYTES_MIN:
-            return
-        stored, free_bytes = (
-            self._fs.get_attribute(self._fd, ATTRIBUTE),
-            SHARED_BYTES - metadata.size(self._fs, self._fd),
-        )
+        if self._size > BLOCK_BYTES_MIN:
+            self._fit(checksums, metadata.size(self._fs, self._fd), self._fs.get_attribute(self._fd, ATTRIBUTE))
+
+    def save_first_attribute(self, checksums: BlockChecksums, metadata_bytes: int) -> bool:
+        """Works like save_attribute() for a new file, and returns whether it needs save_side_file() too."""
+        return self._size > BLOCK_BYTES_MIN and self._needs_side_file(self._fit(checksums, metadata_bytes, None))
+
+    def _fit(self, checksums: BlockChecksums, metadata_bytes: int, stored: bytes | None) -> BlockChecksums | None:
+        """Returns the table that the attribute has afterwards."""
         while checksums.block_bytes <= COARSE_BLOCK_BYTES:
             encoded = checksums.encode(self._identity)
-            if encoded == stored or (len(encoded) <= free_bytes and self._set_attribute(encoded)):
-                return
+            if encoded == stored or (len(encoded) <= SHARED_BYTES - metadata_bytes and self._set_attribute(encoded)):
+                return checksums
             checksums = checksums.doubled()
+        return None
 
     def save_side_file(self, checksums: BlockChecksums) -> None:
         """Stores the full table if the attribute is too coarse."""

@@ -168,9 +168,9 @@ class AnonymousFile:
         blob = metadata.encode(found)
         has_overflow = not metadata.write(self.fs, self.fd, blob)
         if checksums is not None:
-            FileChecksums(self.fs, self.fd, self.directory, name, checksums.size, found.headers).save_attribute(
-                checksums
-            )
+            store = FileChecksums(self.fs, self.fd, self.directory, name, checksums.size, found.headers)
+            if not store.save_first_attribute(checksums, metadata.OVERFLOW_HEAD_BYTES if has_overflow else len(blob)):
+                checksums = None
         while True:
             try:
                 if has_overflow:
@@ -380,7 +380,7 @@ class DiskWriter:
         fs, fd = self._file.fs, self._file.fd
         if self._is_direct_io:
             whole_pages = len(data) // PAGESIZE * PAGESIZE
-            data = data[fs.write_past_cache(fd, data[:whole_pages]) :]
+            data = data[whole_pages and fs.write_past_cache(fd, data[:whole_pages]) :]
             if not data:
                 return
             # This is the unaligned end of the body, or a buffer that is not aligned for direct I/O.
