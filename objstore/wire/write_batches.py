@@ -87,6 +87,11 @@ class FrameScanner:
         self._pieces: list[bytes] = []
         self._missing_bytes = 0
 
+    @property
+    def missing_body_bytes(self) -> int:
+        """The number of bytes that would complete a frame whose head has arrived, or 0."""
+        return 0 if self._head is None else self._missing_bytes
+
     def feed(self, data: bytes) -> list[tuple[Any, bytes]]:
         """Returns the parsed head and the bodies of each frame that this data completes. Raises BadFrame."""
         frames, start = [], 0

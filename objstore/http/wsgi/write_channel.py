@@ -2,6 +2,8 @@
 
 Each lane has one queue, which all connections of the process share. One green thread commits everything that is in the
 queue, and then whatever has arrived meanwhile. A slow lane therefore delays no other.
+
+The results of a frame's lanes return in one frame, unless some take GATHER_S longer than the first.
 """
 
 from __future__ import annotations
@@ -14,10 +16,12 @@ from objstore.http.status import HTTPStatus, status_line
 from objstore.http.transport.queued_sender import QueuedSender
 from objstore.http.wsgi.environ import Recorder
 from objstore.runtime import green
-from objstore.wire.write_batches import DECLINED, BadFrame, FrameScanner, response_frame
+from objstore.wire.write_batches import DECLINED, BadFrame, FrameScanner, Result, response_frame
 
 QUEUED_MAX = 1024
 """The number of records that may wait in one lane. Further ones are declined."""
+GATHER_S = 0.003
+"""The longest time for which a result waits for those of the other lanes in its frame."""
 _IDLE_S, _IDLE_LANES_MAX = 1.0, 256
 _NO_HEADERS: Mapping[str, str] = {}
 
@@ -26,9 +30,10 @@ class ReceivedRecord:
     """One received record. The function that commits it sets `method`, `status` and `headers`.
 
     is_held: Whether the server awaits the caller's confirmation. Code that sets it must call release() in the end.
+    frame: The frame in which it has arrived, if that has several lanes.
     """
 
-    __slots__ = ("channel", "id", "fields", "body", "received_s", "method", "status", "headers", "is_held")
+    __slots__ = ("channel", "id", "fields", "body", "received_s", "method", "status", "headers", "is_held", "frame")
 
     def __init__(self, channel: ServedChannel, record_id: int, fields: Any, body: bytes, received_s: float) -> None:
         self.channel = channel
@@ -40,6 +45,7 @@ class ReceivedRecord:
         self.status = DECLINED
         self.headers = _NO_HEADERS
         self.is_held = False
+        self.frame: _Frame | None = None
 
     @property
     def is_confirmed(self) -> bool:
@@ -117,6 +123,15 @@ def _respond(records: list[ReceivedRecord]) -> None:
         channel.respond(own)
 
 
+class _Frame:
+    """A received frame with several lanes. `left` counts its records that have no result yet."""
+
+    __slots__ = ("left",)
+
+    def __init__(self, left: int) -> None:
+        self.left = left
+
+
 class ServedChannel:
     """One connection.
 
@@ -124,7 +139,7 @@ class ServedChannel:
     note: Receives each record as a request, for the server's metrics.
     """
 
-    __slots__ = ("unconfirmed", "is_closed", "_lanes", "_sender", "_note", "_scanner")
+    __slots__ = ("unconfirmed", "is_closed", "_lanes", "_sender", "_note", "_scanner", "_results", "_cancel_timer")
 
     def __init__(self, lanes: Lanes, sender: QueuedSender, note: Recorder | None) -> None:
         self.unconfirmed: set[int] = set()
@@ -133,6 +148,13 @@ class ServedChannel:
         self._sender = sender
         self._note = note
         self._scanner = FrameScanner()
+        self._results: list[Result] = []
+        self._cancel_timer: Callable[[], None] | None = None
+
+    @property
+    def missing_bytes(self) -> int:
+        """The size of the rest of a frame whose bodies have begun, or 0. Receiving it at once saves copies."""
+        return self._scanner.missing_body_bytes
 
     def feed(self, data: bytes, *, is_draining: bool) -> None:
         """Handles received bytes. A draining server declines all records. Raises BadFrame."""
@@ -161,12 +183,24 @@ class ServedChannel:
             raise BadFrame("the head of a frame does not have the form of a batch") from None
         if end != len(bodies):
             raise BadFrame(f"a frame has {len(bodies)} bytes of bodies, but its records have {end}")
+        if len(found) > 1:
+            everything = [record for _, records in found for record in records]
+            frame = _Frame(len(everything))
+            for record in everything:
+                record.frame = frame
         return found
 
     def respond(self, records: list[ReceivedRecord]) -> None:
-        if not self.is_closed:
-            self._sender.send(response_frame([(record.id, record.status, record.headers) for record in records]))
-        note, now_s = self._note, green.monotonic()
+        note, now_s, is_due = self._note, green.monotonic(), False
+        for record in records:
+            self._results.append((record.id, record.status, record.headers))
+            if (frame := record.frame) is not None:
+                frame.left -= 1
+            is_due = is_due or frame is None or not frame.left
+        if is_due:
+            self._send_results()
+        elif self._cancel_timer is None:
+            self._cancel_timer = green.call_after(GATHER_S, self._send_results)
         for record in records:
             if note is not None and record.status != DECLINED:
                 line = status_line(record.status)
@@ -174,3 +208,10 @@ class ServedChannel:
             if not record.is_held:
                 self.unconfirmed.discard(record.id)
             record.body = b""
+
+    def _send_results(self) -> None:
+        if self._cancel_timer is not None:
+            self._cancel_timer()
+        results, self._results, self._cancel_timer = self._results, [], None
+        if not self.is_closed:
+            self._sender.send(response_frame(results))

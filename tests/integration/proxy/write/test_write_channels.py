@@ -14,6 +14,7 @@ from objstore.core.traffic import TrafficMode
 from objstore.http.client.api import ConnectionPool
 from objstore.http.server.handshake import ConnectionAdmission
 from objstore.http.transport.stream import PlainStream
+from objstore.http.wsgi import write_channel
 from objstore.http.wsgi.dispatch import BackendApp, write_channel_handler
 from objstore.node import assembly
 from objstore.runtime import green
@@ -110,6 +111,18 @@ def test_a_replica_whose_sync_fails_does_not_count(nodes, syncs, failing, status
     proxy = warm_proxy(nodes, syncs)
     syncs.failing = failing
     assert proxy.put(PATH, body=b"a").status == status
+
+
+def test_the_drives_of_a_server_respond_to_a_round_with_one_frame(nodes, monkeypatch):
+    drives, frames, encode = ["sd0", "second", "third", "fourth"], [], write_channel.response_frame
+    for drive in drives[1:]:
+        (nodes.device_root(0) / drive).mkdir()
+    monkeypatch.setattr(write_channel, "GATHER_S", 3600)
+    monkeypatch.setattr(write_channel, "response_frame", lambda results: frames.append(results) or encode(results))
+    channel = object_channel(nodes, 0)
+    calls = [submit(nodes, channel, drive, name) for drive in drives for name in "ab"]
+    eventually(lambda: [each.status for each in calls] == [201] * 8, "all records are stored")
+    assert [len(results) for results in frames] == [8]
 
 
 @pytest.mark.long
