@@ -297,7 +297,7 @@ class ServerConnection:
 
     def _serve_channel(self, channel: ServedChannel) -> bool:
         """Queues the records that have arrived. Returns False if the connection has been parked or closed."""
-        data = self._receive_upgraded(_CHANNEL_RECEIVE_BYTES)
+        data = self._receive_upgraded(channel.missing_bytes or _CHANNEL_RECEIVE_BYTES)
         if data is None:
             return False
         try:
