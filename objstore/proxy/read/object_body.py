@@ -19,7 +19,8 @@ from objstore.http.client.api import PeerError
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendExchange
 
-CHUNK_BYTES = 65536
+CHUNK_BYTES = 1 << 18
+"""The largest piece of a body that is iterated, as the source of a copy is."""
 _RESUMES_AT_MOST = 12
 _CONTENT_RANGE = re.compile(r"bytes (\d+)-(\d+)/(\d+)\Z")
 
