@@ -33,6 +33,7 @@ from objstore.object.handlers.second_links import linking_ahead
 from objstore.object.handlers.ssync import SsyncHandler
 from objstore.object.handlers.ssync_records import RecordReceiver
 from objstore.object.handlers.stage import StageHandler
+from objstore.object.handlers.stage_records import StageRecords
 from objstore.object.handlers.times import RepairPushHandler, TimesHandler
 from objstore.object.handlers.writes import RecordCommits
 from objstore.object.placement import Placement
@@ -125,6 +126,7 @@ def build(
     commits = VersionCommits(context)
     slots = ReplicationSlots(devices, GreenFs())
     held = HeldRows(context.updates, context.logger)
+    records = StageRecords(context, RecordCommits(context, held, late).commit)
     app = BackendApp(
         "object",
         {"GET": read, "HEAD": read, **linking_ahead(context, late.wrap_proxied(_writes(context)))},
@@ -147,7 +149,7 @@ def build(
             PROBE: DriveProbeHandler(devices, settings.fallocate_reserve),
             TIMES: TimesHandler(context),
             CHECK: object_check_handler(replication, devices),
-            WRITES: write_channel_handler(RecordCommits(context, held, late).commit, context.logger),
+            WRITES: write_channel_handler(records.commit, context.logger),
             STAGE: StageHandler(context),
             PROMISE: PromiseHandler(context, aborted),
             SPREAD: _spread(context, aborted),
@@ -159,6 +161,7 @@ def build(
         app.resources.callback(resource.close)
     shutdown.register(held.close)
     shutdown.register(context.changes.advance_markers)
+    shutdown.register(records.close)
     return app
 
 

@@ -15,12 +15,18 @@
 
 The sender writes each byte at its offset in the object, modulo the size of the file. It may fill the file at once, and
 one more block after each further 100 Continue. The object's length must be known.
+
+A sender of several replicas can propose a file of its own, the window, so that it need not write each byte for each
+server. A server that can read the window offers that address, and everything else stays the same.
+
+    > X-Objstore-Shared-Memory: <address>         in the request; the window is the first 8 MiB of that file
 """
 
 from __future__ import annotations
 
 SHARED_MEMORY = "x-objstore-shared-memory"
 BLOCK_COUNT = 2
+WINDOW_BYTES = 8 << 20
 
 
 def shared_preamble(boundary: str) -> bytes:

@@ -17,14 +17,21 @@ Several attempts can name one body, each with its own timestamp and headers.
     X-Backend-Objstore-Staged: <token> <size> <CRC32C>
 
 STAGE has X-Timestamp only if that of the write is fixed. A server that has a later one then responds with 409.
+
+A proxy on the server's machine may send a record instead of STAGE, in the lane of the write. It names a range of a file
+in the proxy's memory (runtime/shared_memory/memory_file.py). Its confirmation, or the end of its channel, releases it.
+
+    fields  {"stage": [/partition/account/container/object, <token> <size> <CRC32C>, address of the file, offset]}
+    result  201; DECLINED if the server cannot read the file or does not know the record
 """
 
 from __future__ import annotations
 
 import re
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from objstore.core.errors import BadRequest
+from objstore.wire.write_batches import to_json
 
 METHOD = "STAGE"
 STAGED = "x-backend-objstore-staged"
@@ -52,3 +59,25 @@ class StagedBody(NamedTuple):
         if found is None:
             raise BadRequest(f"{STAGED_TITLE} is {value[:100]!r}; expected a token, a size and a CRC32C")
         return cls(found[1], int(found[2]), int(found[3], 16))
+
+
+class StageRecord(NamedTuple):
+    """A body that begins at `offset` in the file with the address `memory`, and that a server is to stage."""
+
+    path: str
+    body: StagedBody
+    memory: str
+    offset: int
+
+    @property
+    def fields(self) -> str:
+        return to_json({"stage": [self.path, self.body.value, self.memory, self.offset]})
+
+    @classmethod
+    def parse(cls, fields: Any) -> StageRecord:
+        """Raises BadRequest, KeyError, TypeError or ValueError."""
+        path, value, memory, offset = fields["stage"]
+        body = StagedBody.parse(value)
+        if type(memory) is not str or type(offset) is not int or not body.size:
+            raise ValueError("the record names no range of a file")
+        return cls(path, body, memory, offset)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from objstore.proxy.write import body_budget
+from objstore.proxy.write import body_budget, local_staging
 from objstore.runtime.checksum import crc32c
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent, Engine
@@ -34,6 +34,7 @@ def shrink_limits(patch: pytest.MonkeyPatch, volume_bytes: int = 2000) -> None:
 def lower_threshold(patch: pytest.MonkeyPatch) -> None:
     """Makes 64 KiB the largest packed body, so that a test reaches streamed uploads and files with little data."""
     patch.setattr(body_budget, "OBJECT_BYTES_MAX", 1 << 16)
+    patch.setattr(local_staging, "OBJECT_BYTES_MAX", 0)
     for module in (batch, conversion, engine, writer):
         patch.setattr(module, "BODY_BYTES_MAX", 1 << 16)
 

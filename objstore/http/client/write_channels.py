@@ -107,9 +107,13 @@ class WriteChannels:
 
 
 class WriteChannel:
-    """One connection. The hub calls switch() and throw()."""
+    """One connection. The hub calls switch() and throw().
+
+    may_share_memory: A caller clears this when the server has declined a body in the caller's memory.
+    """
 
     def __init__(self, pacer: RoundPacer, stream: PeerStream, forget: Callable[[WriteChannel], None]) -> None:
+        self.may_share_memory = True
         self._pacer = pacer
         self._stream = stream
         self._forget = forget
@@ -146,7 +150,7 @@ class WriteChannel:
         return call
 
     def confirm(self, call: RecordCall) -> None:
-        """Tells the server that the row of an object's record is safe."""
+        """Tells the server to release what it holds for a record: the row of an object, or a staged body."""
         self._confirmed.append(call.id)
         if not self._has_confirm_timer:
             self._has_confirm_timer = True
@@ -262,10 +266,13 @@ class _Wait:
             self.watch.notify()
 
 
-def wait_for_results(calls: Sequence[RecordCall], timeout_s: float) -> None:
-    """Waits until all of these newly submitted calls have their results, or until the timeout."""
+def wait_for_results(calls: Sequence[RecordCall], timeout_s: float, enough: int = 0) -> None:
+    """Waits until these calls, which have no results yet, have them, or until the timeout.
+
+    enough: The number of results to wait for, if not all are needed.
+    """
     if calls:
-        wait = _Wait(len(calls))
+        wait = _Wait(enough or len(calls))
         count = wait.count
         for call in calls:
             call.on_result = count

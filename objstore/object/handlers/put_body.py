@@ -24,7 +24,7 @@ from objstore.http.wsgi.response import Response, plain
 from objstore.object.context import ObjectContext
 from objstore.object.handlers.expiry import parse_delete_at
 from objstore.object.handlers.promise import retry_while_promised
-from objstore.object.shared_upload import MEMORY_FILES, is_worth_sharing, shared_blocks
+from objstore.object.shared_upload import MEMORY_FILES, is_worth_sharing, offered_memory, shared_blocks
 from objstore.object.upload import UploadReceiver
 from objstore.runtime.checksum import parse_crc
 from objstore.storage.address import ObjectAddress, with_reserve
@@ -199,7 +199,7 @@ class PutBody:
         # A filter that has replaced the body expects the object to pass through it.
         if not isinstance(body, RequestInput) or not is_worth_sharing(length, sender_ip):
             return False
-        with MEMORY_FILES.borrowed() as file:
+        with offered_memory(MEMORY_FILES, self._request.header(SHARED_MEMORY)) as file:
             if file is None:
                 return False
             body.continue_with([*interim_headers, (SHARED_MEMORY, file.address)])

@@ -2,7 +2,8 @@
 
 A body of up to SMALL_PUT_BYTES is read first, so that it can be sent together with the request heads. So is a longer
 one that can travel as write records, while the worker has memory for it (proxy/write/body_budget.py). Any other body
-is staged on the drives (proxy/write/staged_upload.py). Either way, the same write follows.
+is staged on the drives, from shared memory (local_staging.py) or as a stream (staged_upload.py, both in proxy/write/).
+Either way, the same write follows.
 
 Only servers that take no staged body get a PUT with footers, which is opened with its timestamp and cannot be repeated.
 """
@@ -28,6 +29,7 @@ from objstore.http.wsgi.free_space import is_part_of_deletion
 from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page
+from objstore.http.wsgi.subrequest import IteratorInput
 from objstore.object_access.unversioned_writes import NOT_WRITTEN
 from objstore.proxy.consistency.conditional_write import TOO_LATE, WriteAttempt, is_conditional, may_be_stored
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
@@ -38,6 +40,7 @@ from objstore.proxy.policy_types.interface import ObjectUpload
 from objstore.proxy.responses import failure, replaced_stub, replaced_upload
 from objstore.proxy.services import Services
 from objstore.proxy.write.body_budget import BodyBudget
+from objstore.proxy.write.local_staging import LocalStaging, LocalUpload
 from objstore.proxy.write.replicated_write import ReplicatedWrite, WriteReply
 from objstore.proxy.write.staged_upload import StagedObject, StagedUpload
 from objstore.proxy.write.timestamps import (
@@ -52,6 +55,7 @@ from objstore.proxy.write.update_targets import Headers
 from objstore.wire.container_update import ROW_ETAG
 from objstore.wire.object_put import SAME_WRITE
 from objstore.wire.object_read import CHANGED
+from objstore.wire.shared_upload import SHARED_MEMORY
 
 SMALL_PUT_BYTES = 65536
 _IN_STAGE = frozenset({"Host", "User-Agent", "X-Trans-Id"})
@@ -75,6 +79,7 @@ class ObjectPuts:
         self._deletions = deletions
         self._changes = changes
         self._budget = BodyBudget()
+        self._local = LocalStaging(services)
 
     def put(self, change: ObjectChange, length: int | None) -> Response:
         """Stores the object. `length` is the size of the body, or None if it is unknown."""
@@ -204,11 +209,42 @@ class ObjectPuts:
         refused = conditional.evaluate() if conditional is not None else None
         if refused is not None:
             return refused
+        if length is not None and self._may_stage_locally(change, length):
+            with self._local.upload(change.place, length) as local:
+                if local is not None:
+                    return self._put_local(change, length, conditional, local)
+        return self._put_streamed(change, length, conditional)
+
+    def _may_stage_locally(self, change: ObjectChange, length: int) -> bool:
+        """Returns False if the servers need the headers of STAGE, or should be able to refuse the body in advance."""
+        services, environ = self._services, change.request.environ
+        if change.policy_index not in services.batched_policies or length > services.cluster.limits.max_file_size:
+            return False
+        is_special = change.own_timestamp is not None or change.is_replicated or is_part_of_deletion(environ)
+        return not is_special and not services.errors.count_full(change.place.primaries)
+
+    def _put_local(
+        self, change: ObjectChange, length: int, conditional: WriteComparison | EntryAddition | None, local: LocalUpload
+    ) -> Response:
+        self._open_channels(change)
+        local.receive(change.request.body)
+        staged = local.stage(change.policy_index)
+        if staged is not None:
+            return self._write_staged(change, staged, local.etag)
+        change.request.environ["wsgi.input"] = IteratorInput(map(bytes, local.pieces), length)
+        return self._put_streamed(change, length, conditional)
+
+    def _put_streamed(
+        self, change: ObjectChange, length: int | None, conditional: WriteComparison | EntryAddition | None
+    ) -> Response:
         if change.policy_index in self._services.batched_policies:
             writer, headers = self._changes.writer(change), self._staging_headers(change)
-            with closing(writer.stage(headers, length, is_strong=conditional is not None)) as staging:
-                if not staging.is_declined:
-                    return self._put_staged(change, length, staging)
+            with self._local.window(change.place, length) as window:
+                headers += [] if window is None else [(title(SHARED_MEMORY), window.address)]
+                with closing(writer.stage(headers, length, is_strong=conditional is not None)) as staging:
+                    if not staging.is_declined:
+                        staging.upload.window = window
+                        return self._put_staged(change, length, staging)
         if isinstance(conditional, EntryAddition):
             self._services.logger.error("policy=%d: a large version needs the packed engine", change.policy_index)
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
@@ -227,14 +263,20 @@ class ObjectPuts:
         upload, limit_bytes = staging.upload, self._services.cluster.limits.max_file_size
         if not upload.is_open:
             return failure(upload.write.status)
-        for place in (change.place, *self._changes.row_places(change).values()):
-            self._services.open_write_channels(place.members, change.is_replicated)
+        self._open_channels(change)
         staged = staging.stage() if upload.relay(change.request.body, limit_bytes, length) else None
         if staged is None:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        return self._write_staged(change, staged, upload.etag)
+
+    def _open_channels(self, change: ObjectChange) -> None:
+        for place in (change.place, *self._changes.row_places(change).values()):
+            self._services.open_write_channels(place.members, change.is_replicated)
+
+    def _write_staged(self, change: ObjectChange, staged: StagedObject, etag: str) -> Response:
         if change.own_timestamp is None:
             change = change._replace(stamp=timestamp_after_upload(change.stamp, self._services.clock, change.expires))
-        return self._write(change, self.comparison(change), staged, upload.etag)
+        return self._write(change, self.comparison(change), staged, etag)
 
     def _put_with_footers(
         self, change: ObjectChange, length: int | None, conditional: WriteComparison | None

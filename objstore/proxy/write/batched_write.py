@@ -72,6 +72,11 @@ def size_and_crc(body: bytes | StagedBody) -> tuple[int, int]:
     return (body.size, body.crc) if isinstance(body, StagedBody) else (len(body), crc32c(body))
 
 
+def staged_lane(node: ReplicaLocation, policy_index: int, body: StagedBody) -> str:
+    """Returns the lane of the records that concern a staged body."""
+    return f"{node.name}/{policy_index}/{body.token[:16]}"
+
+
 class BatchedWrite:
     """One attempt of a write."""
 
@@ -135,10 +140,9 @@ class BatchedWrite:
         self, channel: WriteChannel, node: ReplicaLocation, fields: str, body: bytes | StagedBody
     ) -> RecordCall | None:
         """Submits a record for an object. One that concerns a staged body gets a lane of its own."""
-        lane = f"{node.name}/{self._plan.policy_index}"
         if isinstance(body, StagedBody):
-            return channel.submit(f"{lane}/{body.token[:16]}", fields, is_slow=True)
-        return channel.submit(lane, fields, body)
+            return channel.submit(staged_lane(node, self._plan.policy_index, body), fields, is_slow=True)
+        return channel.submit(f"{node.name}/{self._plan.policy_index}", fields, body)
 
     def row_channels(self) -> RowChannels:
         """Returns the usable replicas of each database that have an open channel, or {} if the first one has none."""

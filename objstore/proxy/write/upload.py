@@ -25,14 +25,18 @@ from objstore.core.errors import BodyTooLarge, ClientDisconnected
 from objstore.core.timestamp import Timestamp
 from objstore.http.body import RequestBody
 from objstore.http.client.api import chunk
+from objstore.peers.exchange import BackendExchange
 from objstore.peers.shared_sink import sink_of
 from objstore.peers.sinks import Piece, UploadSink, UploadSinks
 from objstore.proxy.nodes.order import WriteCandidates
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.target_takeover import takeover_footers
+from objstore.proxy.write.window_sink import WindowSink
 from objstore.runtime import green
 from objstore.runtime.checksum import crc32c, crc_text
+from objstore.runtime.shared_memory.memory_file import SharedMemoryFile
 from objstore.wire.object_put import CRC_FOOTER, TIMESTAMP_FOOTER, UploadCapabilities, mime_epilogue, mime_preamble
+from objstore.wire.shared_upload import SHARED_MEMORY, WINDOW_BYTES
 
 BLOCK_BYTES = 1 << 20
 _FILL_S = 1.0
@@ -72,6 +76,8 @@ class StreamedUpload:
         self.digest = BodyDigest()
         self.is_open = False
         self.boundary = boundary
+        self.window: SharedMemoryFile | None = None
+        """The file that the requests have proposed as shared memory. relay() receives the body into it."""
         self._timestamp_footer: dict[str, str] = {}
         self._sinks: UploadSinks | None = None
         self._offers: dict[int, UploadCapabilities] = {}
@@ -119,10 +125,14 @@ class StreamedUpload:
         before = chunk(mime_preamble(self.boundary))
         head = (b"%x\r\n" % length,) if length else ()
         sinks.push(lambda sink: () if sink.frames_object else (before, *head) if sink.offers.footers else head)
-        block = memoryview(bytearray(BLOCK_BYTES if length is None else min(BLOCK_BYTES, max(length, 1))))
+        if self.window is None:
+            memory = memoryview(bytearray(BLOCK_BYTES if length is None else min(BLOCK_BYTES, max(length, 1))))
+        else:
+            memory = self.window.writable_view[:WINDOW_BYTES]
         most = limit_bytes if length is None else min(length, limit_bytes)
         while sinks.is_enough:
-            size = _fill(body, block)
+            start = 0 if self.window is None else self.digest.size % WINDOW_BYTES
+            size = _fill(body, block := memory[start : (start // BLOCK_BYTES + 1) * BLOCK_BYTES])
             if not size:
                 return self._end_of_body(sinks, length)
             if self.digest.size + size > most:
@@ -144,7 +154,7 @@ class StreamedUpload:
 
     def _open_sinks(self, length: int | None) -> UploadSinks:
         """`length` is the number of bytes that each server stores, if it is known."""
-        sinks = [sink_of(exchange, self.boundary, length) for exchange in self.write.begin_body()]
+        sinks = [self._sink_of(exchange, length) for exchange in self.write.begin_body()]
         times = self.write.times
         return UploadSinks(
             sinks,
@@ -154,6 +164,12 @@ class StreamedUpload:
             lambda sink, _: self.write.replicas.failed(sink.exchange),
             is_seat_shared=self.write.seats is not None,
         )
+
+    def _sink_of(self, exchange: BackendExchange, length: int | None) -> UploadSink:
+        assert exchange.head is not None
+        if length and self.window is not None and exchange.head.headers.get(SHARED_MEMORY) == self.window.address:
+            return WindowSink(exchange, self.boundary, length, WINDOW_BYTES)
+        return sink_of(exchange, self.boundary, length)
 
     # Finish
 

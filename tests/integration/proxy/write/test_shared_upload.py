@@ -13,6 +13,7 @@ from objstore.object import shared_upload
 from objstore.object.handlers import put_body
 from objstore.object.upload import UploadReceiver
 from objstore.peers import shared_sink
+from objstore.proxy.write import local_staging, upload, window_sink
 from objstore.runtime import green
 from objstore.runtime.shared_memory import memory_file
 from tests.integration.proxy.write.test_batched_write import connected_proxy
@@ -59,6 +60,43 @@ def put_and_read(proxy, body=BODY):
 
 def put_in_pieces(proxy, pieces):
     return proxy.put(PATH, body=BODY, environ={"wsgi.input": IteratorInput(pieces)}).status
+
+
+@pytest.fixture
+def window(monkeypatch):
+    """Makes the proxy propose a window of two blocks. It receives half a block at a time."""
+    for module in (shared_upload, local_staging, upload):
+        monkeypatch.setattr(module, "WINDOW_BYTES", 2 * BLOCK)
+    monkeypatch.setattr(upload, "BLOCK_BYTES", BLOCK // 2)
+
+
+@pytest.mark.parametrize("nodes", ["replicas"], indirect=True)
+def test_all_replicas_are_read_from_one_window(nodes, offered, window):
+    sizes, proxy = [2 * BLOCK + 1, 3 * BLOCK - 1, 3 * BLOCK, 4 * BLOCK, len(BODY)], nodes.proxy()
+    for size in sizes:
+        put_and_read(proxy, BODY[-size:])
+    assert (len(offered), len(set(offered)), stored_count(nodes)) == (3 * len(sizes), 1, 3)
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("nodes", ["replicas"], indirect=True)
+def test_a_server_that_cannot_read_the_window_offers_its_own_file(nodes, offered, window, monkeypatch):
+    read, ways = shared_upload.read_memory_file, iter([lambda *_: None])
+    monkeypatch.setattr(shared_upload, "read_memory_file", lambda *given: next(ways, read)(*given))
+    put_and_read(nodes.proxy())
+    assert (len(offered), len(set(offered)), stored_count(nodes)) == (3, 2, 3)
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("nodes", ["replicas"], indirect=True)
+def test_a_slow_client_fills_the_window_in_pieces_of_any_size(nodes, offered, window, monkeypatch):
+    reported, line = [], window_sink.progress_line
+    monkeypatch.setattr(window_sink, "PROGRESS_S", -60.0)
+    monkeypatch.setattr(upload, "_FILL_S", 0.0)
+    monkeypatch.setattr(window_sink, "progress_line", lambda size: reported.append(size) or line(size))
+    pieces = [BODY[start : start + 20_000] for start in range(0, len(BODY), 20_000)]
+    assert put_in_pieces(nodes.proxy(), pieces) == 201
+    assert len(reported) >= 3 * len(pieces) and nodes.proxy().get(PATH).body == BODY
 
 
 @pytest.mark.long
@@ -121,7 +159,10 @@ def test_a_broken_upload_leaves_nothing_and_its_files_are_never_offered_again(no
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("fault", ["hangs", "fails", "reads other bytes"])
-def test_the_upload_goes_on_without_one_server(nodes, monkeypatch, fault):
+@pytest.mark.parametrize("has_window", [False, True], ids=["own files", "window"])
+def test_the_upload_goes_on_without_one_server(nodes, monkeypatch, request, fault, has_window):
+    if has_window:
+        request.getfixturevalue("window")
     copy_blocks, resumed = UploadReceiver.copy_blocks, green.Future()
 
     def with_fault(blocks):
