@@ -10,8 +10,8 @@ See doc/decisions/0046-shared-memory-uploads.md.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import AbstractContextManager, closing, contextmanager, nullcontext
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, nullcontext
 from functools import cache
 from mmap import PAGESIZE
 from urllib.parse import unquote
@@ -62,11 +62,12 @@ class LocalStaging:
             yield None
             return
         copies = _Archives(Layout(place.erasure, length)) if place.policy_type == ERASURE_CODING else _Replicas(length)
-        with self._files.borrowed(_rounded_up(copies.memory_bytes, _FILE_STEP_BYTES)) as file:
+        with ExitStack() as memory:
+            file = memory.enter_context(self._files.borrowed(_rounded_up(copies.memory_bytes, _FILE_STEP_BYTES)))
             if file is None:
                 yield None
                 return
-            with closing(LocalUpload(self._services, place, file, copies)) as upload:
+            with closing(LocalUpload(self._services, place, file, copies, memory.close)) as upload:
                 yield upload
 
     def window(self, place: RingLocation, length: int | None) -> AbstractContextManager[SharedMemoryFile | None]:
@@ -87,18 +88,24 @@ def _local_channels(services: Services, place: RingLocation) -> list[WriteChanne
 
 
 class LocalUpload:
-    """One body. Call receive() and stage(), and close() in any case."""
+    """One body. Call receive() and stage(), and close() in any case. give_back returns the file to its pool."""
 
     def __init__(
-        self, services: Services, place: RingLocation, file: SharedMemoryFile, copies: _Replicas | _Archives
+        self,
+        services: Services,
+        place: RingLocation,
+        file: SharedMemoryFile,
+        copies: _Replicas | _Archives,
+        give_back: Callable[[], None],
     ) -> None:
         self._services = services
         self._place = place
         self._file = file
+        self._give_back = give_back
         self._copies = copies
         self._calls: list[RecordCall] = []
         self.pieces: list[memoryview] = []
-        """The body, until close()."""
+        """The body, until stage() has succeeded."""
 
     @property
     def etag(self) -> str:
@@ -132,6 +139,7 @@ class LocalUpload:
         if any(call.status != HTTPStatus.CREATED for call in self._calls):
             self._release()
             return None
+        self._give_back()
         return StagedObject(self._copies.length, place.primaries, bodies)
 
     def _await_drives(self, block_count: int) -> None:

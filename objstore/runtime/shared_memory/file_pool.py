@@ -35,17 +35,16 @@ class MemoryFilePool:
 
         The file is not reused if the block closes it or raises an error, because another process may still use it.
         """
-        fitting = [each for each in self._idle if size_bytes <= each.size_bytes <= 2 * size_bytes]
-        file = min(fitting, key=_size_of, default=None)
-        if file is not None:
-            self._idle.remove(file)
-            size_bytes = file.size_bytes
-        elif size_bytes > self._left_bytes:
+        if size_bytes > self._left_bytes:
             yield None
             return
+        file = self._take_idle(size_bytes)
+        size_bytes = max(size_bytes, 0 if file is None else file.size_bytes)
         self._left_bytes -= size_bytes
         try:
-            file = file or self._create(size_bytes)
+            if file is None or file.size_bytes < size_bytes:
+                smaller, file = file, None  # A thread may still be enlarging it after an error, so it is not closed.
+                file = self._create(size_bytes, smaller)
             yield file
         except BaseException:
             if file is not None:
@@ -58,13 +57,19 @@ class MemoryFilePool:
             self._cancel_expiry()
             self._cancel_expiry = green.call_after(KEPT_S, self._idle.clear)
 
-    def _create(self, size_bytes: int) -> SharedMemoryFile | None:
+    def _take_idle(self, size_bytes: int) -> SharedMemoryFile | None:
+        """Removes the smallest idle file that has this size, or else the largest one."""
+        self._idle.sort(key=_size_of)
+        index = next((index for index, file in enumerate(self._idle) if file.size_bytes >= size_bytes), -1)
+        return self._idle.pop(index) if self._idle else None
+
+    def _create(self, size_bytes: int, smaller: SharedMemoryFile | None) -> SharedMemoryFile | None:
         if green.monotonic() < self._retry_at_s:
             return None
         while sum(map(_size_of, self._idle)) > self._left_bytes:
             self._idle.pop(0).close()
         is_queued = self._thread.busy > 0
-        job = self._thread.start(SharedMemoryFile, size_bytes)
+        job = self._thread.start(SharedMemoryFile if smaller is None else smaller.grow, size_bytes)
         try:
             with green.deadline(_CREATION_S):
                 return job.join()

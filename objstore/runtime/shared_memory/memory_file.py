@@ -13,6 +13,7 @@ import secrets
 import weakref
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import Self
 
 from objstore.runtime.host.kernel import memfd_create, replace_mapping, use_huge_pages
 
@@ -33,14 +34,20 @@ class SharedMemoryFile:
         fd = memfd_create(_PREFIX + name)
         self._close_fd = weakref.finalize(self, os.close, fd)
         self._close_fd.atexit = False
-        os.ftruncate(fd, size_bytes)
-        use_huge_pages(fd, size_bytes)
+        self._fd = fd
+        self.address = f"{os.getpid()}/{fd}/{name}"
+        self.grow(size_bytes)
+
+    def grow(self, size_bytes: int) -> Self:
+        """Enlarges the file, and keeps its pages but not their content. Blocks. Raises OSError."""
+        os.ftruncate(self._fd, size_bytes)
+        use_huge_pages(self._fd, size_bytes)
         self._region = mmap.mmap(-1, size_bytes, mmap.MAP_PRIVATE)
-        replace_mapping(self._region, fd)
+        replace_mapping(self._region, self._fd)
         self.size_bytes = size_bytes
         self.writable_view = memoryview(self._region)
         self.view = self.writable_view.toreadonly()
-        self.address = f"{os.getpid()}/{fd}/{name}"
+        return self
 
     @property
     def is_closed(self) -> bool:

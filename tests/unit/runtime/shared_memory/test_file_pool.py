@@ -25,16 +25,20 @@ def used(pool, page_count):
         return file
 
 
-def test_an_idle_file_serves_a_size_that_fills_at_least_half_of_it(pool):
-    first = used(pool, 4)
-    assert [used(pool, count) is first for count in (4, 2, 1, 5)] == [True, True, False, False]
+def test_an_idle_file_serves_any_size(pool):
+    files = [used(pool, count) for count in (4, 1, 5)]
+    assert len(set(files)) == 1 and (files[0].size_bytes, len(files[0].view)) == (5 * PAGE, 5 * PAGE)
+    files[0].writable_view[-4:] = b"last"
+    assert memory_file.read_memory_file(files[0].address, 4 * PAGE, PAGE)[-4:] == b"last"
 
 
 def test_idle_files_make_room_but_borrowed_ones_do_not(pool):
-    idle = used(pool, 3)
+    with pool.borrowed(4 * PAGE) as large:
+        small = used(pool, 3)
+    assert (used(pool, 2), used(pool, 4)) == (small, large)
     with pool.borrowed(6 * PAGE) as file:
-        assert (file.size_bytes, idle.is_closed, used(pool, 3)) == (6 * PAGE, True, None)
-    assert used(pool, 8) is not None
+        assert (file, small.is_closed, used(pool, 3)) == (large, True, None)
+    assert used(pool, 8) is large
 
 
 def test_a_file_that_its_borrower_has_closed_is_not_reused(pool):
