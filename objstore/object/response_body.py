@@ -4,6 +4,8 @@ The body is sent in pieces, each after its verification (verification.py). A thr
 while the hub sends the current one, by sendfile from the page cache that the thread has filled. At a damaged piece, the
 connection is closed before Content-Length is reached, and the proxy continues from another replica.
 
+A large replica that is not in the page cache is sent from a buffer instead (direct_read.py).
+
 A large packed body is read and verified before the response begins, as far as the response needs it.
 
 The creator of a body owns it, and close() closes the object. If a filter has to see the bytes, the body can be iterated
@@ -18,6 +20,7 @@ from collections.abc import Iterator, Sequence
 from objstore.core.errors import Corrupt, DomainError
 from objstore.core.http.ranges import ByteSpan
 from objstore.http.body import BodySink
+from objstore.object.direct_read import DirectRead
 from objstore.object.verification import BodyVerification, BodyVerifier
 from objstore.runtime.green import spawn
 from objstore.storage.engine import StoredObject
@@ -35,7 +38,7 @@ class StoredResponseBody:
     drops_cache: Whether close() drops the object from the page cache.
     """
 
-    __slots__ = ("_drops_cache", "_held", "_parts", "_stored", "_threads", "_verifier")
+    __slots__ = ("_direct", "_drops_cache", "_held", "_parts", "_stored", "_threads", "_verification", "_verifier")
 
     def __init__(
         self,
@@ -47,26 +50,34 @@ class StoredResponseBody:
     ) -> None:
         self._stored = stored
         self._threads = verification.threads
+        self._verification = verification
+        self._direct: DirectRead | None = None
         self._verifier = BodyVerifier(stored, verification, is_whole=parts is None)
         self._parts = parts or ([ByteSpan(0, stored.size)] if stored.size else [])
         self._drops_cache = drops_cache
         self._held: list[bytes | memoryview] | None = None
 
-    def prepare(self, reader_verifies_seals: bool = False) -> StoredResponseBody:
-        """Verifies the first piece, so that damage there can still become a status. Raises Corrupt or OSError."""
+    def prepare(self, reader_verifies_seals: bool = False, *, may_bypass_cache: bool = False) -> StoredResponseBody:
+        """Verifies the first piece, so that damage there can still become a status. Raises Corrupt or OSError.
+
+        may_bypass_cache: The body may borrow a buffer, which only close() returns.
+        """
         if self._stored.is_volatile:
             self._held = self._read_parts()
             return self
         for part in self._parts:
             if isinstance(part, ByteSpan):
-                self._verifier.prepare(part, reader_verifies_seals)
+                if may_bypass_cache and len(self._parts) == 1:
+                    self._direct = DirectRead.begin(self._stored, self._verification, part)
+                if self._direct is None:
+                    self._verifier.prepare(part, reader_verifies_seals)
                 break
         return self
 
     @property
     def is_verified(self) -> bool:
         """Whether every byte is verified before it is sent."""
-        return self._held is not None or self._verifier.is_strict
+        return self._held is not None or self._direct is not None or self._verifier.is_strict
 
     @property
     def needs_scan(self) -> bool:
@@ -95,6 +106,9 @@ class StoredResponseBody:
 
     def close(self) -> None:
         """Closes the object in a thread, because closing the last descriptor of a replaced file frees its blocks."""
+        direct, self._direct = self._direct, None
+        if direct is not None:
+            direct.close()
         if self._held is None:
             self._verifier.close(self._close)
 
@@ -110,7 +124,7 @@ class StoredResponseBody:
         ]
 
     def _pieces(self) -> Iterator[bytes | memoryview | ByteSpan]:
-        for part in self._held or self._parts:
+        for part in self._held or self._direct or self._parts:
             if not isinstance(part, ByteSpan):
                 yield part
                 continue

@@ -99,7 +99,7 @@ class BufferPool:
         if spare:
             self._kept_left += size_bytes
             return spare.pop()
-        return _pages(size_bytes)
+        return aligned_buffer(size_bytes)
 
     def _give(self, block: memoryview) -> None:
         if len(block) <= self._kept_left:
@@ -107,7 +107,7 @@ class BufferPool:
             self._spare.setdefault(len(block), []).append(block)
 
 
-def _pages(size_bytes: int) -> memoryview:
+def aligned_buffer(size_bytes: int) -> memoryview:
     """Allocates page-aligned memory, in huge pages if the kernel has them.
 
     Huge pages make receiving and writing a sixth cheaper. The mapping is private, because shared memory has no huge

@@ -151,7 +151,7 @@ class ReadHandler:
         headers[CONTENT_LENGTH] = str(length)
         drops_cache = spans is None and self._drops_cache(request, stored)
         body = StoredResponseBody(stored, self._verification, parts, drops_cache=drops_cache)
-        body.prepare(stored.fragment is not None and request.header(VERIFIES_SEALS) is not None)
+        body.prepare(stored.fragment is not None and request.header(VERIFIES_SEALS) is not None, may_bypass_cache=True)
         if length > TINY_BYTES and body.is_verified:
             headers[VERIFIED] = "yes"
         is_in_memory = length <= TINY_BYTES and not (is_multipart or body.needs_scan)
