@@ -1,0 +1,59 @@
+"""The `objstore` command, with processes that count their Python calls: python FILE FOLDER ARGUMENT...
+
+At SIGUSR1, a child of the supervisor replaces FOLDER/<pid> with the calls since the last signal, by function. The event
+loop is not counted, because its work depends on timing. Neither are comprehensions, which Python 3.12 inlines.
+"""
+
+import marshal
+import os
+import runpy
+import signal
+import sys
+import threading
+from collections import Counter
+from functools import cache
+
+_EVENT_LOOP = ("/runtime/green.py", "/runtime/concurrency/", "/eventlet/", "/threading.py", "/queue.py", __file__)
+_INLINED = ("<listcomp>", "<dictcomp>", "<setcomp>")
+
+
+def count_calls(folder):
+    # The records of requests are otherwise built a moment later, and would be counted for another request.
+    if feed := sys.modules.get("objstore.middleware.monitoring.activity.feed"):
+        feed.DELAY_S = 0
+    # On a busy machine, most requests would have to renew the proxy's leases.
+    if infos := sys.modules.get("objstore.proxy.info_cache"):
+        infos.LEASE_S = 3600
+    calls = []
+
+    def note(frame, event, _):
+        if event == "call":
+            calls.append(frame.f_code)
+
+    def report(*_):
+        nonlocal calls
+        sys.setprofile(None)
+        ended, calls = calls, []
+        counts = Counter(filter(None, (_name_of(code.co_filename, code.co_qualname) for code in ended)))
+        with open(f"{folder}/.{os.getpid()}", "wb") as file:
+            marshal.dump(dict(counts), file)
+        os.rename(file.name, f"{folder}/{os.getpid()}")
+        sys.setprofile(note)
+
+    # The main thread is counted from the first signal on, so that the start is not slowed down.
+    signal.signal(signal.SIGUSR1, report)
+    threading.setprofile(note)
+
+
+@cache
+def _name_of(file, function):
+    if function.endswith(_INLINED) or any(each in file for each in _EVENT_LOOP):
+        return ""
+    return f"{file.rpartition('/objstore/')[2] if '/objstore/' in file else os.path.basename(file)}: {function}"
+
+
+if __name__ == "__main__":
+    FOLDER = sys.argv.pop(1)
+    sys.path.pop(0)
+    os.register_at_fork(after_in_child=lambda: count_calls(FOLDER))
+    runpy.run_module("objstore.cli.main", run_name="__main__", alter_sys=True)
