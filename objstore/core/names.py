@@ -21,7 +21,8 @@ SYSTEM_ACCOUNT = "."
 SHARDS_PREFIX = ".shards_"
 """The shards of an account's containers are stored in the account with this prefix and that account's name."""
 _SAFE = "/~"
-_needs_no_quotes = re.compile(r"[A-Za-z0-9_.~/-]*").fullmatch
+_needs_no_quotes = re.compile(r"[A-Za-z0-9_.~/\0-]*").fullmatch
+"""Matches a path in which at most NUL needs quoting, as in the names of versions."""
 _is_of_entry = re.compile(r"[^\0]+\0(?:[0-9]{10}\.[0-9]{5})?").fullmatch
 _control = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]").search
 
@@ -86,7 +87,9 @@ def wsgi_of(text: str) -> str:
 
 def quoted(path: str) -> str:
     """Percent-encodes a path for a request line, and keeps its slashes."""
-    return path if _needs_no_quotes(path) else quote(path.encode("utf-8", "surrogateescape"), safe=_SAFE)
+    if _needs_no_quotes(path):
+        return path.replace(RESERVED, "%00")
+    return quote(path.encode("utf-8", "surrogateescape"), safe=_SAFE)
 
 
 def client_path(wsgi_path: str) -> ClientPath | None:

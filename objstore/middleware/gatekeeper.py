@@ -16,11 +16,12 @@ import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import lru_cache
+from itertools import compress
 from typing import Any
 
 from objstore.config.boot import settings_for
 from objstore.config.settings import Settings, boolean, reads, setting
-from objstore.core.http.headers import is_true
+from objstore.core.http.headers import is_true, name_of_pair
 from objstore.core.memo import by_name
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
@@ -65,6 +66,11 @@ def is_private(name: str) -> bool:
 
 
 @by_name
+def _is_public(name: str) -> bool:
+    return not is_private(name)
+
+
+@by_name
 def _is_private_key(key: str) -> bool:
     return key.startswith("HTTP_X_") and is_private(key[5:].replace("_", "-"))
 
@@ -89,11 +95,11 @@ class Gatekeeper:
         refused: list[bytes] = []
 
         def start_clean(status: str, headers: list[tuple[str, str]], *exc_info: Any) -> Any:
-            for name, _ in headers:
-                if name in _ENCRYPTION_HEADERS:
-                    refused.extend(page(HTTPStatus.NOT_IMPLEMENTED, _NO_DECRYPTION)(environ, start_response))
-                    return None
-            return start_response(status, [pair for pair in headers if not is_private(pair[0])], *exc_info)
+            names = [*map(name_of_pair, headers)]
+            if not _ENCRYPTION_HEADERS.isdisjoint(names):
+                refused.extend(page(HTTPStatus.NOT_IMPLEMENTED, _NO_DECRYPTION)(environ, start_response))
+                return None
+            return start_response(status, [*compress(headers, map(_is_public, names))], *exc_info)
 
         body: Iterable[bytes] = self._app(environ, start_clean)
         if not refused:

@@ -114,7 +114,10 @@ def agent() -> str:
 
 def client_headers(headers: Mapping[str, str]) -> dict[str, str]:
     """Returns a storage server's response headers without the hop-by-hop ones and those meant only for the proxy."""
-    return {name: value for name, value in headers.items() if name not in _NEVER_RETURNED}
+    kept = dict(headers)
+    for name in _NEVER_RETURNED.intersection(headers):
+        del kept[name]
+    return kept
 
 
 def hide_owner_headers(headers: dict[str, str]) -> None:

@@ -7,7 +7,11 @@ points 0 to 255. On the wire and on disk, names are in title case, except for a 
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from functools import lru_cache
+from operator import itemgetter
+
+from objstore.core.memo import by_name
 
 _SPELLED = {"etag": "Etag", "www-authenticate": "Www-Authenticate"}
 RESPONSE_HEADERS = frozenset({
@@ -64,6 +68,18 @@ def lowered(name: str) -> str:
     if name.isascii():
         return name.lower()
     return "".join([letter.lower() if letter.isascii() else letter for letter in name])
+
+
+name_of_pair = itemgetter(0)
+cached_title, cached_lowered = by_name(title), by_name(lowered)
+"""The forms for map(), with which a loop over all headers of a response runs no Python code."""
+
+
+def header_in(headers: Sequence[tuple[str, str]], name: str) -> str | None:
+    """Returns the first value of a header in a WSGI list, whatever its case there. `name` is in lower case."""
+    if name not in map(cached_lowered, map(name_of_pair, headers)):
+        return None
+    return next(value for each, value in headers if lowered(each) == name)
 
 
 # Case is converted on bytes. In a WSGI string, the code points from 0x80 are parts of UTF-8 characters. str.upper()

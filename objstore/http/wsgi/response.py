@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from html import escape
 
 from objstore.core.errors import BadRequest, DomainError, RetryNeeded
-from objstore.core.http.headers import title
+from objstore.core.http.headers import cached_title
 from objstore.http.status import HTTPStatus, reason, status_line
 from objstore.http.wsgi.environ import ERRORS, Environ, StartResponse
 from objstore.http.wsgi.free_space import STORE_FULL, lacks_space
@@ -49,7 +49,7 @@ class Response:
             return page(HTTPStatus.INSUFFICIENT_STORAGE, STORE_FULL)(environ, start_response)
         if self.error is not None and ERRORS in environ:
             environ[ERRORS].append((self.status, self.error))
-        headers = [(title(name), value) for name, value in self.headers.items()]
+        headers = [*zip(map(cached_title, self.headers), self.headers.values(), strict=True)]
         body = self.body
         if isinstance(body, bytes):
             if "content-length" not in self.headers and "Content-Length" not in self.headers:

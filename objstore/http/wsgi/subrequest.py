@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import Any
 
 from objstore.core.errors import BodyTooLarge, ClientDisconnected, DomainError
-from objstore.core.http.headers import environ_key, lowered
+from objstore.core.http.headers import cached_lowered, environ_key
 from objstore.core.memo import by_name
 from objstore.core.names import quoted, text_of
 from objstore.http.body import BodySink
@@ -204,7 +204,7 @@ class SubResponse:
 
     @property
     def headers(self) -> dict[str, str]:
-        return {lowered(name): value for name, value in self.header_list}
+        return {cached_lowered(name): value for name, value in self.header_list}
 
     @property
     def is_success(self) -> bool:
