@@ -9,7 +9,7 @@ from __future__ import annotations
 from objstore.core import entries
 from objstore.core.encryption import ENCRYPTION
 from objstore.core.http.conditional import parse_http_date
-from objstore.core.http.headers import title
+from objstore.core.http.headers import name_of_pair, title
 from objstore.core.row_etag import joined, split
 from objstore.core.timestamp import Timestamp, http_date
 from objstore.core.undo import BODY_OF_PARAMETER
@@ -41,7 +41,7 @@ _ATTEMPTS = 3
 def read_joined(app: WSGIApp, environ: Environ) -> SubResponse:
     """Executes the GET or HEAD of any object. A version that shares a body responds with that body."""
     response = call(app, environ)
-    if not any(name == _BODY_OF_TITLE for name, _ in response.header_list):
+    if _BODY_OF_TITLE not in map(name_of_pair, response.header_list):
         return response
     for _ in range(_ATTEMPTS):
         if BODY_OF not in response.headers:

@@ -25,6 +25,7 @@ from objstore.config.settings import Settings, decimal, number, reads, setting
 from objstore.core.errors import BadRequest
 from objstore.core.http import ranges
 from objstore.core.http.conditional import range_applies
+from objstore.core.http.headers import header_in
 from objstore.core.http.ranges import ByteSpan
 from objstore.core.names import RESERVED, ClientPath, text_of, wsgi_of
 from objstore.core.reference_limits import (
@@ -58,7 +59,7 @@ from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire.container_update import ROW_ETAG
 
 SOURCE = "DLO"
-_HEADER, _HEADER_TITLE, _HEADER_KEY = "x-object-manifest", "X-Object-Manifest", "HTTP_X_OBJECT_MANIFEST"
+_HEADER, _HEADER_KEY = "x-object-manifest", "HTTP_X_OBJECT_MANIFEST"
 _READABLE = frozenset(
     {
         HTTPStatus.OK,
@@ -183,7 +184,7 @@ class Dlo:
 
     def _read(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
         result = call(self._app, environ)
-        value = _manifest_of(result.header_list)
+        value = header_in(result.header_list, _HEADER)
         names = _names(value) if value else None
         if names is None or result.status not in _READABLE or _wants_manifest(environ):
             start_response(result.status_line, result.header_list)
@@ -288,14 +289,6 @@ def _whole_parts(segments: Iterator[_Segment]) -> Iterator[Part]:
     for segment in segments:
         if segment.size:
             yield SegmentPiece(segment.path, segment.etag, segment.size, ByteSpan(0, segment.size))
-
-
-def _manifest_of(headers: list[tuple[str, str]]) -> str | None:
-    """Returns X-Object-Manifest of a response. This runs for every GET, so the proxy's title case is tried first."""
-    for name, value in headers:
-        if len(name) == 17 and (name == _HEADER_TITLE or name.lower() == _HEADER):
-            return value
-    return None
 
 
 def _names(value: str) -> tuple[str, str] | None:

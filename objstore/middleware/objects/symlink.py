@@ -23,7 +23,7 @@ from objstore.config.boot import settings_for
 from objstore.config.settings import Settings, number, reads, setting
 from objstore.core.entries import LATEST_MARKER
 from objstore.core.errors import BadRequest
-from objstore.core.http.headers import environ_key
+from objstore.core.http.headers import environ_key, header_in
 from objstore.core.names import ClientPath, quoted, text_of, wsgi_of
 from objstore.core.reference_limits import (
     BEYOND_LIMITS,
@@ -36,7 +36,7 @@ from objstore.core.reference_limits import (
     combined,
     permits,
 )
-from objstore.core.version_names import LINK_TARGET, NULL, VERSION_ID, VERSION_LINK, with_id
+from objstore.core.version_names import NULL, VERSION_ID, VERSION_LINK, with_id
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi import environ as keys
@@ -67,7 +67,6 @@ from objstore.object_access.listing_rows import pop_parameters, rewrite_listing
 from objstore.object_access.shared_bodies import read_joined
 
 SOURCE = "SYM"
-_SYS_TITLE = LINK_TARGET.title()
 DEFAULT_TYPE = "application/symlink"
 _SHOWN_ID = VERSION_ID.lower()
 _HOPS_MAX = 10
@@ -328,12 +327,8 @@ def show_target(row: Row, version: str, account: str) -> None:
 
 
 def _is_link(headers: list[tuple[str, str]]) -> bool:
-    """Returns whether a response is for a symlink. This runs for every GET, so the proxy's title case is tried
-    first."""
-    for name, _ in headers:
-        if len(name) == 31 and (name == _SYS_TITLE or name.lower() == SYS_TARGET):
-            return True
-    return False
+    """Returns whether a response is for a symlink."""
+    return header_in(headers, SYS_TARGET) is not None
 
 
 def _link_headers(response: SubResponse) -> list[tuple[str, str]]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from contextlib import closing
 from functools import partial
-from http import HTTPStatus
 
 from objstore.consistency.conflicts import (
     REREADS,
@@ -14,6 +13,7 @@ from objstore.core.entries import HIDDEN, LATEST_MARKER, SHOWN_HIDDEN
 from objstore.core.errors import BadRequest
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL, PROMOTE, VERSION_ID, is_deleted, parse_id, with_id
+from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import EntryTerms
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse

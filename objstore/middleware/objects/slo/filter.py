@@ -13,7 +13,7 @@ from typing import Any
 from objstore.authz.request_parser import requested_version
 from objstore.config.boot import settings_for
 from objstore.config.settings import reads
-from objstore.core.http.headers import is_true
+from objstore.core.http.headers import header_in, is_true
 from objstore.core.reference_limits import OF_LINKS
 from objstore.core.row_etag import PLACED, STORAGE_CLASS
 from objstore.http.status import HTTPStatus
@@ -92,7 +92,7 @@ def _hide_linked_segments(
 
     A client that replaces the symlink would otherwise delete the target's segments, which its writer may only read.
     """
-    if any(name.lower() == OF_LINKS for name, _ in headers):
+    if header_in(headers, OF_LINKS) is not None:
         headers = [header for header in headers if header[0].lower() not in _MANIFEST_MARKS]
     return start_response(status, headers, *rest)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from objstore.core.http.headers import environ_key
+from objstore.core.http.headers import environ_key, header_in
 from objstore.http.wsgi.environ import Environ
 from objstore.wire.container_update import ROW_ETAG
 from objstore.wire.object_read import ETAG_IS_AT, WHOLE_IF_PRESENT
@@ -11,19 +11,13 @@ FLAG = "x-static-large-object"
 SLO_ETAG = "x-object-sysmeta-slo-etag"
 SLO_SIZE = "x-object-sysmeta-slo-size"
 OVERRIDE_ETAG = ROW_ETAG
-_FLAG_TITLE = "X-Static-Large-Object"
 _ETAG_IS_AT, _IGNORE_RANGE = environ_key(ETAG_IS_AT), environ_key(WHOLE_IF_PRESENT)
 
 
 def is_manifest(headers: list[tuple[str, str]]) -> bool:
-    """Returns whether a response is for a static large object.
-
-    This runs for every GET, so the proxy's title case is tried first.
-    """
-    for name, value in headers:
-        if len(name) == 21 and (name == _FLAG_TITLE or name.lower() == FLAG):
-            return value.strip().lower() == "true"
-    return False
+    """Returns whether a response is for a static large object."""
+    value = header_in(headers, FLAG)
+    return value is not None and value.strip().lower() == "true"
 
 
 def add_manifest_headers(environ: Environ, *, whole: bool) -> None:
