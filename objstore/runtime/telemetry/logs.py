@@ -24,7 +24,7 @@ from functools import cache, lru_cache
 from pathlib import Path
 
 from objstore.runtime.concurrency import cohorts
-from objstore.runtime.disk.errors import unless_full
+from objstore.runtime.disk.errors import NO_SPACE
 from objstore.runtime.process.current import own_pid
 
 SIZE_LIMIT = 32 << 20
@@ -115,6 +115,15 @@ class RotatedFile(logging.Handler):
         self._waiting: list[logging.LogRecord] = []
         self.setFormatter(LineFormatter())
 
+    def handle(self, record: logging.LogRecord) -> bool:
+        """Saves the calls of the general method, because every request logs a line."""
+        if self.filters:
+            return bool(super().handle(record))
+        assert self.lock is not None
+        with self.lock:
+            self.emit(record)
+        return True
+
     def emit(self, record: logging.LogRecord) -> None:
         if type(record) is not LineRecord:
             self.flush()
@@ -152,8 +161,11 @@ class RotatedFile(logging.Handler):
             notice = logging.LogRecord("objstore.logs", logging.WARNING, "", 0, message, None, None)
             text = f"\n{self.format(notice)}\n{text}"  # The last line in the file may be incomplete.
         data, is_written = text.encode("utf-8", "backslashreplace"), False
-        with unless_full():
+        try:
             is_written = os.write(self._current(), data) == len(data)
+        except OSError as error:
+            if error.errno not in NO_SPACE:
+                raise
         self._dropped = 0 if is_written else self._dropped + line_count
 
     def _current(self) -> int:
