@@ -18,6 +18,7 @@ from string import Formatter
 from urllib.parse import quote, unquote_plus
 
 from objstore.core.errors import InvalidName
+from objstore.core.http.headers import header_in
 from objstore.core.names import ClientPath
 from objstore.http.server.gateways import GATEWAY_ADDRESS
 from objstore.http.status import CLIENT_CLOSED_REQUEST
@@ -58,6 +59,11 @@ _KEY_HEADERS = _CUSTOMER_KEYS | {"x-auth-key", "x-storage-pass", "x-container-sy
 _KEYS_BEGIN = ("x-account-meta-temp-url-key", "x-container-meta-temp-url-key")
 _URL_HEADERS = frozenset({"referer"})
 """A page that was opened through a signed URL sends that whole URL as the referrer of its links."""
+_USUAL_KEYS = (
+    "REMOTE_ADDR", "SERVER_PROTOCOL", "HTTP_USER_AGENT", "HTTP_ETAG", TRANSACTION_ID, SOURCE, "HTTP_X_AUTH_TOKEN",
+)  # fmt: skip
+_UNUSUAL_KEYS = (GATEWAY_ADDRESS, LOG_INFO, "HTTP_REFERER", "HTTP_X_STORAGE_TOKEN")
+_DATETIME = "%d/%b/%Y/%H/%M/%S"
 _SCALES = {"s": 1, "ms": 10**3, "us": 10**6, "ns": 10**9}
 
 
@@ -109,38 +115,47 @@ class LineTemplate:
 
     def __init__(self, template: str, disclosure: RedactionPolicy) -> None:
         form: list[str] = []
-        keys: list[tuple[int, str]] = []
-        fields: list[tuple[int, Field]] = []
-        are_raw: list[bool] = []
+        self._fields: list[tuple[Field, bool]] = []
         for literal, name, spec, conversion in Formatter().parse(template):
             form.append(literal.replace("%", "%%"))
             if name is not None:
                 if spec or conversion:
                     raise ValueError(f"{{{name}}}: a field takes no format")
                 form.append("%s")
-                field, is_raw = _field(name)
-                if name in _ENVIRON_FIELDS:
-                    keys.append((len(are_raw), _ENVIRON_FIELDS[name]))
-                else:
-                    fields.append((len(are_raw), field))
-                are_raw.append(is_raw)
+                self._fields.append(_field(name))
         self._format = "".join(form)
-        self._raw_places = [place for place, is_raw in enumerate(are_raw) if is_raw]
         self._disclosure = disclosure
-        # Fields that only read the environ are fetched in one call. A permutation then restores the order.
-        self._keys = [key for _, key in keys]
-        self._fields = [field for _, field in fields]
-        places = [place for place, _ in (*keys, *fields)]
-        self._order = [places.index(place) for place in range(len(places))]
+        self._is_default = template == DEFAULT_TEMPLATE and not disclosure.headers
 
     def line(self, exchange: LoggedRequest) -> str:
         disclosure = self._disclosure
-        found = [*map(exchange.environ.get, self._keys), *[field(exchange, disclosure) for field in self._fields]]
-        texts = [found[place] or _ABSENT for place in self._order]
-        for place in self._raw_places:
-            if (text := texts[place]) is not _ABSENT and not _NEEDS_NO_QUOTES(text):
-                texts[place] = _quoted(text)
+        if self._is_default and (line := _usual_line(exchange, disclosure)):
+            return line
+        texts = []
+        for field, is_raw in self._fields:
+            text = field(exchange, disclosure) or _ABSENT
+            texts.append(_quoted(text) if is_raw and not _NEEDS_NO_QUOTES(text) else text)
         return self._format % tuple(texts)
+
+
+def _usual_line(exchange: LoggedRequest, disclosure: RedactionPolicy) -> str:
+    """Returns the line of DEFAULT_TEMPLATE without a call for each field, or "" if a field needs its function."""
+    environ, outcome, target, began_s = exchange.environ, exchange.outcome, exchange.target, exchange.started_s
+    if not (outcome.is_complete and environ.keys().isdisjoint(_UNUSUAL_KEYS)):
+        return ""
+    client, protocol, agent, etag, transaction, source, token = map(environ.get, _USUAL_KEYS)
+    target = without_secrets(target, disclosure) if "?" in target else target
+    token = token and disclosure.shortened(token)
+    policy = policy_index_of(exchange)
+    if not _NEEDS_NO_QUOTES(f"{client}{exchange.method}{target}{protocol}{token}{etag}{transaction}{source}{policy}"):
+        return ""
+    client, ended_s = client or "-", began_s + outcome.elapsed_s
+    return (
+        f"{client} {client} {_calendar(_DATETIME, int(ended_s))} {exchange.method or '-'} {target or '-'} "
+        f"{protocol or '-'} {outcome.status} - {_quoted(agent or '-')} {token or '-'} {outcome.bytes_received or '-'} "
+        f"{outcome.bytes_sent or '-'} {etag or '-'} {transaction or '-'} - {outcome.elapsed_s:.4f} {source or '-'} - "
+        f"{began_s:.9f} {ended_s:.9f} {policy or '-'}"
+    )
 
 
 @lru_cache(maxsize=32)
@@ -190,7 +205,7 @@ def _time_field(seconds_of: Callable[[LoggedRequest], float], form: str, name: s
     if form in _SCALES:
         scale = _SCALES[form]
         return lambda exchange, _: str(int(seconds_of(exchange) * scale))
-    patterns = {"datetime": "%d/%b/%Y/%H/%M/%S", "iso8601": "%Y-%m-%dT%H:%M:%S", "asctime": "%a %b %e %H:%M:%S %Y"}
+    patterns = {"datetime": _DATETIME, "iso8601": "%Y-%m-%dT%H:%M:%S", "asctime": "%a %b %e %H:%M:%S %Y"}
     if form not in patterns:
         raise ValueError(f"{{{name}}}: a time has the forms {', '.join([*patterns, *_SCALES])}")
     return lambda exchange, _: _calendar(patterns[form], int(seconds_of(exchange)))
@@ -246,10 +261,8 @@ def _policy_index(exchange: LoggedRequest, _: RedactionPolicy) -> str | None:
 
 def policy_index_of(exchange: LoggedRequest) -> str | None:
     """Returns the storage policy index of the response, or else of the request, as untrusted text."""
-    for name, value in exchange.headers:
-        if len(name) == len(POLICY_INDEX) and name.lower() == POLICY_INDEX:
-            return value
-    return exchange.environ.get("HTTP_X_BACKEND_STORAGE_POLICY_INDEX")
+    stated = header_in(exchange.headers, POLICY_INDEX)
+    return exchange.environ.get("HTTP_X_BACKEND_STORAGE_POLICY_INDEX") if stated is None else stated
 
 
 def _name(part: Callable[[ClientPath], str | None]) -> Field:
