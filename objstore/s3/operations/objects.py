@@ -10,6 +10,7 @@ from objstore.core.bucket_replication.rules import REPLICATION
 from objstore.core.encryption import ENCRYPTION
 from objstore.core.http import ranges
 from objstore.core.http.conditional import range_applies
+from objstore.core.memo import by_name
 from objstore.core.object_lock import LOCK
 from objstore.core.object_tags import TAGS_HEADER
 from objstore.core.replicas import REPLICA
@@ -49,24 +50,16 @@ _OVERRIDES = {
     )
 }
 _DATE_CONDITIONS = ("HTTP_IF_MODIFIED_SINCE", "HTTP_IF_UNMODIFIED_SINCE", "HTTP_IF_RANGE")
+_OF_EVERY_READ = frozenset(
+    {"HTTP_X_AMZ_CHECKSUM_MODE", "HTTP_X_AMZ_CONTENT_SHA256", "HTTP_X_AMZ_DATE", "HTTP_X_AMZ_SECURITY_TOKEN"}
+)
 
 
 def read(call: S3Call) -> Response:
     """Handles GetObject and HeadObject."""
-    query = version_query(call) + call.past_query
-    encryption.prepare_read(call)
     part = call.query.get("partNumber")
-    if part is not None:
-        if not (part.isascii() and part.isdigit() and len(part) < 10) or not 1 <= int(part) <= 10_000:
-            raise invalid_argument("partNumber", part, "partNumber must be an integer from 1 to 10000.")
-        if "HTTP_RANGE" in call.environ:
-            raise S3Error("InvalidRequest", "partNumber cannot be combined with a Range header.")
-        query += f"&part-number={part}"
-    preconditions = {key: call.environ[key] for key in _DATE_CONDITIONS if key in call.environ}
-    preconditions |= etags.conditions(call.environ)
-    if "," in call.environ.get("HTTP_RANGE", ""):
-        preconditions["HTTP_RANGE"] = ""  # S3 returns the whole object if a request has several ranges.
-    response = conditional_read(lambda headers: call.forward(call.method, query=query, headers=headers), preconditions)
+    has_options = call.query or any(map(_may_be_option, call.environ))
+    response = _read_with_options(call, part) if has_options else call.forward(call.method)
     if not response.is_success and response.status != HTTPStatus.NOT_MODIFIED:
         if part is not None and response.status == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE:
             response.discard()
@@ -81,8 +74,9 @@ def read(call: S3Call) -> Response:
     if VERSION_ID in inner:
         headers["x-amz-version-id"] = inner[VERSION_ID]
     if response.status != HTTPStatus.NOT_MODIFIED:
-        headers.update(expiration_of_read(call, inner))
-        if REPLICATION in call.known_sysmeta:
+        if (sysmeta := call.known_sysmeta) or "x-delete-at" in inner:
+            headers.update(expiration_of_read(call, inner))
+        if REPLICATION in sysmeta:
             headers.update(status_header(call, inner))
     if headers.get(storage_classes.HEADER) in storage_classes.ARCHIVED:
         headers["x-amz-restore"] = 'ongoing-request="false"'
@@ -107,6 +101,28 @@ def read(call: S3Call) -> Response:
     if call.query:
         _override(call, headers)
     return Response(status, headers, response.body)
+
+
+@by_name
+def _may_be_option(key: str) -> bool:
+    """Returns False for the entries of an environ that do not change how an object is read."""
+    return key.startswith(("HTTP_IF_", "HTTP_RANGE", "HTTP_X_AMZ_")) and key not in _OF_EVERY_READ
+
+
+def _read_with_options(call: S3Call, part: str | None) -> SubResponse:
+    query = version_query(call) + call.past_query
+    encryption.prepare_read(call)
+    if part is not None:
+        if not (part.isascii() and part.isdigit() and len(part) < 10) or not 1 <= int(part) <= 10_000:
+            raise invalid_argument("partNumber", part, "partNumber must be an integer from 1 to 10000.")
+        if "HTTP_RANGE" in call.environ:
+            raise S3Error("InvalidRequest", "partNumber cannot be combined with a Range header.")
+        query += f"&part-number={part}"
+    preconditions = {key: call.environ[key] for key in _DATE_CONDITIONS if key in call.environ}
+    preconditions |= etags.conditions(call.environ)
+    if "," in call.environ.get("HTTP_RANGE", ""):
+        preconditions["HTTP_RANGE"] = ""  # S3 returns the whole object if a request has several ranges.
+    return conditional_read(lambda headers: call.forward(call.method, query=query, headers=headers), preconditions)
 
 
 def _encryption_of_read(call: S3Call, response: SubResponse) -> dict[str, str]:
