@@ -16,6 +16,7 @@ from objstore.core.errors import DomainError
 from objstore.http.wsgi.environ import Environ
 
 _SIGNATURE_PARAMETERS = frozenset({"X-Amz-Signature", "X-Amz-Algorithm", "AWSAccessKeyId"})
+_FOUND_IDS_MAX = 4096
 
 
 class UserDirectoryUnavailable(DomainError):
@@ -91,25 +92,35 @@ class AccessKeys(Protocol):
         """
 
 
+_Lookup = Callable[[str], AccessKey | None]
+
+
 class CombinedAccessKeys:
     """The access keys of all auth filters in a pipeline.
 
-    A source's optional method find_chosen() is called last, so a key that a user has chosen never hides another.
+    A source's optional method find_chosen() is called last, so a key that a user has chosen never hides another. Its
+    optional method find_loaded() is a find() that does not look for very recent keys, and is enough for a key that
+    another source has had before.
     """
 
     def __init__(self, sources: Sequence[AccessKeys] = ()) -> None:
         self._sources = tuple(sources)
-        self._lookups: tuple[Callable[[str], AccessKey | None], ...] = (
-            *(source.find for source in sources),
-            *(source.find_chosen for source in sources if hasattr(source, "find_chosen")),
-        )
+        chosen = [source.find_chosen for source in sources if hasattr(source, "find_chosen")]
+        self._lookups: list[_Lookup] = [*(source.find for source in sources), *chosen]
+        self._quick_lookups: list[_Lookup] = [*(getattr(each, "find_loaded", each.find) for each in sources), *chosen]
+        self._found_ids: set[str] = set()
 
     def find(self, key_id: str) -> AccessKey | None:
-        for lookup in self._lookups:
-            found = lookup(key_id)
-            if found is not None:
+        is_known = key_id in self._found_ids
+        for lookup in self._quick_lookups if is_known else self._lookups:
+            if (found := lookup(key_id)) is not None:
+                if not is_known:
+                    if len(self._found_ids) >= _FOUND_IDS_MAX:
+                        self._found_ids.clear()
+                    self._found_ids.add(key_id)
                 return found
-        return None
+        self._found_ids.discard(key_id)
+        return self.find(key_id) if is_known else None
 
     def named(self, user: str) -> Identify | None:
         return next((found for source in self._sources if (found := source.named(user)) is not None), None)

@@ -206,6 +206,11 @@ class Tempauth:
 
     def find(self, key_id: str) -> AccessKey | None:
         """Returns the valid access key with this id, or None. Raises UserDirectoryUnavailable."""
+        found = self.find_loaded(key_id)
+        return self.find_loaded(key_id) if found is None and self._live.refresh(at_once=True) else found
+
+    def find_loaded(self, key_id: str) -> AccessKey | None:
+        """Works like find(), but may miss a key that was added to the file in the last second."""
         self._live.refresh()
         pair = self._pairs.find(key_id)
         if pair is not None:
@@ -217,7 +222,7 @@ class Tempauth:
             member = self._members.get(key_id)
             secret = member.user.key if member is not None else ""
         if member is None:
-            return self.find(key_id) if self._live.refresh(at_once=True) else None
+            return None
         is_permanent = pair is None or pair.until_s is None
         known = self._access_key_cache.get(key_id)
         if known is None or known[0] != (member, secret, is_permanent):
