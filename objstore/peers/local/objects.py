@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple, cast
+from typing import NamedTuple
 from urllib.parse import unquote
 
 from objstore.config.errors import ConfigError
@@ -26,7 +26,7 @@ from objstore.config.server import ROLE_PORTS, ServerSettings
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
-from objstore.core.http.headers import title
+from objstore.core.http.headers import cached_lowered, name_of_pair, title
 from objstore.core.names import RESERVED, backend_path
 from objstore.core.policy import Policies, policy_directory
 from objstore.http.protocol.head import ResponseHead
@@ -59,7 +59,6 @@ from objstore.storage.engine import (
     ETAG,
     Absent,
     CachedKeyReader,
-    CachedReader,
     StoredObject,
 )
 from objstore.storage.engines import local_readers_for
@@ -186,12 +185,15 @@ class LocalObjects:
             steps: list[Step[_Found]] = []
             method = request.method if count else TIMES
             wanted = dict(request.headers).get(_OBJECT_RANGE, "") if opens_files else ""
+            if is_whole_key := name.endswith(RESERVED):
+                name = name[:-1]
+                hash_hex = self._secrets.digest(*name.split("/", 3)[1:]).hex()
             for position, node in enumerate(nodes, 1):
                 device = node.device
                 key = device.ip, device.port, device.device, policy_index
                 drive = self._local.get(key) or self._local.setdefault(key, self._new_drive(node, policy_index))
                 address = ObjectAddress(device.device, partition, policy_index, name, hash_hex)
-                if name.endswith(RESERVED):
+                if is_whole_key:
                     steps.append((drive.gate, partial(self._read_latest, drive, address, method, opens_files, wanted)))
                 elif not steps and drive.reader.has_directories and (found := self._cached(drive, address, method)):
                     cached.append(found)
@@ -204,7 +206,7 @@ class LocalObjects:
         read = self._thread.read(steps) if steps else []
         if read is None:
             return None
-        if name.endswith(RESERVED) and not is_agreed_head({each.head.headers[KEY_HEAD] for each, _, _ in read}):
+        if is_whole_key and not is_agreed_head({each.head.headers[KEY_HEAD] for each, _, _ in read}):
             for response, _, _ in read:
                 response.close()
             return None
@@ -226,16 +228,15 @@ class LocalObjects:
         return self._recent.find(directory, method, drive.change_token(directory))
 
     def _read_latest(
-        self, drive: LocalDrive, whole_key: ObjectAddress, method: str, opens_files: bool, wanted: str
+        self, drive: LocalDrive, null: ObjectAddress, method: str, opens_files: bool, wanted: str
     ) -> _Found | None:
-        """Works like _read_checked() for the latest entry of a key."""
-        reader, name = drive.reader, whole_key.name[:-1]
-        null = whole_key._replace(name=name, hash_hex=self._secrets.hash_path(*name.split("/", 3)[1:]))
+        """Works like _read_checked() for the latest entry of a key, given the address of its null entry."""
+        reader: CachedKeyReader = drive.reader  # type: ignore[assignment]  # The first check finds any other reader.
         try:
             if not (hasattr(reader, "latest_entry") and drive.is_in_sync(null)):
                 return None
             generation = reader.generation
-            latest, stored = cast(CachedKeyReader, reader).latest_entry(null, method != TIMES)
+            latest, stored = reader.latest_entry(null, method != TIMES)
             if stored is not None:
                 response = self._response(stored, method, opens_files and drive.gate.is_local, wanted)
             else:
@@ -246,8 +247,8 @@ class LocalObjects:
             return None
         if response is None:
             return None
-        is_same = not latest.head.position or latest.is_described_by(response.head.headers)
-        response.head.headers[KEY_HEAD] = latest.head._replace(is_unsettled=not is_same).dump()
+        is_same = stored is None or latest.is_described_by(response.head.headers)
+        response.head.headers[KEY_HEAD] = (latest.head if is_same else latest.head._replace(is_unsettled=True)).dump()
         return response, None, None
 
     def _read_checked(
@@ -262,19 +263,15 @@ class LocalObjects:
             generation, directory = reader.generation, reader.directory(address) if reader.has_directories else None
             if directory is not None and not self._recent.is_stable(token := drive.change_token(directory)):
                 token = None
-            response = self._read(reader, address, method, opens_files and drive.gate.is_local, wanted)
+            if method == TIMES:
+                response = _times(reader.live(address))
+            else:
+                response = self._response(reader.open(address), method, opens_files and drive.gate.is_local, wanted)
             if response is None or (reader.generation != generation and not drive.is_in_sync(address)):
                 return None
         except (OSError, DomainError, DamagedObject, NameMismatch):
             return None  # The error must end here: its traceback may hold open files, which the hub must not close.
         return response, directory, token
-
-    def _read(
-        self, reader: CachedReader, address: ObjectAddress, method: str, opens_files: bool, wanted: str
-    ) -> LocalResponse | None:
-        if method == TIMES:
-            return _times(reader.live(address))
-        return self._response(reader.open(address), method, opens_files, wanted)
 
     def _response(
         self, stored: StoredObject | Absent, method: str, opens_files: bool, wanted: str
@@ -322,14 +319,10 @@ def _times(live: LiveSet) -> LocalResponse | None:
 
 def _policy_of_plain(request: BackendRequest) -> int | None:
     """Returns the request's policy index, or None if it is not a plain read."""
-    policy_index = 0
-    for name, value in request.headers:
-        known = name.lower()
-        if known in _CONDITIONS:
-            return None
-        if known == POLICY_INDEX:
-            policy_index = int(value)
-    return policy_index if request.method in _READS else None
+    headers = dict(zip(map(cached_lowered, map(name_of_pair, request.headers)), request.headers, strict=True))
+    if request.method not in _READS or not _CONDITIONS.isdisjoint(headers):
+        return None
+    return int(headers[POLICY_INDEX][1]) if POLICY_INDEX in headers else 0
 
 
 def object_headers(stored: StoredObject, *, is_for_swift: bool = True) -> dict[str, str]:

@@ -94,11 +94,11 @@ class _Worker:
             self.gate = gate  # Set first: the hub abandons the thread, and then looks which drive it may be using.
             if self.is_abandoned or not gate.is_open:
                 return None
-            result = function()
-            blocks, idle_s = resource.getrusage(resource.RUSAGE_THREAD).ru_inblock, _idle_s()
+            began_s, result = monotonic(), function()
+            blocks = resource.getrusage(resource.RUSAGE_THREAD).ru_inblock
             if blocks != self._blocks_read or not gate.is_local:
-                gate.note_disk_read(idle_s - self._idle_s)
-            self._blocks_read, self._idle_s = blocks, idle_s
+                before_s, self._idle_s, self._blocks_read = self._idle_s, _idle_s(), blocks
+                gate.note_disk_read(min(self._idle_s - before_s, monotonic() - began_s))
             if result is None:
                 return None
             results.append(result)
@@ -130,7 +130,7 @@ class ReadingThread:
         self._waiting.append(read)
         if not self._is_busy:
             self._is_busy = True
-            green.call_after(0, self._start)
+            green.call_soon(self._start)
         read.done.wait_readable()
         cohorts.rejoin()
         if read.error is not None:
@@ -172,4 +172,4 @@ class ReadingThread:
             read.done.notify()
         self._is_busy = bool(self._waiting)
         if self._is_busy:
-            green.call_after(0, self._start)
+            green.call_soon(self._start)

@@ -9,7 +9,6 @@ While the bucket is moved, its entries are in two policies. Both are then survey
 from __future__ import annotations
 
 from collections.abc import Sequence
-from http import HTTPStatus
 from typing import NamedTuple
 
 from objstore.consistency.entry_quorum import Position
@@ -17,6 +16,7 @@ from objstore.core.entries import HIDDEN, whole_key
 from objstore.core.http.headers import title
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL, is_deleted
+from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.removal_check import stored_request

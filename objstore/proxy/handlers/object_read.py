@@ -19,6 +19,7 @@ from objstore.core.http.headers import environ_key, is_true
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.core.stubs import STUB
+from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import VERSION_ID
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import RESOLVES_IN_DOUBT, Environ
@@ -74,11 +75,12 @@ class ObjectReads:
         policy, own = of_policy(index), object_headers(environ)
         if _POLICY_KEY in environ:
             own = [item for item in own if item[0] != policy[0]]
-        headers = [("X-Timestamp", services.clock.now().internal), policy, *own, *trace_headers(environ)]
+        began = services.clock.now()
+        headers = [("X-Timestamp", began.internal), policy, *own, *trace_headers(environ)]
         if services.settings.allow_open_expired and is_true(environ.get("HTTP_X_OPEN_EXPIRED")):
             headers.append(OPENS_EXPIRED)
         if info.has_entries and not names_policy(environ):
-            return self._read_entry(request, path, info, headers, lost_stub)
+            return self._read_entry(request, path, info, headers, began, lost_stub)
         obj = stored_name(obj)
         place, name = services.object_place(index, account, container, obj), f"/{account}/{container}/{obj}"
         subject = str(place.partition), name, place.digest.hex()
@@ -95,20 +97,28 @@ class ObjectReads:
         return self._response(request, path, info, names, found, lost_stub)
 
     def _read_entry(
-        self, request: Request, path: ClientPath, info: ContainerInfo, headers: Headers, lost_stub: str
+        self,
+        request: Request,
+        path: ClientPath,
+        info: ContainerInfo,
+        headers: Headers,
+        began: Timestamp,
+        lost_stub: str,
     ) -> Response:
         """Reads the current entry of a key, or the entry that the path names. Only the current one can expire."""
         assert path.account is not None and path.container is not None and path.obj is not None
         environ, key, name = request.environ, key_of(path.obj), stored_name(path.obj)
         policies = spanned_policies(environ, info) or (info.policy_index,)
         reader = KeyReader(self._services, environ, (path.account, path.container, key), policies)
-        now = None if OPENS_EXPIRED in headers else self._services.clock.now()
-        is_newest = is_true(environ.get("HTTP_X_NEWEST"))
+        now = None if OPENS_EXPIRED in headers else began
+        is_newest = "HTTP_X_NEWEST" in environ and is_true(environ["HTTP_X_NEWEST"])
         cohorts.next_stage()
         try:
             if path.obj == key:
                 latest = reader.read(request.method, headers, is_newest=is_newest)
-                found, name, is_shown = latest.found, name_at(key, latest.position), latest.exists(now)
+                found, is_shown = latest.found, latest.exists(now)
+                if STUB in found.headers:  # Only the body of a stub is found by the entry's name.
+                    name = name_at(key, latest.position)
                 marks = {_VERSION_ID: latest.id} if is_shown else {LATEST_MARKER: latest.id} if latest.is_marker else {}
             else:
                 headers = headers if now is None else [*headers, OPENS_EXPIRED]
@@ -122,7 +132,7 @@ class ObjectReads:
         if path.obj == key and self._infos.has_moved_on(environ, path.account, path.container, info):
             close_body(found)  # A later entry may have left the policy.
             return self.read(request, path, lost_stub)
-        if found.is_found and not is_shown:
+        if not is_shown and found.is_found:
             close_body(found)
             found = ObjectReadResult(HTTPStatus.NOT_FOUND, {CHANGED: found.headers[CHANGED]})
         for stored, shown in ((HIDDEN, SHOWN_HIDDEN), (SHARERS, SHOWN_SHARERS)):

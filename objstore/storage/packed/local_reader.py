@@ -9,6 +9,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import TypeVar
 
+from objstore.core.entries import null_position
+from objstore.core.hashing import WHOLE_KEY_TICKS, entry_digest, entry_ticks
 from objstore.runtime.disk.cached_fs import CachedFs
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.idle_files import IDLE_S, IdleFiles
@@ -18,17 +20,21 @@ from objstore.storage.engine import Absent, StoredObject
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.files.metadata import BadMetadata
 from objstore.storage.files.reader import close_object, open_object
+from objstore.storage.files.relinking import file_names
 from objstore.storage.keys import LatestEntry
 from objstore.storage.packed.head import HEAD, Head, has_log, witness_path
 from objstore.storage.packed.keys import DriveKey, consistently
 from objstore.storage.packed.objects import ObjectParts, look_up, never_read
-from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK
+from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, names_of
 from objstore.storage.packed.view import ClosedView, LogView, Outdated
 from objstore.storage.packed.volumes import Descriptor, UnknownVersion
 from objstore.storage.replicas import DamagedObject
 from objstore.storage.resolve import LiveSet, resolve
+from objstore.wire.entries import KeyHead
 
 T = TypeVar("T")
+
+_FIRST_ROWS = 2
 
 
 class ReadOnlyLog:
@@ -101,21 +107,48 @@ class PackedReader:
         return self._in_place(address, self._open, close_object)
 
     def latest_entry(self, null: ObjectAddress, opens: bool) -> tuple[LatestEntry, StoredObject | Absent | None]:
-        return self._in_place(
-            null,
-            partial(self._latest_entry, opens=opens),
-            lambda found: None if found[1] is None else close_object(found[1]),
-        )
+        return self._in_place(null, partial(self._latest_entry, opens), _close_entry)
 
-    def _latest_entry(self, null: ObjectAddress, opens: bool) -> tuple[LatestEntry, StoredObject | Absent | None]:
-        key, suffixes = bytes.fromhex(null.hash_hex), [f"{self._top}/{null.partition}/{null.suffix}"]
-        latest, found = consistently(partial(DriveKey, self._view, key, suffixes), lambda found: found)
+    def _latest_entry(self, opens: bool, null: ObjectAddress) -> tuple[LatestEntry, StoredObject | Absent | None]:
+        key, suffix = bytes.fromhex(null.hash_hex), f"{self._top}/{null.partition}/{null.suffix}"
+        if (usual := self._usual_entry(null, key, suffix, opens)) is not None:
+            return usual
+        latest, found = consistently(partial(DriveKey, self._view, key, [suffix]), lambda found: found)
         if not (opens and latest.head.position) or latest.head.is_unsettled:
             return latest, None
         address = latest.address(null)
         return latest, self._open(
             address, found.parts(self._fs, bytes.fromhex(address.hash_hex), self._directory_of(address))
         )
+
+    def _usual_entry(
+        self, null: ObjectAddress, null_key: bytes, suffix: str, opens: bool
+    ) -> tuple[LatestEntry, StoredObject | Absent | None] | None:
+        """Works like _latest_entry() if one row decides, and otherwise returns None.
+
+        That is so if the key has no files, and its greatest id is committed and has no null entry beside it, or if it
+        has only a committed null entry. The directory is listed twice for the reasons of look_up().
+        """
+        if file_names(suffix) or (view := self._view()) is None:
+            return None
+        rows, rest = view.rows_down(entry_digest(null_key, 0), entry_digest(null_key, WHOLE_KEY_TICKS), _FIRST_ROWS)
+        if not rows:
+            return None
+        key, row = rows[0]
+        ticks, live, is_null = entry_ticks(key), resolve(names_of(row)), key == null_key
+        if is_null:
+            has_rival = len(rows) > 1 or rest is not None
+        else:
+            has_null = null_key in dict(rows) if rest is None or null_key >= rest else bool(view.row(null_key))
+            has_rival = has_null or entry_digest(null_key, ticks) != key
+        if has_rival or live.data is None or len(live.fragments) > 1 or file_names(suffix):
+            return None
+        latest = LatestEntry(KeyHead(null_position(live.data.timestamp).ticks if is_null else ticks, is_null), live)
+        if not opens:
+            return latest, None
+        address = latest.address(null)
+        parts = ObjectParts(self._fs, key, row, view.read, f"{suffix}/{address.hash_hex}", (), None, view)
+        return latest, self._open(address, parts)
 
     def _in_place(self, address: ObjectAddress, read: Callable[[ObjectAddress], T], close: Callable[[T], object]) -> T:
         """Reads an object if its files can be nowhere but in the partition of its address (files/places.py)."""
@@ -187,3 +220,8 @@ class PackedReader:
         is_at_end = file is not None and os.fstat(file.fd).st_size == view.head.end & OFFSET_MASK
         if not is_at_end and view.head == self._doubted:
             raise BlockingIOError(errno.EAGAIN, "the log may need recovery", view.directory)
+
+
+def _close_entry(found: tuple[LatestEntry, StoredObject | Absent | None]) -> None:
+    if found[1] is not None:
+        close_object(found[1])

@@ -172,11 +172,11 @@ class LogView:
     def rows_down(self, first: bytes, last: bytes, limit: int) -> tuple[list[tuple[bytes, bytes]], bytes | None]:
         """Returns some of the greatest keys in a range with their rows, and the key below which more may follow."""
         with self.mutex:
-            stored, recent = self.index.rows_down(first, last, limit), self.tail.keys_down(first, last, limit)
-            ends = [min(each) for each in (stored, recent) if len(each) == limit]
-            stored.update((key, self.tail.rows[key]) for key in recent)
-        rest = max(ends, default=None)
-        return sorted((pair for pair in stored.items() if pair[1] and pair[0] >= (rest or b"")), reverse=True), rest
+            rows, recent = self.index.rows_down(first, last, limit), self.tail.keys_down(first, last, limit)
+            rest = max(min(rows) if len(rows) == limit else b"", recent[-1] if len(recent) == limit else b"")
+            for key in recent:
+                rows[key] = self.tail.rows[key]
+        return sorted([pair for pair in rows.items() if pair[1] and pair[0] >= rest], reverse=True), rest or None
 
     def ticket(self) -> tuple[LogTail, int]:
         """Returns the state of the log before the reads from which note_removed_run() gets a run."""
