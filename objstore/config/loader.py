@@ -9,7 +9,7 @@ Operators rely on three differences from plain PasteDeploy:
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from inspect import isfunction
 from typing import Any
 
@@ -19,8 +19,15 @@ from objstore.config.factories import DISTRIBUTION, our_egg, replacement
 from objstore.config.inifile import DEFAULT, IniFile
 
 
-def load_app(ini: IniFile, name: str = "main", filters: Iterable[str] | None = None) -> Any:
+def load_app(
+    ini: IniFile,
+    name: str = "main",
+    filters: Iterable[str] | None = None,
+    inner_app: Callable[[str, Any], Any] = lambda module, app: app,
+) -> Any:
     """Builds the application that a file describes, wrapped in its filters.
+
+    inner_app: Returns the application for a filter, given the module of its factory and the pipeline inside it.
 
     Applications and filters can define these optional hooks:
 
@@ -40,7 +47,9 @@ def load_app(ini: IniFile, name: str = "main", filters: Iterable[str] | None = N
     access_keys: list[Any] = [innermost.access_keys] if hasattr(innermost, "access_keys") else []
     for filter_context in reversed(context.filter_contexts):
         factory = filter_context.create()
-        pipeline = factory(_as_method(pipeline) if _is_ours(factory) else pipeline)
+        # A third party's filter gets the application itself, because it may inspect it.
+        module = getattr(factory, "__module__", None) or ""
+        pipeline = factory(inner_app(module, _as_method(pipeline) if module.startswith("objstore.") else pipeline))
         if hasattr(pipeline, "access_keys"):
             access_keys.append(pipeline.access_keys)
         if hasattr(pipeline, "take_access_keys"):
@@ -57,11 +66,6 @@ def load_app(ini: IniFile, name: str = "main", filters: Iterable[str] | None = N
 def _as_method(app: Any) -> Any:
     """Returns the bound __call__ of an instance, which the interpreter calls without recursing through C."""
     return app.__call__ if isfunction(type(app).__call__) else app
-
-
-def _is_ours(factory: object) -> bool:
-    """A third party's filter gets the application itself, because it may inspect it."""
-    return getattr(factory, "__module__", "").startswith("objstore.")
 
 
 def load_filters(ini: IniFile, names: Iterable[str], app: Any) -> Any:
