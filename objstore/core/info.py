@@ -13,6 +13,8 @@ from objstore.core.object_lock import BUCKET_LOCK, VERSIONS_LOCKED
 from objstore.core.snapshots import CATALOG, catalog_of
 
 SHARDED_STATES = ("sharding", "sharded")
+_BOOKKEEPING = frozenset({"objstore-creator", "objstore-posted"})
+"""The system metadata that a bucket has without using any feature."""
 _EMPTY: Mapping[str, str] = {}
 _UNUSED: Mapping[str, int] = {}
 
@@ -79,6 +81,11 @@ class ContainerInfo:
     @property
     def exists(self) -> bool:
         return 200 <= self.status < 300
+
+    @property
+    def is_plain(self) -> bool:
+        """Whether the container exists and has no setting that could add a rule to the requests for its objects."""
+        return self.sysmeta.keys() <= _BOOKKEEPING and 200 <= self.status < 300 and not (self.versions or self.move)
 
     @property
     def is_moving(self) -> bool:

@@ -20,7 +20,7 @@ _UNVERSIONED_PATH = "objstore.unversioned_path"
 
 def note_versioning(environ: Environ, info: ContainerInfo) -> None:
     """Records the settings by which the object layer executes a PUT or DELETE."""
-    if not _keeps_versions(info):
+    if info.is_plain or not _keeps_versions(info):
         environ[_UNVERSIONED_PATH] = environ["PATH_INFO"]
 
 

@@ -34,6 +34,7 @@ from objstore.middleware.objects.versioning.containers import ContainerVersions,
 from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
 from objstore.object_access.errors import OperationRefused
 from objstore.object_access.request import ObjectRequest
+from objstore.object_access.request_events import has_long_body
 from objstore.object_access.unversioned_writes import note_versioning
 from objstore.object_layer.service import ObjectCall, ObjectService
 from objstore.runtime.clock import Clock, SystemClock
@@ -82,6 +83,9 @@ class VersionedWrites:
             return _unavailable(environ, start_response)
         if method in ("PUT", "DELETE"):
             note_versioning(environ, info)
+        if requested is None and info.is_plain and not environ.get("QUERY_STRING"):
+            if method in ("GET", "HEAD") or not has_long_body(ObjectRequest(environ, path, info)):
+                return self._app(environ, start_response)  # The service would only forward the request.
         try:
             request = ObjectRequest.of(environ, path, info)
             if path.obj is not None and info.has_versions:
