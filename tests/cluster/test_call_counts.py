@@ -1,7 +1,7 @@
 """The number of Python calls for the common requests, so that an increase is noticed.
 
-The cluster is that of `objstore up`, without its daemons. Each request has an object of 4 KiB of its own, or lists nine
-of them. A function counts with the median of its calls in nine requests, which leaves out periodic work.
+The cluster is that of `objstore up`, without its daemons. Each request has an object of 4 KiB of its own, or lists
+seven of them. A function counts with the fewest of its calls in seven requests, which leaves out periodic work.
 
     python -m pytest tests/cluster/test_call_counts.py -s                     prints the current table
     SHOW="S3 GET" python -m pytest tests/cluster/test_call_counts.py -s       and the functions of this row
@@ -13,8 +13,9 @@ import signal
 import sys
 from collections import Counter
 from contextlib import closing
+from functools import reduce
 from http.client import HTTPConnection
-from statistics import median_low
+from operator import and_
 
 import pytest
 
@@ -31,7 +32,7 @@ MARGIN = 1.05
 COLUMNS = [(kind, part) for kind in ("plain", "versioned") for part in ("proxy", "servers")]
 _PARTS = {"proxy": "proxy", "object": "servers", "container": "servers", "account": "servers"}
 _USER = "admin:admin"
-_REQUESTS = 9
+_REQUESTS = 7
 _SHOWN = 25
 _BODY = b"x" * 4096
 
@@ -62,7 +63,7 @@ class CountedCluster:
         for target in targets:
             self.send(api, method, target, body)
             requests.append(self._collect())
-        return {part: _medians([each[part] for each in requests]) for part in requests[0]}
+        return {part: reduce(and_, [each[part] for each in requests]) for part in requests[0]}
 
     def _collect(self):
         found = {part: Counter() for part in self._parts.values()}
@@ -74,10 +75,6 @@ class CountedCluster:
             found[part].update(marshal.loads(file.read_bytes()))
             file.unlink()
         return found
-
-
-def _medians(requests):
-    return +Counter({name: median_low(each[name] for each in requests) for name in set().union(*requests)})
 
 
 def use_bucket(client, api, kind):
@@ -105,7 +102,7 @@ def count_calls(cluster, folder, python=sys.executable):
         closing(HTTPConnection(*cluster.start("--no-daemons").address, timeout=PATIENCE_S)) as connection,
     ):
         client = CountedCluster(cluster, folder, connection)
-        for number in range(2 * _REQUESTS):  # The first messages to a server travel by HTTP.
+        for number in range(20):  # The first messages to a server travel by HTTP.
             client.send("S3", "PUT", f"/first-{number % 3}" + f"/{number}" * (number >= 3))
         for api in ("S3", "Swift"):
             for kind in ("plain", "versioned"):

@@ -14,6 +14,8 @@ from collections import Counter
 from functools import cache
 
 _EVENT_LOOP = ("/runtime/green.py", "/runtime/concurrency/", "/eventlet/", "/threading.py", "/queue.py", __file__)
+_TURNS = 4
+"""The turns of the event loop in which a process finishes what a request has left to do."""
 _INLINED = ("<listcomp>", "<dictcomp>", "<setcomp>")
 
 
@@ -24,14 +26,16 @@ def count_calls(folder):
     # On a busy machine, most requests would have to renew the proxy's leases.
     if infos := sys.modules.get("objstore.proxy.info_cache"):
         infos.LEASE_S = 3600
-    calls = []
+    green, calls = sys.modules["objstore.runtime.green"], []
 
     def note(frame, event, _):
         if event == "call":
             calls.append(frame.f_code)
 
-    def report(*_):
+    def report():
         nonlocal calls
+        for _ in range(_TURNS):
+            green.sleep(0)
         sys.setprofile(None)
         ended, calls = calls, []
         counts = Counter(filter(None, (_name_of(code.co_filename, code.co_qualname) for code in ended)))
@@ -41,7 +45,7 @@ def count_calls(folder):
         sys.setprofile(note)
 
     # The main thread is counted from the first signal on, so that the start is not slowed down.
-    signal.signal(signal.SIGUSR1, report)
+    signal.signal(signal.SIGUSR1, lambda *_: green.spawn(report))
     threading.setprofile(note)
 
 

@@ -149,6 +149,8 @@ class ObjectWrites:
         """Keeps what the bucket's versioning and snapshots need. It reads the info again, which an upload outlasts."""
         environ = change.request.environ
         info = self._infos.container_leased(environ, *change.names[:2])
+        if info.is_plain:
+            return conversion_refusal(self._infos, change)
         if (refused := versioning_refusal(environ, info) or conversion_refusal(self._infos, change)) is not None:
             return refused
         if CONVERTS in environ:
@@ -303,7 +305,7 @@ class ObjectWrites:
 
     def _authorize(self, request: Request, path: ClientPath) -> tuple[int, ContainerInfo] | Response:
         """Returns the policy index and the container's info if the client may change the object, or else an error."""
-        account, container, _ = _names(path)
+        account, container = path.account or "", path.container or ""
         if request.method == "PUT":
             info = self._deletions.wait_for_info(request, account, container)
         else:
@@ -331,9 +333,9 @@ class ObjectWrites:
             expires = delete_at(request.header("x-delete-at"), request.header("x-delete-after"), timestamp.seconds)
             if request.environ.get(NEVER_EXPIRES) or container.holds_locks:
                 expires = None
-        place = self._services.object_place(index, *_names(path))
-        replicated = uses_replication(request.environ)
-        return ObjectChange(request, _names(path), place, index, container, timestamp, expires, replicated)
+        names, replicated = _names(path), uses_replication(request.environ)
+        place = self._services.object_place(index, *names)
+        return ObjectChange(request, names, place, index, container, timestamp, expires, replicated)
 
     def _set_content_type(self, request: Request, path: ClientPath) -> Response | None:
         """Guesses a missing content type from the name, rejects reserved parameters, and appends those of the

@@ -74,9 +74,8 @@ def read(call: S3Call) -> Response:
     if VERSION_ID in inner:
         headers["x-amz-version-id"] = inner[VERSION_ID]
     if response.status != HTTPStatus.NOT_MODIFIED:
-        if (sysmeta := call.known_sysmeta) or "x-delete-at" in inner:
-            headers.update(expiration_of_read(call, inner))
-        if REPLICATION in sysmeta:
+        headers.update(expiration_of_read(call, inner))
+        if REPLICATION in call.known_sysmeta:
             headers.update(status_header(call, inner))
     if headers.get(storage_classes.HEADER) in storage_classes.ARCHIVED:
         headers["x-amz-restore"] = 'ongoing-request="false"'
