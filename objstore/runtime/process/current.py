@@ -20,6 +20,8 @@ from functools import cache
 
 from setproctitle import setproctitle
 
+from objstore.runtime.process.heap_gaps import fill_gaps
+
 _PR_SET_PDEATHSIG = 1
 _PR_SET_DUMPABLE = 4
 _M_ARENA_MAX = -8
@@ -120,6 +122,7 @@ def freeze_heap() -> None:
     gc.collect()
     gc.freeze()
     (getattr(sys, "_clear_internal_caches", None) or sys._clear_type_cache)()
+    fill_gaps()
 
 
 def collect_garbage_less_often() -> None:
