@@ -14,7 +14,8 @@ from objstore.config.loader import load_filters
 from objstore.config.report import pipeline
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import REMOTE_USER, RESELLER, Environ, WSGIApp
-from objstore.http.wsgi.management import request_of, response_of
+from objstore.http.wsgi.management import request_of
+from objstore.http.wsgi.response import Response
 from objstore.middleware.pipeline import canonical
 
 _FILTERS = ("memcache", "authtoken", "keystoneauth", "ldapauth", "tempauth")
@@ -44,7 +45,7 @@ class ConsoleAuthenticator:
         names = [name for name in pipeline(proxy)[:-1] if canonical(name) in _FILTERS]
         self.have_keys = not _WITH_KEYS.isdisjoint(map(canonical, names))
         # A plain 200 takes the place of the proxy. A request that reaches it was not refused by any filter.
-        self._pipeline: WSGIApp = load_filters(proxy, names, response_of(HTTPStatus.OK, {}))
+        self._pipeline: WSGIApp = load_filters(proxy, names, Response(HTTPStatus.OK))
 
     def authenticate(self, environ: Environ) -> ConsoleUser:
         """Authenticates a request to the console without modifying its environ."""
