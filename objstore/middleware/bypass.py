@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from objstore.core.errors import InvalidName
-from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.environ import SOURCE, Environ, StartResponse, WSGIApp, client_path_of
 
 _READS = ("GET", "HEAD")
 _ALL = (*_READS, "PUT", "DELETE")
@@ -31,7 +31,7 @@ IDLE: Mapping[str, Mapping[str, frozenset[str]]] = {
     "bulk.filter": _for(_ALL),
     "signed.tempurl": _for(_ALL),
     "signed.formpost": _for(_ALL),
-    "limits.ratelimit": _for(_READS),
+    "limits.ratelimit": _for(_READS, SOURCE),
     "web.staticweb": _for(("PUT", "DELETE"), "HTTP_X_CONTAINER_META_WEB_ERROR"),
     "objects.copy": _for(_ALL, "HTTP_X_COPY_FROM"),
     "limits.container_quotas": _for((*_READS, "DELETE")),

@@ -99,14 +99,14 @@ def test_a_change_while_a_slow_reader_reads_is_not_missed(tmp_path, monkeypatch)
     monkeypatch.setattr(CachedFs, "directory_status", lambda *_: status)
     local = LocalObjects({NODE.address: ServerDrives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
     monkeypatch.setattr(local, "_recent", LocalResponseCache(lambda: now_ns[0]))
-    read = local._read
+    read = local._response
 
     def slowly(*names):
         found = read(*names)
         now_ns[0] += SECOND_NS
         return found
 
-    monkeypatch.setattr(local, "_read", slowly)
+    monkeypatch.setattr(local, "_response", slowly)
     request = BackendRequest("GET", "/5/a/c/o", [])
     assert local.respond(NODE, request).body == b"before"
     assert server.put("/sdb1/5/a/c/o", b"after", X_Timestamp="1895238401.00000").status == 201

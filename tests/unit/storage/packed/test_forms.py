@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from objstore.core.entries import entry_name
 from objstore.core.errors import DeviceUnavailable
 from objstore.storage import inspection
 from objstore.storage.engine import Absent
@@ -179,6 +180,7 @@ def test_another_process_finds_a_null_entry_that_changes_its_form_meanwhile(
 ):
     store(engine, "other", b"creates the log")
     store(engine, "o", old)
+    store(engine, entry_name("o", ts(NOW - 1)), b"so that one row does not decide", NOW - 1)
     reader, list_directories = PackedReader(str(tmp_path / "sda"), 0), keys.DriveKey.list_directories
 
     def interleaved(key):

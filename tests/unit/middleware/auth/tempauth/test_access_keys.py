@@ -1,7 +1,10 @@
 """The access keys of tempauth: default pairs, the lines of additional keys, and when each becomes invalid."""
 
+from types import SimpleNamespace
+
 import pytest
 
+from objstore.authz.access_keys import CombinedAccessKeys
 from objstore.core.hashing import HashSecrets
 from objstore.http.wsgi.environ import REMOTE_USER
 from objstore.middleware.auth.tempauth.access_keys import KeyPair, cluster_key, default_pair, parse_pairs
@@ -118,3 +121,17 @@ def test_a_line_that_is_none_is_told_without_its_secret(option, value):
 def test_no_secret_is_in_a_repr():
     assert SECRET not in repr(KeyPair("abc", "a:b", SECRET))
     assert "testing" not in repr(auth().find("test:tester"))
+
+
+def test_the_file_is_checked_at_once_only_for_a_key_that_no_source_has_had():
+    checks, options, chosen = [], dict(USERS), {"KEY1": "the key of another source"}
+    source = SimpleNamespace(seen=None, path="", section="", pairs=lambda: options)
+    source.signature = lambda: checks.append(1) or len(options)
+    settings, _ = TempauthSettings.from_pairs(USERS)
+    tempauth = Tempauth(RecordingApp(), settings, default_key=lambda: bytes(32), source=source, now=lambda: NOW_S)
+    keys = CombinedAccessKeys([tempauth, SimpleNamespace(find=lambda _: None, find_chosen=chosen.get)])
+    assert keys.find("KEY1") == chosen["KEY1"]
+    checks.clear()
+    assert keys.find("KEY1") == chosen.pop("KEY1") and not checks
+    options |= line()
+    assert keys.find("KEY1").secret == SECRET
