@@ -160,7 +160,7 @@ class S3:
                 response = as_slow_down(environ, response, environ[THROTTLE].refusal)
         cohorts.next_stage()
         transaction = environ.get(keys.TRANSACTION_ID, "")
-        headers = [*zip(map(_shown_name, response.headers), response.headers.values(), strict=True)]
+        headers = [(_shown_name(name), value) for name, value in response.headers.items()]
         headers += [("x-amz-request-id", transaction), ("x-amz-id-2", transaction)]
         body = response.body
         if isinstance(body, bytes):

@@ -72,14 +72,16 @@ def lowered(name: str) -> str:
 
 name_of_pair = itemgetter(0)
 cached_title, cached_lowered = by_name(title), by_name(lowered)
-"""The forms for map(), with which a loop over all headers of a response runs no Python code."""
+"""Faster forms of these functions, for loops over all headers of a response."""
 
 
 def header_in(headers: Sequence[tuple[str, str]], name: str) -> str | None:
     """Returns the first value of a header in a WSGI list, whatever its case there. `name` is in lower case."""
-    if name not in map(cached_lowered, map(name_of_pair, headers)):
-        return None
-    return next(value for each, value in headers if lowered(each) == name)
+    size = len(name)
+    for each, value in headers:
+        if len(each) == size and each.lower() == name:
+            return value
+    return None
 
 
 # Case is converted on bytes. In a WSGI string, the code points from 0x80 are parts of UTF-8 characters. str.upper()

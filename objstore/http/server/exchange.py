@@ -11,12 +11,9 @@ import logging
 import time
 from collections.abc import Callable, Iterator
 from email.utils import formatdate
-from itertools import starmap
 from typing import Any, Protocol
 
 from objstore.core.errors import BadRequest, ClientDisconnected, ClientTooSlow, Corrupt
-from objstore.core.http.headers import name_of_pair
-from objstore.core.memo import by_name
 from objstore.http.protocol.framing import LAST_CHUNK, chunk
 from objstore.http.protocol.head import FIELD_NAME, RequestHead, encode_lines, head_bytes
 from objstore.http.protocol.lines import LineResponder
@@ -39,7 +36,8 @@ _ROLES = {
     "transfer-encoding": _CODING,
     "keep-alive": _CODING,
 }
-_header_line = "{}: {}".format
+_roles_by_name: dict[str, int] = {}
+_NAMES_CACHED = 4096
 _CLIENT_FAULTS = {ClientTooSlow: HTTPStatus.REQUEST_TIMEOUT, ClientDisconnected: HTTPStatus.BAD_REQUEST}
 """The statuses for errors in reading the request body that the application did not handle. Any other one is 400."""
 _WITHOUT_BODY = ("204", "304")
@@ -232,13 +230,22 @@ class ServerExchange:
         status = self._status
         if not status:
             raise RuntimeError("the application never called start_response")
-        headers, closes = self._headers, False
-        by_role = dict(zip(map(_role, map(name_of_pair, headers)), headers, strict=True))
-        if _CONNECTION in by_role or _CODING in by_role:
-            closes = any(_role(name) == _CONNECTION and "close" in value.lower() for name, value in headers)
-            headers = [pair for pair in headers if _role(pair[0]) not in (_CONNECTION, _CODING)]
-        lines = [f"HTTP/1.1 {status}", *starmap(_header_line, headers)]
-        length = int(by_role[_LENGTH][1]) if _LENGTH in by_role else None
+        lines = [f"HTTP/1.1 {status}"]
+        length: int | None = None
+        has_date = closes = False
+        for name, value in self._headers:
+            role = _roles_by_name.get(name)
+            if role is None:
+                role = _role(name)
+            if role:
+                if role == _LENGTH:
+                    length = int(value)
+                elif role == _DATE:
+                    has_date = True
+                else:
+                    closes = closes or (role == _CONNECTION and "close" in value.lower())
+                    continue
+            lines.append(f"{name}: {value}")
         self._has_body = self._head.method != "HEAD" and status[:3] not in _WITHOUT_BODY
         if length is None and self._has_body:
             if body_size is not None:
@@ -249,7 +256,7 @@ class ServerExchange:
                 lines.append("Transfer-Encoding: chunked")
             else:
                 closes = True
-        if _DATE not in by_role:
+        if not has_date:
             lines.append(f"Date: {http_date()}")
         interim = b""
         if self._head.expects_continue and self._head.content_length == 0:
@@ -332,11 +339,13 @@ class BodyTooShort(Exception):
     """An application produced fewer bytes than its Content-Length."""
 
 
-@by_name
 def _role(name: str) -> int:
     if FIELD_NAME.fullmatch(name) is None:
         raise ValueError(f"not a header name: {name[:80]!r}")
-    return _ROLES.get(name.lower(), _PLAIN)
+    role = _ROLES.get(name.lower(), _PLAIN)
+    if len(_roles_by_name) < _NAMES_CACHED:
+        _roles_by_name[name] = role
+    return role
 
 
 _date = (0, "")

@@ -49,7 +49,7 @@ class Response:
             return page(HTTPStatus.INSUFFICIENT_STORAGE, STORE_FULL)(environ, start_response)
         if self.error is not None and ERRORS in environ:
             environ[ERRORS].append((self.status, self.error))
-        headers = [*zip(map(cached_title, self.headers), self.headers.values(), strict=True)]
+        headers = [(cached_title(name), value) for name, value in self.headers.items()]
         body = self.body
         if isinstance(body, bytes):
             if "content-length" not in self.headers and "Content-Length" not in self.headers:

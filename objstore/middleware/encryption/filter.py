@@ -34,9 +34,8 @@ from objstore.core.encryption import (
     is_key_id,
 )
 from objstore.core.errors import BadRequest
-from objstore.core.http.headers import environ_key, name_of_pair, title
+from objstore.core.http.headers import environ_key, title
 from objstore.core.limits import Limits
-from objstore.core.memo import by_name
 from objstore.core.names import ClientPath
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
@@ -55,7 +54,7 @@ from objstore.middleware.encryption.customer import (
 )
 from objstore.middleware.encryption.decrypt import DecryptedResponse, is_encrypted
 from objstore.middleware.encryption.encrypt import encrypt_body, encrypted_metadata, keep_body
-from objstore.middleware.encryption.headers import BODY_META, SYSMETA_PREFIX, TRANSIENT_PREFIX
+from objstore.middleware.encryption.headers import BODY_META, SYSMETA_PREFIX, TRANSIENT_PREFIX, USER_META
 from objstore.middleware.encryption.keyring import Keyring
 from objstore.middleware.encryption.listing import MARK, RowDecrypter
 from objstore.middleware.encryption.metadata import SEALED_METADATA, SEALED_METADATA_KEY, encryption_of_posted
@@ -271,15 +270,14 @@ class Encryption:
 
 
 def _has_encryption(headers: list[tuple[str, str]]) -> bool:
-    """Returns whether a response has any header of this filter."""
-    return any(map(_is_own_header, map(name_of_pair, headers)))
+    """Returns whether a response has any header of this filter. This runs for every GET, and few names are long."""
+    for name, _ in headers:
+        if len(name) >= _SHORTEST and name.lower().startswith(_PREFIXES):
+            return True
+    return False
 
 
-@by_name
-def _is_own_header(name: str) -> bool:
-    return name.lower().startswith(_PREFIXES)
-
-
+_SHORTEST = min(map(len, (BODY_META, USER_META, ENCRYPTION)))
 _PREFIXES = (SYSMETA_PREFIX, TRANSIENT_PREFIX, ENCRYPTION)
 
 

@@ -26,7 +26,7 @@ from objstore.config.server import ROLE_PORTS, ServerSettings
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
-from objstore.core.http.headers import cached_lowered, name_of_pair, title
+from objstore.core.http.headers import title
 from objstore.core.names import RESERVED, backend_path
 from objstore.core.policy import Policies, policy_directory
 from objstore.http.protocol.head import ResponseHead
@@ -319,10 +319,14 @@ def _times(live: LiveSet) -> LocalResponse | None:
 
 def _policy_of_plain(request: BackendRequest) -> int | None:
     """Returns the request's policy index, or None if it is not a plain read."""
-    headers = dict(zip(map(cached_lowered, map(name_of_pair, request.headers)), request.headers, strict=True))
-    if request.method not in _READS or not _CONDITIONS.isdisjoint(headers):
-        return None
-    return int(headers[POLICY_INDEX][1]) if POLICY_INDEX in headers else 0
+    policy_index = 0
+    for name, value in request.headers:
+        known = name.lower()
+        if known in _CONDITIONS:
+            return None
+        if known == POLICY_INDEX:
+            policy_index = int(value)
+    return policy_index if request.method in _READS else None
 
 
 def object_headers(stored: StoredObject, *, is_for_swift: bool = True) -> dict[str, str]:
