@@ -25,6 +25,7 @@ from objstore.wire.container_change import (
     CLOSED_ITEM,
     IF_EMPTY,
     POLICY_DEFAULT,
+    is_confirmed,
     is_final,
     keeps_timestamp,
 )
@@ -112,6 +113,8 @@ def delete_container(service: ContainerService, request: Request, path: BackendP
     if may_have_link(result.info.metadata):
         broker.update_sync_link()
     response = plain(HTTPStatus.NO_CONTENT if result.existed else HTTPStatus.NOT_FOUND)
+    if is_confirmed(timestamp.internal):
+        service.note_change(path, broker)  # The reporter merges the steps, which the daemons do not read.
     if result.closed_at:
         response.headers[CLOSED_AT] = result.closed_at
     return _reported(request, response, service.report_to_account(request, path, nodes, broker, result.info))
