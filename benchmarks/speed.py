@@ -1,6 +1,6 @@
 """Checks the performance budgets: CPU per operation, throughput and latency of a default cluster on this machine.
 
-    python -m benchmarks.speed [--only get-4k,put-64m] [--before COMMIT] [--json] [--dir DIR] [--profile OUT]
+    python -m benchmarks.speed [--only get-4k,put-64m] [--before COMMIT] [--s3] [--connections 1] [--profile OUT]
 
 The benchmark starts two clusters in a temporary directory, one with `strong` and one with `available` consistency
 (objstore up --no-daemons, four nodes, three replicas, fsync on). Client processes, whose CPU time is not counted, load
@@ -37,11 +37,14 @@ from benchmarks.cpu import by_role
 from benchmarks.load import MIB, Large, LoadError, Outcome, Small, run
 from benchmarks.shares import NATIVE, Profile
 from tests.promises import releases
+from tests.s3.signing import Signer
 from tests.support.cluster import TODAY, Cluster, Login, like_a_newcomers
+from tests.support.s3 import signed_headers
 
 CONNECTIONS = 16
 BODY_4K = bytes(range(256)) * 16
 LISTING_ROWS = 10_000
+_USER = "admin:admin"
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,7 +132,18 @@ class Writer:
 class Site:
     """A cluster under test and the loads for it."""
 
-    def __init__(self, cluster: Cluster, login: Login, scale: float, large_connections: int) -> None:
+    def __init__(
+        self,
+        cluster: Cluster,
+        login: Login,
+        scale: float,
+        large_connections: int,
+        connections: int = CONNECTIONS,
+        uses_s3: bool = False,
+    ) -> None:
+        """connections, uses_s3: These apply to the requests for small objects."""
+        self._connections = connections
+        self._signer = Signer(_USER, cluster.key(_USER)) if uses_s3 else None
         self._cluster = cluster
         self._login = login
         self._address = cluster.address
@@ -153,9 +167,14 @@ class Site:
         self, method: str, names: Sequence[str], body: bytes = b"", container: str = "small", **more: str
     ) -> Small:
         """more: Additional request headers."""
-        paths = [f"{self._login.path}/{container}/{name}" for name in names]
-        headers = (*self._headers, *((name.replace("_", "-"), value) for name, value in more.items()))
-        return Small(self._address, method, paths, headers, body, CONNECTIONS)
+        targets = [f"/{container}/{name}" for name in names]
+        headers = tuple((name.replace("_", "-"), value) for name, value in more.items())
+        if self._signer is None:
+            paths = [self._login.path + target for target in targets]
+            return Small(self._address, method, paths, (*self._headers, *headers), body, self._connections)
+        signed = (signed_headers(self._signer, self._headers[0][1], method, target, body) for target in targets)
+        lines = ["".join(f"{name}: {value}\r\n" for name, value in each.items()) for each in signed]
+        return Small(self._address, method, targets, headers, body, self._connections, lines=lines)
 
     def _large(self, method: str, names: Sequence[str], size: int, connections: int) -> Large:
         paths = [f"{self._login.path}/large/{name}" for name in names]
@@ -204,7 +223,7 @@ class Site:
             return Small(self._address, "GET", [path] * self._count(40), self._headers, connections=2)
 
         return [
-            Bench("get-4k", "GET 4 KiB, 16 connections", Budget(0.6, 2000, "op"), 1, read("GET"), some_small),
+            Bench("get-4k", f"GET 4 KiB, {self._connections} connections", Budget(0.6, 2000, "op"), 1, read("GET"), some_small),
             Bench("head", "HEAD", Budget(0.5, 2200, "op"), 1, read("HEAD"), some_small),
             Bench("put-4k", "PUT 4 KiB", Budget(2.5, 500, "op"), 1,
                   lambda number: self._small("PUT", self._names(f"put{number}", writes), BODY_4K)),
@@ -354,6 +373,8 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
     parser.add_argument("--only", default="", help="comma-separated: get-4k,head,put-4k,delete,listing,get-64m,…")
     parser.add_argument("--scale", type=float, default=1.0, help="fraction of the requests of a full run (default 1)")
     parser.add_argument("--runs", type=int, default=3, help="number of runs after the warm-up (default 3)")
+    parser.add_argument("--connections", type=int, default=CONNECTIONS, help="for small objects (default 16)")
+    parser.add_argument("--s3", action="store_true", help="request small objects through S3, not the Swift API")
     parser.add_argument("--large-connections", type=int, default=2, help="connections for 64 MiB objects (default 2)")
     parser.add_argument("--dir", type=Path, help="parent of the temporary directory; use a real drive")
     parser.add_argument("--options", default="", help="flags for objstore init, such as '--proxy-workers 2'")
@@ -382,7 +403,8 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
                 if program == TODAY:
                     cluster.configure_cluster("objstore", "consistency", choice)
                 cluster.start(*(() if options.daemons else ("--no-daemons",)))
-                sites.append(Site(cluster, cluster.login(), options.scale, options.large_connections))
+                load = options.scale, options.large_connections, options.connections, options.s3
+                sites.append(Site(cluster, cluster.login(), *load))
             if options.profile:
                 stack.callback(Profile(options.profile, sites[0].pids(), ("proxy", "object"), NATIVE).stop)
             results = []

@@ -27,8 +27,9 @@ from tests.support.s3 import signed_headers
 
 LIMITS = """
 """
-MARGIN = 1.05
-"""The standard library makes other calls in each version of Python."""
+MARGINS = {"proxy": 1.05, "servers": 1.15}
+"""The standard library makes other calls in each version of Python. In the servers, timing also decides whether the
+confirmation of a write travels with the next one."""
 COLUMNS = [(kind, part) for kind in ("plain", "versioned") for part in ("proxy", "servers")]
 _PARTS = {"proxy": "proxy", "object": "servers", "container": "servers", "account": "servers"}
 _USER = "admin:admin"
@@ -139,7 +140,7 @@ def test_no_request_needs_more_calls_than_the_table_allows(calls, column):
     excesses = [
         f"{operation}: {functions.total()} calls instead of {limit}\n{_listed(functions.most_common(_SHOWN))}"
         for operation, limit in limits.items()
-        if (functions := calls[operation][column]).total() > limit * MARGIN
+        if (functions := calls[operation][column]).total() > limit * MARGINS[column[1]]
     ]
     if excesses:
         pytest.fail("\n".join(excesses), pytrace=False)
