@@ -223,7 +223,7 @@ class Site:
             return Small(self._address, "GET", [path] * self._count(40), self._headers, connections=2)
 
         return [
-            Bench("get-4k", f"GET 4 KiB, {self._connections} connections", Budget(0.6, 2000, "op"), 1, read("GET"), some_small),
+            Bench("get-4k", "GET 4 KiB", Budget(0.6, 2000, "op"), 1, read("GET"), some_small),
             Bench("head", "HEAD", Budget(0.5, 2200, "op"), 1, read("HEAD"), some_small),
             Bench("put-4k", "PUT 4 KiB", Budget(2.5, 500, "op"), 1,
                   lambda number: self._small("PUT", self._names(f"put{number}", writes), BODY_4K)),

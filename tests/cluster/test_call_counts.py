@@ -1,7 +1,7 @@
 """The number of Python calls for the common requests, so that an increase is noticed.
 
 The cluster is that of `objstore up`, without its daemons. Each request has an object of 4 KiB of its own, or lists
-seven of them. A function counts with the fewest of its calls in seven requests, which leaves out periodic work.
+five of them. A function counts with the fewest of its calls in five requests, which leaves out periodic work.
 
     python -m pytest tests/cluster/test_call_counts.py -s                     prints the current table
     SHOW="S3 GET" python -m pytest tests/cluster/test_call_counts.py -s       and the functions of this row
@@ -26,14 +26,25 @@ from tests.support.object_lock import versioning
 from tests.support.s3 import signed_headers
 
 LIMITS = """
+                      plain proxy      plain servers    versioned proxy  versioned servers
+S3 PUT                        889                889               1004               1057
+S3 GET                        462                  -                562                  -
+S3 HEAD                       454                  -                554                  -
+S3 listing                    902                  -                936                  -
+S3 DELETE                     745                942                939               1113
+Swift PUT                     768                888                880               1050
+Swift GET                     382                  -                485                  -
+Swift HEAD                    374                  -                477                  -
+Swift listing                 660                  -                734                  -
+Swift DELETE                  662                942               1181               1113
 """
-MARGINS = {"proxy": 1.05, "servers": 1.15}
-"""The standard library makes other calls in each version of Python. In the servers, timing also decides whether the
-confirmation of a write travels with the next one."""
+MARGINS = {"proxy": 1.05, "servers": 1.3}
+"""The standard library makes other calls in each version of Python. In the servers, timing also decides whether a
+database is still open, and whether it is busy."""
 COLUMNS = [(kind, part) for kind in ("plain", "versioned") for part in ("proxy", "servers")]
 _PARTS = {"proxy": "proxy", "object": "servers", "container": "servers", "account": "servers"}
 _USER = "admin:admin"
-_REQUESTS = 7
+_REQUESTS = 5
 _SHOWN = 25
 _BODY = b"x" * 4096
 
@@ -64,7 +75,9 @@ class CountedCluster:
         for target in targets:
             self.send(api, method, target, body)
             requests.append(self._collect())
-        return {part: reduce(and_, [each[part] for each in requests]) for part in requests[0]}
+        # The servers have no part in a local read, and their work for a listing depends on when they merge its rows.
+        parts = ("proxy", "servers") if method in ("PUT", "DELETE") else ("proxy",)
+        return {part: reduce(and_, [each[part] for each in requests]) for part in parts}
 
     def _collect(self):
         found = {part: Counter() for part in self._parts.values()}
@@ -124,7 +137,8 @@ def calls(tmp_path_factory):
 def table_of(calls):
     """Returns the counts in the form of LIMITS."""
     rows = [("", [" ".join(column) for column in COLUMNS])]
-    rows += [(operation, [cells[column].total() for column in COLUMNS]) for operation, cells in calls.items()]
+    for operation, cells in calls.items():
+        rows.append((operation, [cells[column].total() if column in cells else "-" for column in COLUMNS]))
     return "\n".join(f"{operation:14}" + "".join(f"{cell:>19}" for cell in cells) for operation, cells in rows)
 
 
@@ -135,8 +149,9 @@ def _listed(functions):
 @pytest.mark.parametrize("column", COLUMNS, ids=" ".join)
 def test_no_request_needs_more_calls_than_the_table_allows(calls, column):
     rows = [line.rsplit(maxsplit=len(COLUMNS)) for line in LIMITS.splitlines()[2:]]
-    limits = {operation: int(cells[COLUMNS.index(column)]) for operation, *cells in rows}
-    assert calls.keys() == limits.keys()
+    cells = {operation: counts[COLUMNS.index(column)] for operation, *counts in rows}
+    limits = {operation: int(cell) for operation, cell in cells.items() if cell != "-"}
+    assert {operation for operation in calls if column in calls[operation]} == limits.keys()
     excesses = [
         f"{operation}: {functions.total()} calls instead of {limit}\n{_listed(functions.most_common(_SHOWN))}"
         for operation, limit in limits.items()

@@ -26,6 +26,9 @@ def count_calls(folder):
     # On a busy machine, most requests would have to renew the proxy's leases.
     if infos := sys.modules.get("objstore.proxy.info_cache"):
         infos.LEASE_S = 3600
+    # It would also take its own drives for slow ones.
+    if reading := sys.modules.get("objstore.peers.local.reading_thread"):
+        reading.WAIT_S, reading.PAUSE_S = 3600, 0
     green, calls = sys.modules["objstore.runtime.green"], []
 
     def note(frame, event, _):
