@@ -291,7 +291,8 @@ def _replace_handlers(handler: logging.Handler, level: str) -> None:
         root.removeHandler(old)
         old.close()
     root.addHandler(handler)
-    root.setLevel(LEVELS[level.upper()])
+    if root.level != LEVELS[level.upper()]:  # setLevel() writes to every logger, whose pages a child must then copy.
+        root.setLevel(LEVELS[level.upper()])
     logging.captureWarnings(True)
     # Reporting a handler's failure on stderr is useful only during development.
     logging.raiseExceptions = False
