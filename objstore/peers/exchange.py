@@ -10,6 +10,7 @@ interim response was requested. A peer's failure raises no exception. The proxy'
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
@@ -22,6 +23,8 @@ from objstore.http.client.write_channels import RecordCall, RecordConnection, Wr
 from objstore.http.status import HTTPStatus
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
+from objstore.runtime.concurrency.running_time import LOST
+from objstore.runtime.concurrency.watch import SWEEP_S
 from objstore.wire.consistency.times import TIMES
 from objstore.wire.entries import path_of_latest
 
@@ -187,6 +190,9 @@ class BackendExchange:
         "head",
         "failure",
         "started_s",
+        "_lost_at_start_s",
+        "_deadline_s",
+        "_lost_at_deadline_s",
         "_request",
         "_connection",
         "_caller",
@@ -200,6 +206,7 @@ class BackendExchange:
         self.head: ResponseHead | None = None
         self.failure: PeerError | None = None
         self.started_s = green.monotonic()
+        self._lost_at_start_s = self._deadline_s = self._lost_at_deadline_s = 0.0
         self._request: BackendRequest | None = None
         self._connection: PeerConnection | TimesCall | None = None
         self._caller: BackendCaller | None = None
@@ -210,6 +217,7 @@ class BackendExchange:
         """Opens the connection. With is_times, the connection may carry only a TIMES request."""
         self._caller = caller
         self._address = address
+        self._lost_at_start_s = LOST.total_s()
         try:
             if is_times:
                 self._connection = caller.pool.times_call(*address, caller.connect_timeout_s)
@@ -221,6 +229,7 @@ class BackendExchange:
     def adopt(self, caller: BackendCaller, address: tuple[str, int], call: RecordCall) -> None:
         """Takes a record in place of a connection."""
         self._caller, self._address, self._connection = caller, address, cast(PeerConnection, RecordConnection(call))
+        self._lost_at_start_s = LOST.total_s()
 
     def send(self, request: BackendRequest) -> None:
         """Sends the request, once, after connect(). Sends nothing if the connection failed."""
@@ -250,6 +259,10 @@ class BackendExchange:
     @property
     def is_complete(self) -> bool:
         return self.head is not None or self.failure is not None
+
+    def deadline_s(self, timeout_s: float) -> float:
+        """Returns the monotonic time at which the exchange has had this much running time, unless more is lost."""
+        return self.started_s + timeout_s + (LOST.total_s() - self._lost_at_start_s)
 
     def poll(self) -> bool:
         """Reads the response head if the hub has reported data. Returns True once the exchange has completed."""
@@ -347,8 +360,16 @@ class BackendExchange:
         self.failure = error
 
 
-def wait_for_completed(exchanges: Sequence[BackendExchange], deadline_s: float) -> list[BackendExchange]:
-    """Waits for exchanges to complete and returns them. Returns [] if the deadline (green.monotonic) passes first."""
+def wait_for_completed(
+    exchanges: Sequence[BackendExchange], deadline_s: float, latest_s: float = math.inf
+) -> list[BackendExchange]:
+    """Waits for exchanges to complete and returns them. Returns [] if the deadline (green.monotonic) passes first.
+
+    The deadline is postponed by the time that was lost (runtime/concurrency/running_time.py) since the first call with
+    it, so a caller can collect all responses under one deadline. It must not compare that with the clock itself.
+
+    latest_s: A deadline that is never postponed, for responses that must not use up a promise or a lease.
+    """
     is_over = not exchanges
     while True:
         completed = [exchange for exchange in exchanges if exchange.poll()]
@@ -356,4 +377,17 @@ def wait_for_completed(exchanges: Sequence[BackendExchange], deadline_s: float) 
         if completed or is_over:
             return completed
         first, *others = [exchange.connection for exchange in exchanges]
-        is_over = green.monotonic() >= deadline_s or not first.wait_for_head(deadline_s, others)
+        since_s = lost_s = LOST.total_s()
+        for exchange in exchanges:
+            if exchange._deadline_s != deadline_s:
+                exchange._deadline_s, exchange._lost_at_deadline_s = deadline_s, lost_s
+            elif exchange._lost_at_deadline_s < since_s:
+                since_s = exchange._lost_at_deadline_s
+        now_s, until_s = green.monotonic(), min(deadline_s + (lost_s - since_s), latest_s)
+        if now_s >= until_s:
+            is_over = True
+        elif latest_s == math.inf:
+            is_over = not first.wait_for_head(until_s, others)
+        else:
+            with green.deadline(latest_s - now_s + SWEEP_S):  # It ends the wait only if that has been postponed.
+                is_over = not first.wait_for_head(until_s, others)

@@ -207,7 +207,7 @@ class NodeClient:
                 return Reply(exchange.node, head.status, head.headers, body)
         error = exchange.failure
         assert error is not None, "completed without a head"
-        if self._unresponsive is not None and is_timeout(error, green.monotonic() - exchange.started_s):
+        if self._unresponsive is not None and is_timeout(error, green.monotonic() - exchange.deadline_s(0)):
             self._unresponsive.note_timeout(exchange.node.replication_address)
         return NodeFailure.of_error(exchange.node, error)
 

@@ -11,6 +11,7 @@ from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendExchange
 from objstore.peers.sinks import Piece, UploadSink
 from objstore.runtime import green
+from objstore.runtime.concurrency.running_time import running_s
 from objstore.runtime.shared_memory.memory_file import open_memory_file
 from objstore.wire.object_put import UploadCapabilities
 from objstore.wire.shared_upload import BLOCK_COUNT, SHARED_MEMORY, progress_line, shared_preamble
@@ -70,7 +71,7 @@ class SharedMemorySink(UploadSink):
 
     def offer(self, pieces: Sequence[Piece]) -> None:
         self._unwritten.extend(map(memoryview, filter(None, pieces)))
-        self._progress_s = green.monotonic()
+        self._progress_s = running_s()
 
     def advance(self) -> None:
         unwritten = self._unwritten
@@ -80,7 +81,7 @@ class SharedMemorySink(UploadSink):
             self.release()
             self._backlog += unwritten
             unwritten.clear()
-        elif not unwritten and self._progress_s >= self._line_due_s:
+        elif not unwritten and green.monotonic() >= self._line_due_s:
             self._send_chunk(progress_line(self._written))
         if self._backlog:
             super().advance()
@@ -107,7 +108,7 @@ class SharedMemorySink(UploadSink):
         if head.status != HTTPStatus.CONTINUE:
             raise PeerBroken(f"responded with {head.status} before the end of the body")
         self._limit += self._block_bytes
-        self._progress_s = green.monotonic()
+        self._progress_s = running_s()
         return True
 
     def _send_chunk(self, data: bytes) -> None:

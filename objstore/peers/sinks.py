@@ -16,6 +16,7 @@ from objstore.http.client.api import PIECES_AT_MOST, PeerBroken, PeerError, Peer
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendExchange
 from objstore.runtime import green
+from objstore.runtime.concurrency.running_time import running_s
 from objstore.wire.object_put import UploadCapabilities
 
 Piece = bytes | memoryview
@@ -33,7 +34,7 @@ class UploadSink:
         self.exchange = exchange
         self.offers = offers
         self._backlog: deque[Piece] = deque()
-        self._progress_s = green.monotonic()
+        self._progress_s = running_s()
 
     @property
     def replica(self) -> int:
@@ -52,11 +53,12 @@ class UploadSink:
 
     @property
     def stalled_since_s(self) -> float:
+        """The running time (runtime/concurrency/running_time.py) of the last progress."""
         return self._progress_s
 
     def offer(self, pieces: Sequence[Piece]) -> None:
         self._backlog.extend(pieces)
-        self._progress_s = green.monotonic()
+        self._progress_s = running_s()
 
     def advance(self) -> None:
         """Sends as much as the kernel accepts now. Raises PeerError."""
@@ -65,7 +67,7 @@ class UploadSink:
             sent = connection.try_send_pieces(list(islice(self._backlog, PIECES_AT_MOST)))
             if sent == 0:
                 return
-            self._progress_s = green.monotonic()
+            self._progress_s = running_s()
             self._consume(sent)
 
     def release(self) -> None:
@@ -123,7 +125,7 @@ class UploadSinks:
         waiting = self._advance(self.live)
         while waiting and self.is_enough:
             limit_s = self._stall_s if len(self.live) > self._indispensable else self._timeout_s
-            wait_s = max(0.0, min(sink.stalled_since_s for sink in waiting) + limit_s - green.monotonic())
+            wait_s = max(0.0, min(sink.stalled_since_s for sink in waiting) + limit_s - running_s())
             readers = [sink.exchange.connection.fd for sink in waiting if sink.awaits_response]
             writers = [sink.exchange.connection.fd for sink in waiting if not sink.awaits_response]
             green.wait_any(readers, writers, wait_s)
@@ -163,7 +165,7 @@ class UploadSinks:
         return waiting
 
     def _drop_stalled(self, sinks: Sequence[UploadSink], limit_s: float) -> None:
-        now_s = green.monotonic()
+        now_s = running_s()
         for sink in sinks:
             # Recompute the limit for each sink: after one is dropped, the quorum may need the next.
             limit_now_s = self._stall_s if len(self.live) > self._indispensable else self._timeout_s

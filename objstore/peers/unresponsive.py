@@ -8,15 +8,20 @@ resumes. No client waits for the probe.
 Servers on one node often freeze together, and each would cost a request its timeout. While one server of a group is
 unresponsive, the others are therefore suspected: the first request for one of them goes elsewhere and triggers a probe.
 A server that responds is trusted regardless of its group.
+
+A server that has responded to a probe a moment ago is slow rather than frozen. It is skipped like any other, but a
+request that cannot do without it grants it the whole timeout.
 """
 
 from __future__ import annotations
 
 import logging
+import math
 from collections.abc import Callable, Hashable
 
 from objstore.http.client.api import ConnectionPool, ConnectTimedOut, PeerError, PeerTimedOut, request
 from objstore.runtime import green
+from objstore.runtime.concurrency.running_time import running_s
 
 Address = tuple[str, int]
 ProbeFunction = Callable[[Address], bool]
@@ -27,6 +32,8 @@ LAPSE_S = 60.0
 PROBE_TIMEOUT_S = 5.0
 """The timeout of one probe, on one connection."""
 PAUSE_S = 0.5
+SLOW_S = 10.0
+"""For this long after it has responded to a probe, a server that misses a deadline does not count as frozen."""
 _REPLY_BYTES = 65536
 _log = logging.getLogger("objstore.peers")
 
@@ -59,6 +66,7 @@ class UnresponsiveServers:
         self._lapse_s = lapse_s
         self._groups: dict[Address, Hashable] = {}
         self._cleared: dict[Hashable, set[Address]] = {}
+        self._slow_until_s: dict[Address, float] = {}
 
     def note_timeout(self, address: Address, group: Hashable = None) -> bool:
         """Records a timeout. Returns True for the first one since the server last responded.
@@ -76,8 +84,8 @@ class UnresponsiveServers:
         return not self._groups
 
     def has_timed_out(self, address: Address) -> bool:
-        """Returns whether a probe of the server is outstanding. This does not start one."""
-        return address in self._groups
+        """Returns whether a probe of the server is outstanding, and it has not responded to one lately."""
+        return address in self._groups and running_s() >= self._slow_until_s.get(address, -math.inf)
 
     def is_unresponsive(self, address: Address, group: Hashable = None) -> bool:
         """Returns whether to skip the server for now."""
@@ -103,7 +111,9 @@ class UnresponsiveServers:
                 green.sleep(PAUSE_S)
         finally:
             self._trust(address)
-        if not has_responded:
+        if has_responded:
+            self._slow_until_s[address] = running_s() + SLOW_S
+        else:
             _log.warning("peer=%s:%d unresponsive for %.0f s; requests will try it again", *address, self._lapse_s)
 
     def _trust(self, address: Address) -> None:

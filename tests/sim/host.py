@@ -319,11 +319,14 @@ def install() -> None:
 
 
 def _install_load() -> None:
-    """Background work must not depend on the load of the real machine. The simulated one is idle."""
-    from objstore.runtime.concurrency import background_steps
+    """Background work and timeouts must not depend on the load of the real machine. The simulated one is idle."""
+    from objstore.runtime.concurrency import background_steps, running_time
+    from objstore.runtime.host import thread_speed
     from objstore.runtime.host.procfs import ProcessorTicks
 
     background_steps.processor_ticks = lambda: ProcessorTicks(idle=int(HOST.now_s * 100))
+    thread_speed.scheduler_counters = lambda: None
+    running_time.LostTime.total_s = lambda lost: 0.0
 
 
 def _install_unreported() -> None:

@@ -96,7 +96,11 @@ def install():
     os.register_at_fork(after_in_child=_clock.__init__)
 
     from objstore.runtime.green import ThreadPool
+    from objstore.runtime.host import thread_speed
 
+    # This clock already leaves out the waits for a processor.
+    counters = thread_speed.scheduler_counters
+    thread_speed.scheduler_counters = lambda: None if _clock.blocks else counters()
     submit = ThreadPool._submit
 
     def submit_noted(pool, job):

@@ -80,6 +80,7 @@ def _connected_to(to: SocketAddress, peer: str, deadline: float) -> PlainStream:
     prepare(raw)
     code = raw.connect_ex(to.address)
     stream = PlainStream(raw)
+    stream.watch.is_outgoing = True
     try:
         if code == errno.EINPROGRESS:
             stream.wait_writable(deadline)

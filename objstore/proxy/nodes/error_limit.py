@@ -69,7 +69,7 @@ class ErrorLimiter:
         return self._unresponsive.note_timeout(node.address, node.device.machine)
 
     def has_timed_out(self, node: ReplicaLocation) -> bool:
-        """Returns whether the server has timed out and has not responded since."""
+        """Returns whether the server has timed out and seems frozen, because it has not responded lately."""
         return self._unresponsive.has_timed_out(node.address)
 
     def is_limited(self, node: ReplicaLocation) -> bool:

@@ -36,7 +36,7 @@ class FaultLog:
             self._logger.warning("server is unresponsive and is skipped until it responds: device=%s", _where(node))
 
     def is_silent(self, node: ReplicaLocation) -> bool:
-        """Returns whether the server was reported to silent() and has not responded to the probe since."""
+        """Returns whether the server was reported to silent() and has not responded to a probe lately."""
         return self._errors.has_timed_out(node)
 
     def continued(self, node: ReplicaLocation) -> None:

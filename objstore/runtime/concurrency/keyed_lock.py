@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import deque
 
 from objstore.core.errors import LockTimeout
+from objstore.runtime.concurrency.running_time import wait_for
 from objstore.runtime.green import Future, TimedOut
 
 
@@ -35,7 +36,7 @@ class KeyedLock:
         granted = Future()
         waiters.append(granted)
         try:
-            granted.wait(timeout_s)
+            wait_for(granted, timeout_s)
         except BaseException as error:
             if granted.is_set:
                 self.leave(key)

@@ -2,7 +2,8 @@
 
 eventlet's trampoline costs a listener, two epoll_ctl calls and a timer for every wait. A Watch registers its socket
 once, edge-triggered, with the hub's own epoll (hub.py). A wait only records the waiter and its deadline. One sweep per
-hub, scheduled for the earliest deadline, wakes the waiters that have timed out.
+hub, scheduled for the earliest deadline, wakes the waiters that have timed out. The deadline of a wait for a server is
+postponed by the time that is lost during the wait (running_time.py).
 
 Because of edge triggering, the caller must try the operation first, wait only if it would block, and then try again. A
 wakeup may be spurious: an edge that arrives without a waiter is remembered, and ends the next wait immediately.
@@ -20,6 +21,7 @@ from select import poll  # Taken now: green.patch_sockets() removes it from the 
 from typing import Protocol
 
 from objstore.runtime import green
+from objstore.runtime.concurrency.running_time import LOST
 from objstore.runtime.green import TimedOut
 
 __all__ = ["Watch", "compact", "wait_any_readable"]
@@ -48,6 +50,8 @@ class Watch:
 
     is_readable, is_writable: An edge arrived while there was no waiter.
     has_hung_up: The peer will send no more data.
+    is_outgoing: This process has opened the connection, so a green thread that waits here waits for a server.
+    read_lost_s, write_lost_s: The lost time that the deadline already allows for, or infinity if it is never postponed.
     """
 
     __slots__ = (
@@ -59,6 +63,9 @@ class Watch:
         "write_deadline",
         "is_writable",
         "has_hung_up",
+        "is_outgoing",
+        "read_lost_s",
+        "write_lost_s",
         "_reactor",
     )
 
@@ -70,7 +77,8 @@ class Watch:
         self.writer: Waiter | None = None
         self.write_deadline = _NEVER
         self.is_writable = False
-        self.has_hung_up = False
+        self.has_hung_up = self.is_outgoing = False
+        self.read_lost_s = self.write_lost_s = _NEVER
         self._reactor = _Reactor.of_this_hub()
         self._reactor.add(self)
 
@@ -83,7 +91,7 @@ class Watch:
         self.reader = green.current()
         self._expect_read(deadline)
         try:
-            green.park()
+            self._park(is_read=True) if self.is_outgoing else green.park()
         finally:
             self.reader = None
             self.read_deadline = _NEVER
@@ -99,10 +107,29 @@ class Watch:
         if deadline < self._reactor.next_sweep:
             self._reactor.sweep_at(deadline)
         try:
-            green.park()
+            self._park(is_read=False) if self.is_outgoing else green.park()
         finally:
             self.writer = None
             self.write_deadline = _NEVER
+
+    def _park(self, *, is_read: bool) -> None:
+        """Parks until a deadline that counts running time."""
+        name = "read_lost_s" if is_read else "write_lost_s"
+        setattr(self, name, LOST.total_s())
+        LOST.waiter_count += 1
+        try:
+            green.park()
+        finally:
+            LOST.waiter_count -= 1
+            setattr(self, name, _NEVER)
+
+    def _postpone(self) -> None:
+        """Adds the newly lost time to the deadlines."""
+        lost_s = LOST.total_s()
+        if self.read_lost_s < lost_s:
+            self.read_deadline, self.read_lost_s = self.read_deadline + lost_s - self.read_lost_s, lost_s
+        if self.write_lost_s < lost_s:
+            self.write_deadline, self.write_lost_s = self.write_deadline + lost_s - self.write_lost_s, lost_s
 
     @property
     def is_quiet(self) -> bool:
@@ -166,8 +193,8 @@ class ManualWatch(Watch):
     def __init__(self) -> None:
         self.fd = -1
         self.reader = self.writer = None
-        self.read_deadline = self.write_deadline = _NEVER
-        self.is_readable = self.is_writable = self.has_hung_up = False
+        self.read_deadline = self.write_deadline = self.read_lost_s = self.write_lost_s = _NEVER
+        self.is_readable = self.is_writable = self.has_hung_up = self.is_outgoing = False
         self._reactor = _Reactor.of_this_hub()
 
     def notify(self) -> None:
@@ -189,7 +216,10 @@ class ManualWatch(Watch):
 
 
 def wait_any_readable(watches: Sequence[Watch], deadline: float) -> bool:
-    """Waits until any of the watches is readable, and sets its is_readable. Returns False at the deadline."""
+    """Waits until any of the watches is readable, and sets its is_readable.
+
+    Returns False at the deadline, which is postponed by the time that is lost meanwhile.
+    """
     for watch in watches:
         if watch.is_readable:
             return True
@@ -199,7 +229,7 @@ def wait_any_readable(watches: Sequence[Watch], deadline: float) -> bool:
         watch.reader = current
     watches[0]._expect_read(deadline)
     try:
-        green.park()
+        watches[0]._park(is_read=True)
         return True
     except TimedOut:
         return False
@@ -285,6 +315,8 @@ class _Reactor:
         late: list[tuple[Watch, bool]] = []
         self.signals = {signal for signal in self.signals if signal.reader is not None}
         for watch in (*self._watches.values(), *self.signals) if self.signals else self._watches.values():
+            if watch.read_lost_s < _NEVER or watch.write_lost_s < _NEVER:
+                watch._postpone()
             if watch.read_deadline <= now:
                 late.append((watch, True))
             elif watch.read_deadline < earliest:
@@ -338,10 +370,11 @@ class _Reactor:
             reader.reader = current
         for writer in writers:
             writer.writer = current
+        first = (readers or writers)[0]
         if timeout_s is not None:
-            self._expect((readers or writers)[0], bool(readers), green.monotonic() + timeout_s)
+            self._expect(first, bool(readers), green.monotonic() + timeout_s)
         try:
-            green.park()
+            first._park(is_read=bool(readers)) if first.is_outgoing else green.park()
             _mark_readable(readers)
             return True
         except TimedOut:

@@ -14,8 +14,8 @@ abandoned: its caller waits and keeps its locks, descriptors and intent markers.
 never reaches the disk later, and a write that reaches it late is completed like any other. A probe that succeeds in
 time closes the breaker.
 
-Each process has its own breakers. Time is counted in ticks of the hub, so that a process that was stopped or starved
-does not blame its drives. See doc/decisions/0008-syncs-and-short-work.md.
+Each process has its own breakers. Time is counted in ticks of the hub, at the speed of its thread, so that a process
+that was stopped or starved does not blame its drives. See doc/decisions/0008-syncs-and-short-work.md.
 """
 
 from __future__ import annotations
@@ -31,6 +31,7 @@ from typing import Any
 from objstore.core.errors import DeviceUnavailable
 from objstore.runtime import green
 from objstore.runtime.disk import failed_drives
+from objstore.runtime.host.thread_speed import thread_speed
 
 TICK_S = 0.25
 TIMEOUT_S = 8.0
@@ -125,7 +126,7 @@ class DriveBreaker:
 
     def _tick(self) -> None:
         self._is_ticking = False
-        self._clock_s += TICK_S
+        self._clock_s += TICK_S * thread_speed()
         oldest = next(iter(self._calls.values()), None)
         if self.problem or (oldest is not None and self._clock_s - oldest.started_s > self._drives.late_s):
             self.suspect()

@@ -21,6 +21,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 
 from objstore.core.errors import LockTimeout
+from objstore.runtime.host.thread_speed import thread_speed
 
 _LOCK_POLL_S = (0.001, 0.002, 0.005, 0.01, 0.02, 0.05)
 _NO_ATTRIBUTE = frozenset({errno.ENODATA})
@@ -384,7 +385,7 @@ class Fs:
                     raise LockTimeout(path, timeout_s) from None
             pause = _LOCK_POLL_S[min(attempt, len(_LOCK_POLL_S) - 1)]
             self._sleep(pause)
-            waited, attempt = waited + pause, attempt + 1
+            waited, attempt = waited + pause * thread_speed(), attempt + 1
 
     def hold(self, fd: int) -> bool:
         """Tries to lock an open file without waiting, and returns whether that succeeded.

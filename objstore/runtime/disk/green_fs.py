@@ -20,9 +20,12 @@ from objstore.runtime import green
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.sync import sync_all
 from objstore.runtime.host.kernel import read_cached
+from objstore.runtime.host.thread_speed import thread_speed
 
 _QUEUES_KEPT = 64
 """The number of in-process locks that outlive their use, because the same paths are soon locked again."""
+_LOCK_STEP_S = 0.1
+"""A wait for a lock is counted in such steps, so that it leaves out the time in which the process could not run."""
 SLOW_TO_FREE_BYTES = 8 << 20
 """Freeing the blocks of a file can take a millisecond for each MiB."""
 _FREED_AT_ONCE = 16
@@ -138,8 +141,10 @@ class _QueuedLock:
     def __enter__(self) -> None:
         if not self.queue.acquire(False):
             green.release_hub()
-            if not self.queue.acquire(timeout=self.timeout_s):
-                raise LockTimeout(self.path, self.timeout_s)
+            left_s = self.timeout_s
+            while not self.queue.acquire(timeout=min(self.timeout_s, _LOCK_STEP_S)):
+                if (left_s := left_s - _LOCK_STEP_S * thread_speed()) <= 0:
+                    raise LockTimeout(self.path, self.timeout_s)
         try:
             self.file_lock.__enter__()
         except BaseException:

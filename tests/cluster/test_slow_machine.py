@@ -1,0 +1,125 @@
+"""A cluster whose processes get little time to run responds slowly, but does not fail."""
+
+import os
+import signal
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
+from itertools import count, takewhile
+
+import pytest
+
+from tests.s3.client import Client
+from tests.s3.signing import Signer
+from tests.support.cluster import like_a_newcomers
+from tests.support.cluster_pair import new_bucket
+
+NODE_TIMEOUT_S = 2
+STOP_S = 2.2
+"""This is longer than every timeout of a request, and shorter than a promise lasts."""
+
+
+def plain(client, name):
+    return [client.put(f"/plain/{name}", bytes(100_000)), client.get(f"/plain/{name}"), client.delete(f"/plain/{name}")]
+
+
+def versioned(client, name):
+    return [client.put("/versioned/key", name.encode()), client.delete(f"/versioned/{name}")]
+
+
+def conditional(client, name):
+    return [client.put(f"/plain/new-{name}", b"x", {"If-None-Match": "*"}), client.get("/plain")]
+
+
+def bucket(client, name):
+    return [client.put(f"/bucket-{name}"), client.delete(f"/bucket-{name}")]
+
+
+def multipart(client, name):
+    begun = client.ask("POST", f"/plain/parts-{name}?uploads")
+    if begun.status != 200:
+        return [begun]
+    path = f"/plain/parts-{name}?uploadId={begun.texts('UploadId')[0]}"
+    part = client.put(f"{path}&partNumber=1", bytes(5 << 20))
+    listed = f"<Part><PartNumber>1</PartNumber><ETag>{part.headers.get('etag')}</ETag></Part>"
+    return [part, client.ask("POST", path, f"<CompleteMultipartUpload>{listed}</CompleteMultipartUpload>".encode())]
+
+
+JOBS = plain, versioned, conditional, bucket, multipart
+
+
+@pytest.fixture
+def cluster(tmp_path, policy):
+    made = like_a_newcomers(tmp_path / "cluster", "--policy", f"main:{policy}")
+    made.configure("app:proxy-server", "node_timeout", NODE_TIMEOUT_S)
+    with made:
+        yield made
+
+
+@pytest.fixture
+def client(cluster):
+    made = Client(cluster.address, Signer("admin:admin", cluster.key()))
+    new_bucket(made, "plain", is_versioned=False)
+    new_bucket(made, "versioned")
+    return made
+
+
+def stop(pids):
+    for pid in pids:
+        os.kill(pid, signal.SIGSTOP)
+
+
+def failures_of(client, job, names):
+    return [(job.__name__, each) for name in names for each in job(client, name) if each.status >= 300 or each.code]
+
+
+@pytest.mark.long_except("3")
+@pytest.mark.parametrize("policy", ["3", "2+2"])
+def test_no_request_fails_because_the_whole_machine_was_stopped(cluster, client):
+    assert [each for job in JOBS for each in failures_of(client, job, ["first"])] == []
+    proxies = cluster.pids("-")
+    others = [pid for pid in cluster.pids() if pid not in proxies]
+    with ThreadPoolExecutor(len(JOBS)) as pool:
+        stop(others)
+        results = [pool.submit(failures_of, client, job, ["stopped"]) for job in JOBS]
+        # The proxy sends its requests, and later resumes before the servers. Neither needs to happen for a pass.
+        time.sleep(0.2)
+        stop(proxies)
+        time.sleep(STOP_S)
+        cluster.thaw(proxies)
+        time.sleep(0.05)
+        cluster.thaw(others)
+    assert [each for result in results for each in result.result()] == []
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("policy", ["3", "2+2"])
+def test_no_request_fails_beside_busy_loops(cluster, client):
+    processor, until_s = {max(os.sched_getaffinity(0))}, time.monotonic() + 20
+
+    def names():
+        return (str(number) for number in takewhile(lambda _: time.monotonic() < until_s, count()))
+
+    with ExitStack() as stack, ThreadPoolExecutor(len(JOBS)) as pool:
+        command = [
+            "timeout",
+            "20",
+            "nice",
+            "-n",
+            "19",
+            "taskset",
+            "-c",
+            str(*processor),
+            "sh",
+            "-c",
+            "while :; do :; done",
+        ]
+        for _ in range(15):
+            stack.enter_context(subprocess.Popen(command))
+        for thread in (int(each) for pid in cluster.pids() for each in os.listdir(f"/proc/{pid}/task")):
+            with suppress(ProcessLookupError):
+                os.sched_setaffinity(thread, processor)
+                os.setpriority(os.PRIO_PROCESS, thread, 19)
+        results = [pool.submit(failures_of, client, job, names()) for job in JOBS]
+    assert [each for result in results for each in result.result()] == []
