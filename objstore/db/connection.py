@@ -28,6 +28,7 @@ from typing import TypeVar
 from urllib.parse import quote
 
 from objstore.db import listing_row
+from objstore.runtime.host.thread_speed import thread_speed
 
 T = TypeVar("T")
 
@@ -177,7 +178,7 @@ def retry_while_busy(function: Callable[[], T], sleep: Callable[[float], None], 
                 raise Busy(str(error)) from error
         pause = _PAUSES_S[min(attempt, len(_PAUSES_S) - 1)]
         sleep(pause)
-        waited, attempt = waited + pause, attempt + 1
+        waited, attempt = waited + pause * thread_speed(), attempt + 1
 
 
 def is_busy(error: sqlite3.Error) -> bool:

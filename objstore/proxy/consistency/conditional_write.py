@@ -41,7 +41,7 @@ from objstore.http.wsgi.response import Response
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.backoff import backoff_s
 from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
-from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
+from objstore.proxy.consistency.promises import PROMISE_SPREAD_S, PROMISE_TIMEOUT_S, PromiseOutcome, PromiseRound
 from objstore.proxy.consistency.removal_check import RemovalCheck
 from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.responses import failure
@@ -50,6 +50,7 @@ from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import Sent, timestamp_after
 from objstore.proxy.write.update_targets import Headers
 from objstore.runtime import green
+from objstore.runtime.concurrency.running_time import running_s
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.consistency.times import NOTHING, ReplicaTimes, timestamp_in
 from objstore.wire.object_change import if_delete_at, is_replaced_since_read
@@ -57,6 +58,7 @@ from objstore.wire.object_read import CHANGED
 
 EXCLUSIVE_S = 7.5
 """How long promises certainly exclude competitors once requested. It is less than HELD_S in storage/promises.py."""
+_SLOW_ROUNDS_MAX = 3
 TOO_LATE = frozenset({HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED})
 
 
@@ -182,7 +184,8 @@ class PromisedWrite(ABC):
 
     def admit(self, fixed: Timestamp | None) -> WriteAttempt | Response:
         """Obtains the promises and returns the attempt, or a final response. `fixed` is a timestamp already chosen."""
-        give_up_s, is_post = green.monotonic() + CONTENTION_TIMEOUT_S, self._request.method == "POST"
+        give_up_s, is_post = running_s() + CONTENTION_TIMEOUT_S, self._request.method == "POST"
+        late_count = 0
         for retry_count in count():
             if (ended := self._prepare(fixed)) is not None:
                 return ended
@@ -190,7 +193,9 @@ class PromisedWrite(ABC):
             started_s = green.monotonic()
             outcome = self._promise(stamp)
             round_s = green.monotonic() - started_s
-            if outcome is PromiseOutcome.GIVEN:
+            if outcome is PromiseOutcome.GIVEN and round_s > PROMISE_SPREAD_S:
+                self._withdraw(stamp)
+            elif outcome is PromiseOutcome.GIVEN:
                 # An in-doubt write could appear below a POST, or above a write with an earlier timestamp.
                 if not self._unsettled.is_set() or (stamp > self._unsettled and not is_post):
                     return WriteAttempt(stamp, WriteOrder.PROMISED, promised_s=started_s)
@@ -199,7 +204,10 @@ class PromisedWrite(ABC):
                     break
             if outcome is PromiseOutcome.UNKNOWN:
                 return WriteAttempt(stamp, may_only_create=self._request.header("if-none-match") == "*")
-            if outcome is PromiseOutcome.NO_QUORUM or green.monotonic() > give_up_s:
+            # The next read finds out whether servers that have missed the timeout are gone or only slow.
+            late_count += outcome is PromiseOutcome.NO_QUORUM
+            is_slow = round_s >= PROMISE_TIMEOUT_S and late_count < _SLOW_ROUNDS_MAX
+            if (outcome is PromiseOutcome.NO_QUORUM and not is_slow) or running_s() > give_up_s:
                 break
             green.sleep(backoff_s(retry_count, round_s))
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)

@@ -147,10 +147,10 @@ class ContainerDeletions:
             info = self._inspect(request, account, container)
             if (refused := _refusal(info)) is not None:
                 return refused
-            if date is None or green.monotonic() > give_up_s:
+            if date is None:
                 break
-            # Otherwise a concurrent deletion has reopened the container, or it has been created again.
-            if info.is_closed:
+            # Otherwise this attempt was too slow, or the container has been reopened or created again.
+            if info.is_closed and green.monotonic() <= give_up_s:
                 return info, date
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
 

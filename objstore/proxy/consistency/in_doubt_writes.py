@@ -29,6 +29,7 @@ from objstore.proxy.consistency.promises import PromiseRound
 from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.services import RingLocation, Services
 from objstore.runtime import green
+from objstore.runtime.concurrency.running_time import running_s
 from objstore.wire.consistency.promise import PROMISE, UnresolvedPromise, plain_headers
 from objstore.wire.consistency.times import NOTHING, ReplicaTimes
 from objstore.wire.fragments import lists_prepared
@@ -67,10 +68,10 @@ class InDoubtResolver:
 
     def run(self) -> ReplicaTimes | None:
         """Returns the oldest version that reads can see from now on, or None if a write remains in doubt."""
-        give_up_s = green.monotonic() + RESOLVE_TIMEOUT_S
+        give_up_s = running_s() + RESOLVE_TIMEOUT_S
         waiting: set[Timestamp] | None = None
         queries_all = False
-        while green.monotonic() < give_up_s and (states := self._query(queries_all)) is not None:
+        while running_s() < give_up_s and (states := self._query(queries_all)) is not None:
             newest = reduce(ReplicaTimes.joined, states.copies.values(), NOTHING)
             # Ignore promises made from now on: they belong to later writes, and there may be no end of them.
             unresolved = [each for each in states.unkept if each.is_open(newest)]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence, Set
 from enum import Enum
 
@@ -30,7 +31,9 @@ from objstore.wire.fragments import FragmentVersions
 from objstore.wire.request import DRIVE_FULL
 
 PROMISE_TIMEOUT_S = 2.0
-"""How long servers may take to promise. storage/promises.py allows for slightly more."""
+"""How long the proxy waits for promises, in running time."""
+PROMISE_SPREAD_S = 3.0
+"""The longest round whose promises are used, in real time. storage/promises.py allows for this much."""
 
 
 class PromiseOutcome(Enum):
@@ -74,12 +77,12 @@ class PromiseRound:
         is_coded = self._place.policy_type == ERASURE_CODING
         needed = fragment_write_quorum(self._place.erasure) if is_coded and has_body else slots.majority
         pending = self._start(members, [*promise_headers(stamp, seen), *more_headers])
-        deadline_s = green.monotonic() + PROMISE_TIMEOUT_S
+        deadline_s, latest_s = green.monotonic() + PROMISE_TIMEOUT_S, math.inf
         statuses: list[int] = []
         self.given, self.unsettled, in_sync = [], ZERO, InSyncReplicas(slots)
         heads = self.heads = {}
         while pending and HTTPStatus.METHOD_NOT_ALLOWED not in statuses:
-            completed = wait_for_completed(pending, deadline_s)
+            completed = wait_for_completed(pending, deadline_s, latest_s)
             if not completed:
                 break
             for exchange in completed:
@@ -97,7 +100,7 @@ class PromiseRound:
                     in_sync.record(exchange.node, exchange.head.headers)
             if len(in_sync.slots) == needed:
                 # Wait briefly for the rest: a server that promises a little later will store the write too.
-                deadline_s = min(deadline_s, green.monotonic() + self._place.settings.post_quorum_timeout)
+                latest_s = min(latest_s, green.monotonic() + self._place.settings.post_quorum_timeout)
         for exchange in pending:
             self._services.faults.failed(exchange.node, PeerTimedOut(f"no response to {PROMISE}"))
             exchange.discard()

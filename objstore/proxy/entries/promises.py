@@ -28,6 +28,7 @@ from objstore.proxy.entries.survey import EntriesUnavailable, KeySurvey, write_q
 from objstore.proxy.moves.forms import for_policy
 from objstore.proxy.services import Services
 from objstore.runtime import green
+from objstore.runtime.concurrency.running_time import running_s
 from objstore.wire.consistency.promise import PROMISE, UnresolvedPromise, plain_headers
 from objstore.wire.consistency.times import ReplicaTimes, timestamp_in
 from objstore.wire.entries import KEY_HEAD, PREPARED_ENTRIES, KeyHead
@@ -94,8 +95,8 @@ class KeyPromises:
 
     def resolve(self) -> set[str]:
         """Settles the promises that exist now. Returns the heads of a majority, or none if it has settled any."""
-        give_up_s, awaited = green.monotonic() + RESOLVE_TIMEOUT_S, None
-        while green.monotonic() < give_up_s:
+        give_up_s, awaited = running_s() + RESOLVE_TIMEOUT_S, None
+        while running_s() < give_up_s:
             found, heads = self._query()
             # Promises that are given from now on belong to later writes, and there may be no end of them.
             found = [each for each in found if awaited is None or each.stamp in awaited]

@@ -26,6 +26,7 @@ from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.services import RingLocation, Services, uses_replication
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.runtime.concurrency.running_time import monotonic_at, running_s
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.entries import ABOVE_ALL, ENTRIES_BELOW, EntryPage, KeyHead
 from objstore.wire.object_read import WRITTEN
@@ -159,9 +160,9 @@ class KeySurvey:
         with closing(self._services.primary_calls(self.place, request, uses_replication(self._environ))) as calls:
             in_sync, settings = InSyncReplicas(calls.seats), self.place.settings
             calls.send_all(request)
-            deadline_s = green.monotonic() + settings.node_timeout
-            while calls.active and green.monotonic() < deadline_s:
-                for exchange in filter(calls.check_response, calls.wait(deadline_s)):
+            deadline_s = running_s() + settings.node_timeout
+            while calls.active and running_s() < deadline_s:
+                for exchange in filter(calls.check_response, calls.wait(monotonic_at(deadline_s))):
                     assert exchange.head is not None
                     member, page = exchange.node.index or 0, None
                     is_page = exchange.head.headers.get(ENTRIES_BELOW) == below.normal
@@ -175,7 +176,7 @@ class KeySurvey:
                         in_sync.record(exchange.node, exchange.head.headers)
                 if len(in_sync.slots) >= calls.seats.majority:
                     is_awaited = not all(self._services.faults.is_silent(each.node) for each in calls.active)
-                    deadline_s = min(deadline_s, green.monotonic() + is_awaited * settings.post_quorum_timeout)
+                    deadline_s = min(deadline_s, running_s() + is_awaited * settings.post_quorum_timeout)
             for exchange in calls.active:
                 self._services.faults.silent(exchange.node)
         is_coded = self.place.policy_type == ERASURE_CODING

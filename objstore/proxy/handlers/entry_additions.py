@@ -48,6 +48,7 @@ from objstore.proxy.services import Services
 from objstore.proxy.write.replicated_write import ReplicatedWrite, WriteReply
 from objstore.proxy.write.timestamps import Sent, timestamp_after
 from objstore.runtime import green
+from objstore.runtime.concurrency.running_time import running_s
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.entries import ABOVE_ALL, KeyHead
@@ -124,7 +125,7 @@ class EntryAddition:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
 
     def _execute(self, write: Callable[[WriteAttempt], ReplicatedWrite], check: BeforeCommit) -> Sent | Response:
-        attempts = WriteAttempts(timeout_s=CONTENTION_TIMEOUT_S, monotonic=green.monotonic)
+        attempts = WriteAttempts(timeout_s=CONTENTION_TIMEOUT_S, monotonic=running_s)
         while True:
             started_s = green.monotonic()
             attempt = (check() if attempts.count else None) or self._next_attempt(attempts.count)

@@ -52,6 +52,7 @@ from objstore.proxy.moves.write import Rerouted, SpanningWrite
 from objstore.proxy.object_policy import names_policy
 from objstore.proxy.policy_types.interface import ObjectWriter
 from objstore.proxy.policy_types.table import reader_of, writer_of
+from objstore.proxy.read.object_quorum import is_abort_timely
 from objstore.proxy.responses import failure
 from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.shards.write_rule import WriteRule
@@ -82,6 +83,7 @@ from objstore.proxy.write.update_targets import (
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime import green
 from objstore.runtime.concurrency import cohorts
+from objstore.runtime.concurrency.running_time import running_s
 from objstore.wire.consistency.promise import WriteOrder, plain_headers
 from objstore.wire.consistency.times import ReplicaTimes
 from objstore.wire.entries import KEY_PROMISE, KEYED
@@ -266,7 +268,7 @@ class ObjectChanges:
         """Writes so that no reader sees this write, then another, and then this one again."""
         method, attempts = (
             change.request.method,
-            WriteAttempts(timeout_s=CONTENTION_TIMEOUT_S, monotonic=green.monotonic),
+            WriteAttempts(timeout_s=CONTENTION_TIMEOUT_S, monotonic=running_s),
         )
         started_s, is_ordered = green.monotonic(), False
 
@@ -374,7 +376,7 @@ class ObjectChanges:
             handoffs,
             use_replication=replicated,
             quorum=written.fragment_quorum,
-        )
+        ) and is_abort_timely(stamp, self._services.clock)
 
     def if_unchanged(
         self, change: ObjectChange, seen: Timestamp, stamp: Timestamp, write: Callable[[WriteAttempt], ReplicatedWrite]

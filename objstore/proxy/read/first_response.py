@@ -116,7 +116,7 @@ class FirstResponseRead:
         if self.winner is not None or self.plan.final() < HTTPStatus.INTERNAL_SERVER_ERROR:
             # The result is known, so stragglers get a short wait rather than the whole timeout.
             return now_s + self._times.straggler_s
-        return min(exchange.started_s for exchange in self._active) + self._times.answer_s
+        return min(exchange.deadline_s(self._times.answer_s) for exchange in self._active)
 
     def _query_next(self, nodes: Iterator[ReplicaLocation]) -> bool:
         """Sends the request to the next reachable replica. Returns False if none is left."""
@@ -203,7 +203,7 @@ class FirstResponseRead:
         now_s = green.monotonic()
         for exchange in list(self._active):
             # Use exactly the sum that the deadline used: in floating point, (a + b) - b can be less than a.
-            if exchange.started_s + self._times.answer_s <= now_s:
+            if exchange.deadline_s(self._times.answer_s) <= now_s:
                 self._active.remove(exchange)
                 exchange.fail(PeerTimedOut(f"no response to {exchange.request.method}"))
                 self._faults.failed(exchange.node, exchange.failure or PeerTimedOut("no response"))

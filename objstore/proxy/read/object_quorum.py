@@ -35,6 +35,7 @@ accepts a version that a majority has reached or passed."""
 _FAILURES_MAX = 2
 _IN_FLIGHT_S = 60.0
 """How long after its timestamp a write can still be aborted, with an allowance for clock skew."""
+_SKEW_S = 15.0
 _TIMESTAMPS = (WRITTEN, CHANGED)
 _WITH_COPY = frozenset(
     {HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED, HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE}
@@ -43,6 +44,11 @@ _WITH_COPY = frozenset(
 
 def may_be_in_flight(stamp: Timestamp, clock: Clock) -> bool:
     return abs(clock.now().seconds - stamp.seconds) < _IN_FLIGHT_S
+
+
+def is_abort_timely(stamp: Timestamp, clock: Clock) -> bool:
+    """Returns whether all readers have so far allowed for an abort. A slow machine's timeouts do not ensure that."""
+    return clock.now().seconds - stamp.seconds < _IN_FLIGHT_S - _SKEW_S or may_commit_version(stamp)
 
 
 class LocalQuorumRead:

@@ -127,7 +127,7 @@ class PrimaryCalls:
         """
         if not self.active:
             return []
-        completed = wait_for_completed(self.active, min(until_s, self._deadline_s()))
+        completed = wait_for_completed(self.active, self._deadline_s(), until_s)
         for exchange in completed:
             self.active.remove(exchange)
             if exchange.head is not None and self._context.timings is not None:
@@ -226,7 +226,7 @@ class PrimaryCalls:
     def _deadline_s(self) -> float:
         if self._waiting and self._times.concurrency_s is not None:
             return green.monotonic() + self._times.concurrency_s
-        return min(exchange.started_s + self._timeout_s(exchange) for exchange in self.active)
+        return min(exchange.deadline_s(self._timeout_s(exchange)) for exchange in self.active)
 
     def _timeout_s(self, exchange: BackendExchange) -> float:
         """Returns the timeout of an exchange. It is shorter for a server that is known to be unresponsive."""
@@ -243,7 +243,7 @@ class PrimaryCalls:
             return
         now_s = green.monotonic()
         for exchange in list(self.active):
-            if exchange.started_s + self._timeout_s(exchange) <= now_s:
+            if exchange.deadline_s(self._timeout_s(exchange)) <= now_s:
                 self.active.remove(exchange)
                 exchange.fail(PeerTimedOut(f"no response to {exchange.request.method}"))
                 self._context.faults.failed(exchange.node, exchange.failure or PeerTimedOut("no response"))

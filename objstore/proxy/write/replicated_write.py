@@ -51,7 +51,7 @@ from objstore.proxy.write.states import (
 from objstore.proxy.write.target_takeover import takeover_footers, takeover_request
 from objstore.proxy.write.update_targets import RequestPlan
 from objstore.ring.model import ReplicaLocation
-from objstore.runtime import green
+from objstore.runtime.concurrency.running_time import monotonic_at, running_s
 from objstore.wire.consistency.times import STALE
 from objstore.wire.fragments import COMMIT
 from objstore.wire.object_put import SAME_WRITE, UploadCapabilities
@@ -298,7 +298,7 @@ class ReplicatedWrite:
     def _gather(self, progress: Callable[[], WriteProgress], answer_s: float) -> None:
         """Processes responses until there is nothing left to wait for."""
         replicas, post_quorum_s = self.replicas, self.times.post_quorum_s
-        now_s = green.monotonic()
+        now_s = running_s()
         give_up_s = now_s + answer_s
         handoff_at_s = min(now_s + self.times.lend_s, give_up_s)
         found = WriteProgress.OPEN
@@ -314,11 +314,11 @@ class ReplicatedWrite:
                     for each in replicas.active
                 ):
                     break
-                give_up_s = handoff_at_s = min(give_up_s, green.monotonic() + post_quorum_s)
-            for exchange in replicas.wait_completed(handoff_at_s):
+                give_up_s = handoff_at_s = min(give_up_s, running_s() + post_quorum_s)
+            for exchange in replicas.wait_completed(monotonic_at(handoff_at_s)):
                 self.record(exchange)
             found = progress()
-            now_s = green.monotonic()
+            now_s = running_s()
             if now_s < handoff_at_s:
                 continue
             # The unresponsive replicas have had their time, but the write may continue on handoffs.
