@@ -1,6 +1,9 @@
-"""A PUT whose body does not fit into the socket's buffer does not make its caller wait for the server."""
+"""Exchanges with a server that does not read or respond: large bodies, and deadlines in running time."""
 
+import math
 import socket
+import time
+from contextlib import closing
 from types import SimpleNamespace
 
 import pytest
@@ -8,6 +11,7 @@ import pytest
 from objstore.http.client.api import ConnectionPool
 from objstore.peers.exchange import BackendCaller, BackendRequest, wait_for_completed
 from objstore.runtime import green
+from objstore.runtime.concurrency import running_time
 from tests.support.storage_nodes import eventually
 
 BODY = bytes(range(256)) * 65536
@@ -61,3 +65,21 @@ def test_an_early_response_is_read_and_ends_the_upload_and_its_connection(starte
     wait_for_completed([exchange], green.monotonic() + 20)
     assert (exchange.head.status, exchange.read_body(20)) == (507, b"")
     assert len(receive(server, lambda data: False)) < len(BODY)
+
+
+def test_a_deadline_stays_postponed_when_another_exchange_has_completed(started):
+    exchange, server = started
+    with socket.create_server(("127.0.0.1", 0)) as listener, closing(ConnectionPool()) as pool:
+        node = SimpleNamespace(name="sda", address=listener.getsockname())
+        other = BackendCaller(pool, 20.0, 20.0).start(node, BackendRequest("HEAD", "/0/a", []))
+        deadline_s = green.monotonic() + 0.5
+        green.call_after(0, lambda: (time.sleep(1), listener.accept()[0].close()))
+        assert wait_for_completed([exchange, other], deadline_s) == [other]
+    green.call_after(0, lambda: server.send(b"HTTP/1.1 201 Created\r\nContent-Length: 0\r\n\r\n"))
+    assert wait_for_completed([exchange], deadline_s) == [exchange]
+
+
+def test_the_latest_time_of_a_wait_is_not_postponed(started, monkeypatch):
+    exchange, _ = started
+    monkeypatch.setattr(running_time, "thread_speed", lambda: 0.0)
+    assert wait_for_completed([exchange], math.inf, green.monotonic() + 0.25) == []

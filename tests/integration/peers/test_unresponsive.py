@@ -53,6 +53,19 @@ def test_a_server_that_times_out_again_is_left_alone_again():
     assert unresponsive.is_unresponsive(A)
 
 
+@pytest.mark.parametrize(("slow_s", "is_frozen"), [(3600.0, False), (-1.0, True)])
+def test_a_server_that_has_just_responded_to_a_probe_is_slow_rather_than_frozen(frozen, monkeypatch, slow_s, is_frozen):
+    monkeypatch.setattr(module, "SLOW_S", slow_s)
+    probes = [lambda _: True, frozen]
+    unresponsive = UnresponsiveServers(lambda address: probes.pop(0)(address))
+    unresponsive.note_timeout(A)
+    assert unresponsive.has_timed_out(A)
+    settle()
+    unresponsive.note_timeout(A)
+    assert (unresponsive.is_unresponsive(A), unresponsive.has_timed_out(A)) == (True, is_frozen)
+    frozen.thaw()
+
+
 def test_servers_of_the_same_group_are_under_suspicion_until_they_answer(frozen):
     unresponsive = UnresponsiveServers(lambda address: True if address == B else frozen(address))
     unresponsive.note_timeout(A, "machine")
