@@ -87,6 +87,18 @@ def container_stat_of(location: Location) -> ContainerStat | None:
     return with_last_report(found.stat, files[0]) if found and found.stat else None
 
 
+def committed_stat_of(path: str) -> ContainerStat | None:
+    """Returns the stat row of a container's file, without its pending rows and without its last report.
+
+    Returns None if the file has shard ranges, or is missing, locked, old or damaged.
+    """
+    try:
+        found = _overview(path, CONTAINERS)
+    except (UnreadableDatabase, OSError):
+        return None
+    return found and found.stat
+
+
 def merge_pending(database: Database) -> Overview | None:
     """Merges the pending rows, and stores and returns the overview while the database is still open.
 

@@ -23,7 +23,7 @@ from objstore.db import on_disk
 from objstore.db.container import shards
 from objstore.db.container.broker import read_totals
 from objstore.db.location import CONTAINERS, Location
-from objstore.db.replication.summary import container_stat_of
+from objstore.db.replication.summary import committed_stat_of
 from objstore.db.scanner import RESULTS_MAX, DatabaseScanner, UnreadableDatabase, read_file
 from objstore.ring.local import local_devices
 from objstore.ring.model import Ring
@@ -87,7 +87,8 @@ class RootDiscovery:
     def _examine(self, location: Location) -> LocalRoot | None:
         if location.hash in self._never_roots:
             return None
-        path, stat = location.current(), container_stat_of(location)
+        path = location.current()
+        stat = None if path is None else committed_stat_of(path)
         if path is None or (stat is not None and not 0 < self.shard_size < stat.object_count):
             return None
         return read_file(path, partial(self._read, location.hash))
