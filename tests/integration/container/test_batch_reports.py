@@ -10,6 +10,7 @@ from objstore.container.report_state import is_in_doubt, needs_report
 from objstore.container.reporter import CountReporter
 from objstore.core.errors import BadRequest
 from objstore.core.names import BackendPath
+from objstore.daemon.pass_ import PassScope
 from objstore.db.container.broker import ContainerBroker
 from objstore.peers.account_rows import AccountRows
 from objstore.peers.node_client import NodeClient, Timeouts
@@ -76,6 +77,21 @@ def test_the_updater_leaves_a_container_to_its_server_for_as_long_as_that_report
         expected = {"left_to_server": 3} if is_reported else {"asked": 3, "success": 3}
         assert counts_after(name, is_reported=is_reported) == expected
     assert world.accounts.broker(0).info().object_count == 3 * 8
+
+
+def test_the_updater_leaves_new_rows_to_their_server_for_one_pass(world):
+    world.updater.server_report_s = 3600.0
+    report = make_runner(world.updater).run_once()
+    assert report.counts == {"left_to_server": 3} and "container_updater_settled" not in world.updater.finished(report)
+    for broker in world.brokers.values():
+        broker.add(row("o"))
+    assert make_runner(world.updater).run_once().counts == {"asked": 3, "success": 3}
+    assert world.is_reported()
+
+
+def test_a_pass_that_an_operator_requests_leaves_nothing_to_the_server(world):
+    world.updater.server_report_s = 3600.0
+    assert make_runner(world.updater).run_once(PassScope(is_once=True)).counts == {"asked": 3, "success": 3}
 
 
 def test_the_server_sends_one_request_to_each_replica(world):

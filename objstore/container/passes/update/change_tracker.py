@@ -52,13 +52,18 @@ class DatabaseChangeTracker:
         self._quiet: dict[str, _Quiet] = {}
         self._reports: dict[str, int] = {}
 
-    def quiet(self, partition_path: str, stamp: bytes, now_s: float) -> tuple[str, ...] | None:
+    def quiet(
+        self, partition_path: str, stamp: bytes, now_s: float, *, may_repeat: bool = True
+    ) -> tuple[str, ...] | None:
         """Returns the databases of a partition that can be skipped, or None if it has to be checked.
 
         stamp: The partition's current change token.
+        may_repeat: If false, a partition is also skipped if reports of it are due for a repetition.
         """
         known = self._quiet.get(partition_path)
-        if known is None or not is_same(stamp, known.stamp) or not known.noted_s <= now_s < known.due_s:
+        if known is None or not is_same(stamp, known.stamp):
+            return None
+        if may_repeat and not known.noted_s <= now_s < known.due_s:
             return None
         return known.directories
 

@@ -4,7 +4,8 @@ The container server reports changes within seconds (container/reporter.py). Thi
 because a process exited or an account server was down. A job is a few databases that have changed since they were last
 found up to date. The report goes to all primaries of the account, and the database records it when all have
 acknowledged. If no majority acknowledges, the account is skipped for a while. A container that its server has reported
-since the last pass is left to that server, because a second reporter would merge its pending rows a second time.
+since the last pass is left to that server, because a second reporter would merge its pending rows a second time. For
+one pass, the same holds for a container with pending rows that have only just arrived.
 
 An acknowledged report is repeated at growing intervals, more often by the container's first primary than by the others.
 The reason is that an account replicator may overwrite a fresh report with another replica's older counts. Older counts
@@ -51,6 +52,7 @@ from objstore.db.container.broker import KIND, ContainerBroker, ContainerStat
 from objstore.db.database import Database, Databases
 from objstore.db.location import CONTAINERS, Location
 from objstore.db.on_disk import FileSignature, file_signature
+from objstore.db.pending import records
 from objstore.db.replication.summary import container_stat_of
 from objstore.http.status import is_success
 from objstore.peers.account_rows import AccountRows
@@ -74,6 +76,8 @@ REPEATS_PER_PASS = 10
 
 If ten thousand containers were created in an hour, all of them become due in the next hours, and none is urgent.
 """
+SERVER_REPORT_S = 30.0
+"""The time within which a container server reports a change, even if it is busy."""
 _CLEAN_PASS_KEY = "container_updater_settled"
 """The recon key for the start time of the last pass that left no work undone."""
 _LEFT_TO_SERVER = "left_to_server"
@@ -120,6 +124,7 @@ class ContainerUpdater:
     shards: Also reports the counts of a shard to its root.
     late_objects: Empties the containers that have rows although their deletion is confirmed.
     batches: None to report every container in a job of its own.
+    server_report_s: The age up to which pending rows are left to the container server for one pass.
     """
 
     devices: Devices
@@ -138,14 +143,19 @@ class ContainerUpdater:
     late_objects: LateObjects | None = None
     batches: BatchReports | None = None
     is_misplaced: Callable[[Location], bool] = lambda location: False
+    server_report_s: float = 0.0
     _suppressed_until: dict[str, float] = field(default_factory=dict, init=False)
     _repeats_left: int = field(default=0, init=False)
+    _left_now: set[str] | None = field(default=None, init=False)
+    """The directories whose new rows this pass has left to their server, or None if no further pass follows."""
+    _left_before: set[str] = field(default_factory=set, init=False)
 
     # Finding jobs
 
     def jobs(self, scope: PassScope) -> Iterator[UpdateJob]:
         self._forget_suppressed()
         self._repeats_left = REPEATS_PER_PASS
+        self._left_before, self._left_now = self._left_now or set(), None if scope.is_once else set()
         found: set[str] = set()
         names = [name for name in self.devices.all_names() if scope.has_device(name)]
         yield from interleaved(self._batched(self._jobs_of(name, scope, found)) for name in names)
@@ -173,7 +183,7 @@ class ContainerUpdater:
             tokens = on_disk.change_tokens(path, CONTAINERS, partitions, now_s)
             for partition, token in zip(partitions, tokens, strict=True):
                 place = f"{path}/{CONTAINERS}/{partition}"
-                known = self.seen.quiet(place, token, now_s)
+                known = self.seen.quiet(place, token, now_s, may_repeat=self._repeats_left > 0)
                 if known is not None:
                     found.update(known)
                 elif not self.is_handoff(device, partition):
@@ -223,9 +233,10 @@ class ContainerUpdater:
         counts: Counter[str] = Counter()
         now_s, left = self.clock.now().seconds, []
         read, device = self.databases.threads.read, batch.each[0].location.device_path
-        found = read(device, lambda: [(container_stat_of(job.location), _last_report(job)) for job in batch.each])
-        for job, (stat, report) in zip(batch.each, found, strict=True):
-            if self.seen.note_report(job.location, report) and (stat is None or needs_report(stat)):
+        found = read(device, lambda: list(map(_look_at, batch.each)))
+        for job, (stat, report, has_pending) in zip(batch.each, found, strict=True):
+            is_reported = self.seen.note_report(job.location, report) and (stat is None or needs_report(stat))
+            if is_reported or (has_pending and self._may_leave(job, now_s)):
                 counts[_LEFT_TO_SERVER] += 1
                 continue
             broker = ContainerBroker(Database(self.databases, job.location))
@@ -261,6 +272,14 @@ class ContainerUpdater:
         for job, report in read(device, lambda: [(each, _last_report(each)) for each, _, _ in left]):
             self.seen.note_report(job.location, report)
         return counts
+
+    def _may_leave(self, job: ReportContainer, now_s: float) -> bool:
+        """Returns whether the server is probably about to report a container. The next pass does not assume that."""
+        directory, is_new = job.location.directory, abs(now_s - job.before.newest_ns / 1e9) < self.server_report_s
+        if self._left_now is None or directory in self._left_before or not is_new:
+            return False
+        self._left_now.add(directory)
+        return True
 
     def _is_ordinary(self, job: ReportContainer, info: ContainerStat) -> bool:
         """Returns whether a database is in its place, and is not a deleted container with rows."""
@@ -367,12 +386,18 @@ def factory(surroundings: DaemonContext[ContainerUpdaterSettings]) -> ContainerU
             ContainerChecks(calls, containers, cluster.secrets), lambda index: object_rings[index].current
         ),
         batches=BatchReports(AccountRows(calls), lambda: ring.current, cluster.secrets),
+        server_report_s=SERVER_REPORT_S,
     )
 
 
 def _failed(job: ReportContainer, error: Exception) -> Counts:
     _log.warning("container=%s error=%r: not reported to its account", job.key, error)
     return {FAILURES: 1}
+
+
+def _look_at(job: ReportContainer) -> tuple[ContainerStat | None, bytes, bool]:
+    """Returns the stat row if that needs no merge, the last report, and whether the database has pending rows."""
+    return container_stat_of(job.location), _last_report(job), bool(records.size(job.location.pending_path))
 
 
 def _last_report(job: ReportContainer) -> bytes:
