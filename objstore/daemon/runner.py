@@ -31,7 +31,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
@@ -68,6 +68,7 @@ full."""
 CPU_SAVED_S = 900.0
 """The time for which unused CPU allowance is saved. A small node's pass thus runs at full speed, and a large node's is
 spread out."""
+_THREADS_MAX = 4096
 STOP_GRACE_S = 0.8
 """The time that running jobs get to finish when the daemon stops. They are then killed (rule 1 in pass_.py)."""
 
@@ -127,9 +128,6 @@ class Runner(Generic[J]):
         self._outages = 0
         self._has_lost_drive = False
         self._cpu_pace = Pacer(0.0)
-        self._threads = green.ThreadPool(1)
-        self._reporting = green.ThreadPool(1)
-        """A separate thread, so that a pass that hangs on a drive is still reported."""
         self._workers: list[green.Task] = []
         self._busy = 0
         self._is_stopping = False
@@ -263,11 +261,7 @@ class Runner(Generic[J]):
 
         Raises DeviceUnavailable if the step stalls and a drive has gone out of service during this pass.
         """
-        try:
-            return self._unless_stalled(partial(self._threads.run, step), self._check_drives)
-        except DeviceUnavailable:
-            self._threads = green.ThreadPool(1)  # The other thread may never return.
-            raise
+        return self._unless_stalled(partial(_threads().run, step), self._check_drives)
 
     def _check_drives(self) -> None:
         """Probes all drives, because job discovery walks all of them and may be waiting for any one."""
@@ -447,7 +441,7 @@ class Runner(Generic[J]):
         if directory is None:
             return
         try:
-            self._reporting.run(recon.change, recon.recon_file(directory, kind), entries_of)
+            _threads().run(recon.change, recon.recon_file(directory, kind), entries_of)
             self._unreported.pop(kind, None)
         except OSError as error:
             # A failed report must not stop the daemon's work.
@@ -512,6 +506,19 @@ class _Tally:
             dict(self._counts),
             is_whole and not self._counts[FAILURES],
         )
+
+
+@cache
+def _threads() -> green.ThreadPool:
+    """Returns the pool in which all runners of a process discover jobs and write reports.
+
+    A thread of one runner would end between two passes, and starting it again costs as much as an idle pass. The pool
+    grows as needed, so a call that hangs on a drive holds up no other.
+    """
+    return green.ThreadPool(_THREADS_MAX)
+
+
+os.register_at_fork(after_in_child=_threads.cache_clear)
 
 
 def _lazily(jobs: Callable[[], Iterator[J]]) -> Iterator[J]:

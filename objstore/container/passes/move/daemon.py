@@ -96,6 +96,7 @@ class ContainerMover:
     name: str = "container-mover"
     _work: dict[str, _Work] = field(default_factory=dict, init=False)
     _reports: dict[str, MoveReport] = field(default_factory=dict, init=False)
+    _has_reported: bool = field(default=True, init=False)
     _pacer: Pacer = field(init=False)
 
     def __post_init__(self) -> None:
@@ -127,7 +128,8 @@ class ContainerMover:
     def finished(self, report: PassReport) -> Mapping[str, object]:
         """Returns the moves that this node has worked on, for `objstore status`."""
         reports, self._reports = self._reports, {}
-        return {BUCKET_MOVES: [each._asdict() for each in reports.values()]}
+        is_needed, self._has_reported = bool(reports) or self._has_reported, bool(reports)
+        return {BUCKET_MOVES: [each._asdict() for each in reports.values()]} if is_needed else {}
 
     def _names(self, job: MoveJob) -> tuple[str, str] | None:
         """Returns the account and the container, or None after removing a link that is no longer needed."""
