@@ -8,6 +8,8 @@ the database from which it was copied (db/container/origins.py).
 
 from __future__ import annotations
 
+import json
+import random
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -25,7 +27,7 @@ from objstore.core.version_names import versions_container
 from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Reply
-from objstore.replication.buckets.state import ReplicationUnavailable
+from objstore.replication.buckets.state import REGISTRY_PATH, Registry, ReplicationUnavailable, registry_of
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.wire.consistency.times import WANTS_DIGEST
 from objstore.wire.row_feed import FEED, Cursors, FeedRow, RowQuery, RowReply, row_id_of
@@ -33,6 +35,7 @@ from objstore.wire.row_feed import FEED, Cursors, FeedRow, RowQuery, RowReply, r
 _HEADERS = ((title(WANTS_DIGEST), "no"),)
 """Makes a server state whether its replica is in sync."""
 _REPLY_BYTES_MAX = 64 << 20
+_ONE_REPLICA_S = 0.5
 
 
 class DatabaseReplies(NamedTuple):
@@ -136,6 +139,17 @@ class BucketFeed:
                 if reply is not None:
                     yield reply
                     paths += [shard for shard in reply.shards if shard not in paths]
+
+    def registry_of_one_replica(self) -> Registry | None:
+        """Returns the registry as a random replica has it, which may be stale, or None if that replica fails."""
+        target, members = self._place(REGISTRY_PATH)
+        (response,) = self.peers.request_all(
+            [random.choice(members)], "GET", f"{target}?format=json", answer_s=_ONE_REPLICA_S
+        )
+        if isinstance(response, Reply) and response.status == HTTPStatus.OK:
+            with suppress(ValueError, KeyError, TypeError):
+                return registry_of((row["name"], json.loads(row["hash"])) for row in json.loads(response.body))
+        return None
 
     def _new_rows(self, database: DatabaseReplies, cursors: Cursors) -> list[FeedRow]:
         seen: dict[tuple[str, str, bool], list[FeedRow]] = {}

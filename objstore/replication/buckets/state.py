@@ -34,8 +34,11 @@ from objstore.wire.row_feed import ALL_LANES, LANES, earliest, lane_of
 
 ACCOUNT = ".replication"
 _REGISTRY = "flows"
+REGISTRY_PATH = f"{ACCOUNT}/{_REGISTRY}"
 _PAGE = 1000
 _T = TypeVar("_T")
+Registry = tuple[list[ReplicationFlow], dict[str, CopierHeartbeat]]
+"""All flows, and the heartbeats by node."""
 
 
 class ReplicationUnavailable(DomainError):
@@ -101,11 +104,8 @@ class ReplicationState:
         prefix = f"flow/{account}/{bucket}/" if account else "flow/"
         return [_value(ReplicationFlow, content) for _, content in self._rows(_REGISTRY, prefix)]
 
-    def registry(self) -> tuple[list[ReplicationFlow], dict[str, CopierHeartbeat]]:
-        """Returns all flows, and the heartbeats by node."""
-        rows = [(name.split("/"), content) for name, content in self._rows(_REGISTRY, "")]
-        flows = [_value(ReplicationFlow, content) for name, content in rows if name[0] == "flow"]
-        return flows, {name[1]: _value(CopierHeartbeat, content) for name, content in rows if name[0] == "node"}
+    def registry(self) -> Registry:
+        return registry_of(self._rows(_REGISTRY, ""))
 
     def heartbeats(self) -> list[CopierHeartbeat]:
         return [_value(CopierHeartbeat, content) for _, content in self._rows(_REGISTRY, "node/")]
@@ -223,6 +223,13 @@ class ReplicationState:
             if len(rows) < page:
                 return
             marker = rows[-1]["name"]
+
+
+def registry_of(rows: Iterable[tuple[str, Any]]) -> Registry:
+    """Parses the names and contents of the registry's rows."""
+    found = [(name.split("/"), content) for name, content in rows]
+    flows = [_value(ReplicationFlow, content) for name, content in found if name[0] == "flow"]
+    return flows, {name[1]: _value(CopierHeartbeat, content) for name, content in found if name[0] == "node"}
 
 
 def _row(container: str, name: str, serial: int, content: Mapping[str, Any] | None = None) -> ContainerUpdate:

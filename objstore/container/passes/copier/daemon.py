@@ -38,6 +38,7 @@ from objstore.runtime.net.interfaces import local_addresses
 
 COORDINATE_S = 2.0
 """The time between two readings of the registry, while there are flows."""
+_PLACES_MAX = 10_000
 _log = logging.getLogger("objstore.container-copier")
 
 
@@ -53,6 +54,9 @@ class ReplicaPlaces:
     root: str
     ring: Callable[[], Ring]
     secrets: HashSecrets
+    _known: dict[tuple[str, str], tuple[Ring, dict[str, Location]]] = field(
+        default_factory=dict, init=False, repr=False, compare=False
+    )
 
     def nodes_with(self, flow: ReplicationFlow) -> Collection[str]:
         return self._replicas(flow)
@@ -65,7 +69,14 @@ class ReplicaPlaces:
         return found
 
     def _replicas(self, flow: ReplicationFlow) -> dict[str, Location]:
-        ring, digest = self.ring(), self.secrets.digest(flow.account, flow.bucket)
+        ring, key = self.ring(), (flow.account, flow.bucket)
+        if (known := self._known.get(key)) is None or known[0] is not ring:
+            if known is not None or len(self._known) >= _PLACES_MAX:
+                self._known.clear()
+            known = self._known[key] = ring, self._look_up(ring, self.secrets.digest(*key))
+        return known[1]
+
+    def _look_up(self, ring: Ring, digest: bytes) -> dict[str, Location]:
         partition = ring.partition(digest)
         return {
             member(*node.replication_address): Location(
@@ -118,7 +129,7 @@ class ContainerCopier:
         while True:
             green.sleep(min(COORDINATE_S, self.settings.takeover_time / 5))
             try:
-                if not node.coordinate():
+                if not node.coordinate(is_routine=True):
                     return
             except ReplicationUnavailable:
                 node.context.counts[FAILURES] += 1

@@ -4,6 +4,9 @@ Each node keeps a heartbeat in the registry, with the lanes on which it works. A
 changes, which needs no agreement between clocks. One node has all lanes of a flow, so that a quiet bucket is polled
 only once. If that node falls behind, it calls the flow busy, and all nodes take a share. A lane is taken only when no
 living node has it. If two nodes have one nevertheless, the destination only receives duplicates.
+
+At rest, only the serial numbers of the heartbeats change. One replica of the registry suffices to show that, and
+anything else is read from a quorum before the node acts on it.
 """
 
 from __future__ import annotations
@@ -23,16 +26,19 @@ from objstore.container.passes.copier.settings import ContainerCopierSettings
 from objstore.container.passes.copier.upkeep import FlowUpkeep
 from objstore.core.bucket_replication.progress import CopierHeartbeat, ReplicationFlow
 from objstore.core.bucket_replication.targets import ReplicationTarget
+from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.daemon.node_share import rendezvous_order
 from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import FAILURES
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.replication.buckets.service import replication_of
+from objstore.replication.buckets.state import Registry
 from objstore.runtime import green
 from objstore.wire.row_feed import ALL_LANES, LANES
 
 SHARE_AFTER_S = 5.0
 """A node that has been behind for this long calls its flow busy. A handover takes a few seconds."""
+_PAST_TICK_S = 0.001
 _log = logging.getLogger("objstore.container-copier")
 
 
@@ -121,7 +127,11 @@ class CopierNode:
         self.context = CopierContext(settings, client, client.services(), connect, self._meter)
         self.workers: dict[str, FlowWorker] = {}
         self._places, self._spawn = places, spawn
-        self._state = replication_of(self.context.environ).state
+        replication = replication_of(self.context.environ)
+        self._state, self._feed = replication.state, replication.feed
+        self._registry: Registry = [], {}
+        self._registry_s = -math.inf
+        """The monotonic time at which the registry was last read from a quorum."""
         self._clock = self._state.clock
         self._others: dict[str, tuple[CopierHeartbeat, float]] = {}
         """The last heartbeat of each living node, and the monotonic time at which it was first seen."""
@@ -129,10 +139,15 @@ class CopierNode:
         self._pacers: dict[str, Pacer] = {}
         self._sent_s: dict[str, float] = {}
 
-    def coordinate(self) -> bool:
-        """Takes and gives up lanes, and returns whether there are any flows. Raises ReplicationUnavailable."""
+    def coordinate(self, *, is_routine: bool = False) -> bool:
+        """Takes and gives up lanes, and returns whether there are any flows. Raises ReplicationUnavailable.
+
+        is_routine: Another call follows soon, so a stale replica of the registry would do no harm.
+        """
         now_s, takeover_s = self._clock.monotonic(), self.context.settings.takeover_time
-        flows, heartbeats = self._state.registry()
+        if not (is_routine and self._renew_registry(now_s)):
+            self._registry, self._registry_s = self._state.registry(), now_s
+        flows, heartbeats = self._registry[0], dict(self._registry[1])
         stored = heartbeats.pop(self.name, None)
         if stored is not None and (stored.process != self._beat.process or not flows):
             self._state.forget_node(self.name, stored)
@@ -154,7 +169,7 @@ class CopierNode:
         beat = replace(
             self._beat, lanes={name: lanes for name, lanes in held.items() if lanes}, busy=busy, sending=sending
         )
-        if flows and (stored is None or beat != self._beat or now_s - self._beat_s >= takeover_s / 3):
+        if flows and (stored is None or beat != self._beat or self._is_beat_due(now_s, takeover_s / 3)):
             beat = replace(beat, serial=self._state.serial_after(beat.serial))
             self._state.beat(self.name, beat)
             self._beat, self._beat_s = beat, now_s
@@ -168,6 +183,23 @@ class CopierNode:
     def close(self) -> None:
         for name in list(self.workers):
             self._end(name)
+
+    def _renew_registry(self, now_s: float) -> bool:
+        """Takes the serial numbers of the heartbeats from one replica. Returns False if a quorum has to be read."""
+        (flows, known), takeover_s = self._registry, self.context.settings.takeover_time
+        is_late = any(now_s - seen_s > takeover_s / 2 for _, seen_s in self._others.values())
+        if is_late or now_s - self._registry_s >= takeover_s or not (found := self._feed.registry_of_one_replica()):
+            return False
+        renewed = {name: replace(known[name], serial=beat.serial) for name, beat in found[1].items() if name in known}
+        if found != (flows, renewed) or renewed.keys() != known.keys():
+            return False
+        known.update((name, beat) for name, beat in renewed.items() if beat.serial > known[name].serial)
+        return True
+
+    def _is_beat_due(self, now_s: float, interval_s: float) -> bool:
+        """All nodes beat at about the same time of day, so that the registry merges their rows in one commit."""
+        last_s = self._beat.serial / TICKS_PER_SECOND
+        return now_s - self._beat_s >= interval_s or self._clock.now().seconds // interval_s > last_s // interval_s
 
     def _note_heartbeats(self, heartbeats: Mapping[str, CopierHeartbeat], now_s: float) -> None:
         known, self._others = self._others, {}
@@ -219,7 +251,8 @@ class CopierNode:
                 _log.exception("bucket=%r: unexpected error in its replication", worker.copier.flow.bucket)
                 self.context.counts[FAILURES] += 1
                 worker.upkeep, pause_s = None, OUTAGE_RETRY_MAX_S
-            green.sleep(pause_s)
+            # Idle flows wake up together, which costs a fraction of what separate wakeups do.
+            green.sleep(HINT_S - green.monotonic() % HINT_S + _PAST_TICK_S if pause_s == HINT_S else pause_s)
 
     def _meter(self, target: ReplicationTarget, size_bytes: int) -> None:
         """Waits for this node's share of a target's limit, which is divided among the nodes that are sending."""

@@ -13,9 +13,11 @@ from objstore.container.passes.copier.flow import FlowCopier
 from objstore.core.bucket_replication.progress import RepairState, selection_of, uncompared
 from objstore.core.bucket_replication.rules import ReplicationRules
 from objstore.core.bucket_replication.status import BucketComparison
-from objstore.wire.row_feed import Cursors, RowQuery
+from objstore.wire.row_feed import ALL_LANES, Cursors, RowQuery
 
 _log = logging.getLogger("objstore.container-copier")
+
+_SETTLED_PAUSE_S = 600.0
 
 
 class FlowUpkeep:
@@ -33,7 +35,7 @@ class FlowUpkeep:
         self._runs: dict[bool, tuple[ReplicationRules, ComparisonRun]] = {}
         self._kept: tuple[Sequence[str], Cursors | None] = (), {}
         self._shares: dict[str, dict[str, int] | None] = {}
-        self._tidy_s = -math.inf
+        self._tidy_s, self._has_one_statement = -math.inf, False
         self._unused_s, self._has_successor = math.inf, False
 
     def step(self, *, is_replaced: bool) -> bool:
@@ -47,7 +49,7 @@ class FlowUpkeep:
             self._end(endpoint, now_s, is_gone=is_gone)
             return False
         self._unused_s = math.inf
-        if endpoint and (now_s >= self._tidy_s or copier.databases != self._kept[0]):
+        if endpoint and (self._is_tidy_due(now_s) or copier.databases != self._kept[0]):
             self._tidy(rules, now_s)
         if not (endpoint and rules.enabled):
             return False
@@ -124,12 +126,20 @@ class FlowUpkeep:
 
     # Rows
 
+    def _is_tidy_due(self, now_s: float) -> bool:
+        """A flow whose only statement has the cursors that the databases know is tidied less often."""
+        progress = self._copier.progress
+        is_kept = progress is not None and progress.lanes == ALL_LANES and progress.needed == self._kept[1]
+        is_settled = is_kept and self._has_one_statement
+        return now_s >= self._tidy_s + (_SETTLED_PAUSE_S if is_settled else 0.0)
+
     def _tidy(self, rules: ReplicationRules, now_s: float) -> None:
         """Removes the statements that better ones have replaced, and releases the rows that all lanes have passed."""
         snapshot = self._state.snapshot(self._copier.flow)
         used = {each.serial for each in snapshot.parts(rules)}
         self._state.drop_progress(snapshot.flow, [each for each in snapshot.progress if each.serial not in used])
         self._keep(snapshot.joined(rules).needed)
+        self._has_one_statement = len(snapshot.progress) == 1
         self._tidy_s = now_s + 2 * self._settings.takeover_time
 
     def _end(self, endpoint: str, now_s: float, *, is_gone: bool) -> None:

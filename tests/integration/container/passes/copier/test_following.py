@@ -1,6 +1,7 @@
 """Which changes reach the destination, how often, and what the status says meanwhile."""
 
 import logging
+import random
 import shutil
 import sqlite3
 import time
@@ -23,6 +24,7 @@ from objstore.object_access.store import InDoubt
 from objstore.object_layer.versions.key import KeyVersions
 from objstore.peers.node_client import NodeClient
 from objstore.replication.buckets.state import ACCOUNT as STATE_ACCOUNT
+from objstore.replication.buckets.state import REGISTRY_PATH, ReplicationState
 from objstore.wire.consistency.times import STALE_HEADERS
 from objstore.wire.container_update import ContainerUpdate
 from objstore.wire.row_feed import ALL_LANES, FEED, LARGE_BYTES
@@ -469,3 +471,40 @@ def test_the_nodes_divide_a_bandwidth_limit(world, monkeypatch):
     seconds_for_100_kb(daemons[1])
     daemons[0].coordinate()
     assert seconds_for_100_kb(daemons[0]) - first == pytest.approx(300, abs=20), "now it is"
+
+
+def test_a_routine_check_reads_one_replica_until_more_than_a_heartbeat_changes(world, monkeypatch):
+    world.replicate(world.rule())
+    first, second = world.daemon, world.new_daemon("n1")
+    world.copy(first, second, first, second)
+    quorum_reads, registry = [], ReplicationState.registry
+    monkeypatch.setattr(ReplicationState, "registry", lambda state: quorum_reads.append(1) or registry(state))
+    for _ in range(3):
+        world.clock.passed_s += 4
+        assert first.coordinate(is_routine=True) and second.coordinate(is_routine=True)
+    (worker,) = first.workers.values()
+    assert (worker.copier.held_lanes, second.workers, quorum_reads) == (ALL_LANES, {}, [])
+    resync = world.replication.resync(ACCOUNT, world.name, worker.copier.flow.destination)
+    first.coordinate(is_routine=True)
+    assert worker.copier.flow.resync == resync
+
+
+def test_routine_checks_take_over_from_a_silent_node_in_the_same_time(world):
+    world.replicate(world.rule())
+    first, second = world.daemon, world.new_daemon("n1")
+    world.copy(first, second, first, second)
+    for _ in range(16):
+        world.clock.passed_s += 2
+        second.coordinate(is_routine=True)
+    assert [each.copier.sender.lanes for each in second.workers.values()] == [ALL_LANES]
+
+
+def test_a_routine_check_turns_to_a_quorum_if_its_replica_fails(world, monkeypatch):
+    world.replicate(world.rule())
+    world.copy()
+    monkeypatch.setattr(random, "choice", lambda members: members[0])
+    without_container_server(world, world.replication.feed._place(REGISTRY_PATH)[1][0].id)
+    (worker,) = world.daemon.workers.values()
+    resync = world.replication.resync(ACCOUNT, world.name, worker.copier.flow.destination)
+    world.daemon.coordinate(is_routine=True)
+    assert worker.copier.flow.resync == resync
