@@ -67,6 +67,7 @@ class UnresponsiveServers:
         self._groups: dict[Address, Hashable] = {}
         self._cleared: dict[Hashable, set[Address]] = {}
         self._slow_until_s: dict[Address, float] = {}
+        self._frozen: set[Address] = set()
 
     def note_timeout(self, address: Address, group: Hashable = None) -> bool:
         """Records a timeout. Returns True for the first one since the server last responded.
@@ -86,6 +87,10 @@ class UnresponsiveServers:
     def has_timed_out(self, address: Address) -> bool:
         """Returns whether a probe of the server is outstanding, and it has not responded to one lately."""
         return address in self._groups and running_s() >= self._slow_until_s.get(address, -math.inf)
+
+    def is_frozen(self, address: Address) -> bool:
+        """Returns whether a whole probe of the server has timed out, and it has not responded since."""
+        return address in self._frozen
 
     def is_unresponsive(self, address: Address, group: Hashable = None) -> bool:
         """Returns whether to skip the server for now."""
@@ -108,6 +113,7 @@ class UnresponsiveServers:
         has_responded = False
         try:
             while not (has_responded := self._probe(address)) and green.monotonic() < lapse_at_s:
+                self._frozen.add(address)
                 green.sleep(PAUSE_S)
         finally:
             self._trust(address)
@@ -117,6 +123,7 @@ class UnresponsiveServers:
             _log.warning("peer=%s:%d unresponsive for %.0f s; requests will try it again", *address, self._lapse_s)
 
     def _trust(self, address: Address) -> None:
+        self._frozen.discard(address)
         group = self._groups.pop(address)
         if group is None:
             return

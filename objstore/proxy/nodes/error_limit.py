@@ -69,8 +69,12 @@ class ErrorLimiter:
         return self._unresponsive.note_timeout(node.address, node.device.machine)
 
     def has_timed_out(self, node: ReplicaLocation) -> bool:
-        """Returns whether the server has timed out and seems frozen, because it has not responded lately."""
+        """Returns whether the server has timed out, and has not responded to a probe lately."""
         return self._unresponsive.has_timed_out(node.address)
+
+    def is_frozen(self, node: ReplicaLocation) -> bool:
+        """Returns whether the server has also let a whole probe time out."""
+        return self._unresponsive.is_frozen(node.address)
 
     def is_limited(self, node: ReplicaLocation) -> bool:
         """Returns whether requests currently skip the replica."""

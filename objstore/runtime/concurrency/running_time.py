@@ -5,7 +5,7 @@ promises and all else whose expiry another process relies on must use the monoto
 
 While a green thread waits, a timer ticks. The time by which a tick is late is lost, because the process was stopped,
 throttled or busy. The rest counts at the thread's speed (host/thread_speed.py), which is also that of the servers on
-this machine. An idle machine loses no time. See doc/decisions/0075-running-time.md.
+this machine. An idle machine loses no time. See doc/decisions/0078-running-time.md.
 """
 
 from __future__ import annotations

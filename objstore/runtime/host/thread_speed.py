@@ -2,7 +2,7 @@
 
 The kernel counts how long a thread has run, and how long it has waited for a processor (schedstat in proc(5)). A thread
 that waits for another one hardly runs, but each time that it wakes up it shows how long the queue for a time slice is.
-Without these counters, the speed is always 1. See doc/decisions/0075-running-time.md.
+Without these counters, the speed is always 1. See doc/decisions/0078-running-time.md.
 """
 
 from __future__ import annotations

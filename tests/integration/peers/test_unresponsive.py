@@ -7,6 +7,7 @@ import pytest
 from objstore.peers import unresponsive as module
 from objstore.peers.unresponsive import UnresponsiveServers, options
 from objstore.runtime import green
+from tests.support.http import wait_until
 from tests.support.limits import Frozen, settle
 
 A, B, C = ("10.0.0.1", 6200), ("10.0.0.1", 6201), ("10.0.0.2", 6200)
@@ -64,6 +65,16 @@ def test_a_server_that_has_just_responded_to_a_probe_is_slow_rather_than_frozen(
     unresponsive.note_timeout(A)
     assert (unresponsive.is_unresponsive(A), unresponsive.has_timed_out(A)) == (True, is_frozen)
     frozen.thaw()
+
+
+def test_a_server_is_frozen_from_a_probe_that_times_out_until_it_responds(frozen, monkeypatch):
+    monkeypatch.setattr(module, "PAUSE_S", 0)
+    states, probes = [], [lambda _: False, frozen]
+    unresponsive = UnresponsiveServers(lambda at: states.append(unresponsive.is_frozen(at)) or probes.pop(0)(at))
+    unresponsive.note_timeout(A)
+    wait_until(lambda: not probes)
+    frozen.thaw()
+    assert (states, unresponsive.is_frozen(A)) == ([False, True], False)
 
 
 def test_servers_of_the_same_group_are_under_suspicion_until_they_answer(frozen):
