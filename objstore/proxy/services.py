@@ -29,7 +29,7 @@ from objstore.peers.exchange import BackendCaller, BackendRequest, LocalReader, 
 from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.proxy.nodes.error_limit import ErrorLimiter
 from objstore.proxy.nodes.fault_log import FaultLog
-from objstore.proxy.nodes.order import Key, NodeOrder, Ordering, Timings, WriteCandidates
+from objstore.proxy.nodes.order import Key, NodeOrder, Ordering, ReadCandidates, Timings, WriteCandidates
 from objstore.proxy.read.damaged_archives import DamagedArchives
 from objstore.proxy.read.database_quorum import DatabaseQuorumRead
 from objstore.proxy.read.first_response import FirstResponseRead, ReadTimeouts
@@ -371,7 +371,9 @@ class Services:
             plan,
             use_replication=use_replication,
         )
-        read.run(place.order.lending(place.ring, place.partition))
+        nodes, doubtful = place.order.lending(place.ring, place.partition)
+        # A handoff that does not respond changes nothing about the 404, so the read does not wait for a frozen one.
+        read.run(ReadCandidates(nodes, (node for node in doubtful if not self.errors.is_frozen(node))))
         return read
 
     def read_quorum(self, place: RingLocation) -> int:

@@ -260,3 +260,16 @@ def test_reads_share_a_connection_to_each_server(nodes, proxy, primaries):
     proxy.put(PATH, body=b"b")
     assert several(proxy) == {(200, b"b")}
     assert len(nodes.asked("object", "TIMES")) == before
+
+
+@pytest.mark.parametrize(("is_frozen", "is_asked"), [(False, True), (True, False)])
+def test_a_read_of_a_missing_object_does_not_wait_for_a_frozen_handoff(
+    nodes, proxy, primaries, monkeypatch, is_frozen, is_asked
+):
+    (handoff,), asked = {0, 1, 2, 3} - set(primaries), []
+    errors = type(proxy.app._services.errors)
+    monkeypatch.setattr(errors, "is_limited", lambda _, node: node.index is None)
+    monkeypatch.setattr(errors, "is_frozen", lambda _, node: is_frozen and node.index is None)
+    nodes.refuses = lambda kind, node, environ: asked.append((kind, node))
+    assert proxy.get(PATH).status == 404
+    assert (("object", handoff) in asked) == is_asked
