@@ -42,7 +42,7 @@ from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.backoff import backoff_s
 from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
 from objstore.proxy.consistency.promised_read import can_promise_at_once, filter_refusal, read_and_promise
-from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
+from objstore.proxy.consistency.promises import PROMISE_TIMEOUT_S, PromiseOutcome, PromiseRound
 from objstore.proxy.consistency.removal_check import RemovalCheck
 from objstore.proxy.policy_types.interface import ObjectReadResult
 from objstore.proxy.policy_types.table import reader_of
@@ -52,6 +52,7 @@ from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import Sent, timestamp_after
 from objstore.proxy.write.update_targets import Headers
 from objstore.runtime import green
+from objstore.runtime.concurrency.running_time import running_s
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.consistency.promised_read import conditions_hold, conditions_of
 from objstore.wire.consistency.times import NOTHING, ReplicaTimes, timestamp_in
@@ -60,6 +61,7 @@ from objstore.wire.object_read import CHANGED
 
 EXCLUSIVE_S = 7.5
 """How long promises certainly exclude competitors once requested. It is less than HELD_S in storage/promises.py."""
+_SLOW_ROUNDS_MAX = 3
 TOO_LATE = frozenset({HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED})
 
 
@@ -185,7 +187,8 @@ class PromisedWrite(ABC):
 
     def admit(self, fixed: Timestamp | None) -> WriteAttempt | Response:
         """Obtains the promises and returns the attempt, or a final response. `fixed` is a timestamp already chosen."""
-        give_up_s, is_post = green.monotonic() + CONTENTION_TIMEOUT_S, self._request.method == "POST"
+        give_up_s, is_post = running_s() + CONTENTION_TIMEOUT_S, self._request.method == "POST"
+        late_count = 0
         for retry_count in count():
             if (ended := self._prepare(fixed)) is not None:
                 return ended
@@ -201,7 +204,10 @@ class PromisedWrite(ABC):
                     break
             if outcome is PromiseOutcome.UNKNOWN:
                 return WriteAttempt(stamp, may_only_create=self._request.header("if-none-match") == "*")
-            if outcome is PromiseOutcome.NO_QUORUM or green.monotonic() > give_up_s:
+            # The next read finds out whether servers that have missed the timeout are gone or only slow.
+            late_count += outcome is PromiseOutcome.NO_QUORUM
+            is_slow = round_s >= PROMISE_TIMEOUT_S and late_count < _SLOW_ROUNDS_MAX
+            if (outcome is PromiseOutcome.NO_QUORUM and not is_slow) or running_s() > give_up_s:
                 break
             green.sleep(backoff_s(retry_count, round_s))
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)

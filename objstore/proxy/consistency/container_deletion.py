@@ -188,7 +188,7 @@ class ContainerDeletions:
             if (refused := _refusal(info)) is not None:
                 return refused
             if green.monotonic() > give_up_s:
-                break
+                continue  # A request may have reopened the container by now, so it is closed again.
             was_refused = if_empty and any(
                 is_success(each.status) and not each.headers.get(CLOSED_AT) for each in write.replies
             )

@@ -21,11 +21,12 @@ from objstore.http.wsgi.hooks import BeforeCommit, PassedCondition
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.peers.exchange import BackendExchange, BackendRequest, wait_for_completed
-from objstore.proxy.consistency.promises import PROMISE_TIMEOUT_S, PromiseResults, PromiseRound
+from objstore.proxy.consistency.promises import PROMISE_SPREAD_S, PROMISE_TIMEOUT_S, PromiseResults, PromiseRound
 from objstore.proxy.policy_types.interface import ObjectReadResult
 from objstore.proxy.services import RingLocation, Services
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
+from objstore.runtime.concurrency.running_time import running_s
 from objstore.wire.consistency.promise import UnresolvedPromise
 from objstore.wire.consistency.promised_read import READS, conditions_of, is_unchanged, state_in
 from objstore.wire.consistency.times import TIMES
@@ -88,9 +89,9 @@ def read_and_promise(
     needs_handoffs = not is_whole_key(place.path)
     may_be_new = request.method == "PUT" and "if-match" not in headers and CHANGED not in headers
     handoffs = _query_handoffs(services, place, promises) if needs_handoffs and may_be_new else None
-    _wait(services, place, calls, started_s + PROMISE_TIMEOUT_S)
+    _wait(services, place, calls)
     # The promises expire in real time, and must have been given close together.
-    state = _agreed_state(place, calls) if green.monotonic() <= started_s + PROMISE_TIMEOUT_S else None
+    state = _agreed_state(place, calls) if green.monotonic() <= started_s + PROMISE_SPREAD_S else None
     if needs_handoffs and state is not None and CHANGED not in state:
         handoffs = _query_handoffs(services, place, promises) if handoffs is None else handoffs
         state = state if _lack_object(services, place, handoffs) else None
@@ -107,11 +108,11 @@ def read_and_promise(
     return PromisedRead(found, stamp, started_s, {node: _head_of(call) for node, call in calls.items()})
 
 
-def _wait(services: Services, place: RingLocation, calls: _Calls, deadline_s: float) -> None:
+def _wait(services: Services, place: RingLocation, calls: _Calls) -> None:
     """Waits for all results, but only briefly for those of a minority."""
-    pending = list(calls.values())
-    while pending and (left_s := deadline_s - green.monotonic()) > 0:
-        had_majority = 2 * len(pending) < len(calls)
+    pending, deadline_s = list(calls.values()), running_s() + PROMISE_TIMEOUT_S
+    while pending and (left_s := deadline_s - running_s()) > 0:
+        had_majority = len(calls) - len(pending) >= replica_slots_of(place.members).majority
         wait_for_results(pending, min(left_s, place.settings.post_quorum_timeout))
         pending = [call for call in pending if call.status is None]
         if had_majority:

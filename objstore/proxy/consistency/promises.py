@@ -6,6 +6,7 @@ The requests travel as records where the policy has write batches, unless the cl
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping, Sequence, Set
 from enum import Enum
 from urllib.parse import unquote
@@ -38,7 +39,9 @@ from objstore.wire.request import DRIVE_FULL
 from objstore.wire.write_records import promise_fields
 
 PROMISE_TIMEOUT_S = 2.0
-"""How long servers may take to promise. storage/promises.py allows for slightly more."""
+"""How long the proxy waits for promises, in running time."""
+PROMISE_SPREAD_S = 3.0
+"""The longest round whose promises are used, in real time. storage/promises.py allows for this much."""
 
 PromiseResults = Mapping[ReplicaLocation, ResponseHead]
 
@@ -81,11 +84,11 @@ class PromiseRound:
         Promises that do not add up to a quorum are released. The quorum is a majority, unless the write stores a body
         (has_body) as fragments. It then needs its write quorum, because only servers that have promised accept it.
         """
-        needed, results = self._needed(has_body), dict[ReplicaLocation, ResponseHead]()
+        needed, results, started_s = self._needed(has_body), dict[ReplicaLocation, ResponseHead](), green.monotonic()
         pending = self._start(self._place.members, stamp, [*promise_headers(stamp, seen), *more_headers])
-        deadline_s = green.monotonic() + PROMISE_TIMEOUT_S
+        deadline_s, latest_s = green.monotonic() + PROMISE_TIMEOUT_S, math.inf
         in_sync, is_supported = InSyncReplicas(replica_slots_of(self._place.members)), True
-        while pending and is_supported and (completed := wait_for_completed(pending, deadline_s)):
+        while pending and is_supported and (completed := wait_for_completed(pending, deadline_s, latest_s)):
             for exchange in completed:
                 pending.remove(exchange)
                 if (head := self._head_of(exchange)) is not None:
@@ -95,11 +98,15 @@ class PromiseRound:
                         in_sync.record(exchange.node, head.headers)
             if len(in_sync.slots) >= needed:
                 # Wait briefly for the rest: a server that promises a little later will store the write too.
-                deadline_s = min(deadline_s, green.monotonic() + self._place.settings.post_quorum_timeout)
+                latest_s = min(latest_s, green.monotonic() + self._place.settings.post_quorum_timeout)
         for exchange in pending:
             self._services.faults.failed(exchange.node, PeerTimedOut(f"no response to {PROMISE}"))
             exchange.discard()
-        return self.accept(stamp, seen, results, has_body=has_body)
+        outcome = self.accept(stamp, seen, results, has_body=has_body)
+        if outcome is PromiseOutcome.GIVEN and green.monotonic() > started_s + PROMISE_SPREAD_S:
+            self.withdraw(stamp, self.given)
+            return PromiseOutcome.REFUSED
+        return outcome
 
     def accept(
         self, stamp: Timestamp, seen: ReplicaTimes, results: PromiseResults, *, has_body: bool

@@ -7,6 +7,7 @@ import pytest
 from objstore.peers import unresponsive as module
 from objstore.peers.unresponsive import UnresponsiveServers, options
 from objstore.runtime import green
+from tests.support.http import wait_until
 from tests.support.limits import Frozen, settle
 
 A, B, C = ("10.0.0.1", 6200), ("10.0.0.1", 6201), ("10.0.0.2", 6200)
@@ -51,6 +52,29 @@ def test_a_server_that_times_out_again_is_left_alone_again():
         assert unresponsive.note_timeout(A, "machine")
         settle()
     assert unresponsive.is_unresponsive(A)
+
+
+@pytest.mark.parametrize(("slow_s", "is_frozen"), [(3600.0, False), (-1.0, True)])
+def test_a_server_that_has_just_responded_to_a_probe_is_slow_rather_than_frozen(frozen, monkeypatch, slow_s, is_frozen):
+    monkeypatch.setattr(module, "SLOW_S", slow_s)
+    probes = [lambda _: True, frozen]
+    unresponsive = UnresponsiveServers(lambda address: probes.pop(0)(address))
+    unresponsive.note_timeout(A)
+    assert unresponsive.has_timed_out(A)
+    settle()
+    unresponsive.note_timeout(A)
+    assert (unresponsive.is_unresponsive(A), unresponsive.has_timed_out(A)) == (True, is_frozen)
+    frozen.thaw()
+
+
+def test_a_server_is_frozen_from_a_probe_that_times_out_until_it_responds(frozen, monkeypatch):
+    monkeypatch.setattr(module, "PAUSE_S", 0)
+    states, probes = [], [lambda _: False, frozen]
+    unresponsive = UnresponsiveServers(lambda at: states.append(unresponsive.is_frozen(at)) or probes.pop(0)(at))
+    unresponsive.note_timeout(A)
+    wait_until(lambda: not probes)
+    frozen.thaw()
+    assert (states, unresponsive.is_frozen(A)) == ([False, True], False)
 
 
 def test_servers_of_the_same_group_are_under_suspicion_until_they_answer(frozen):
