@@ -81,7 +81,7 @@ class Clients:
             **{f"AWS_{name}": value for name, value in keys.items()},
             **{f"RCLONE_CONFIG_STORE_{name}": value for name, value in remote.items()},
         }
-        command = [found["python"], Path(__file__).with_name("apps_boto3.py")]
+        command = [found["python"], Path(tools.__file__).with_name("with_jobs.py")]
         self._python = subprocess.Popen(
             command, env=self._environ, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )

@@ -1084,6 +1084,7 @@ NAMES: dict[str, dict[str, str]] = {
     "objstore.db.container.shards": {"filled": "with_gap_filled"},
     "objstore.db.container.sync_links": {"settle": "update_link"},
     "objstore.db.container.sync_rows": {"SyncState": "ContainerSyncState"},
+    "objstore.db.database": {"F": "objstore.compatibility.retired:T"},
     "objstore.db.kind": {"Kind": "DatabaseKind"},
     "objstore.db.maintenance.audit": {"Finding": "DatabaseAuditResult"},
     "objstore.db.maintenance.check": {"arrived_problem": "received_file_problem"},

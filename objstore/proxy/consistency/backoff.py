@@ -28,6 +28,7 @@ def pause_before_retry(attempts: WriteAttempts, started_s: float) -> None:
 
     started_s: The monotonic time at which the last attempt began.
     """
-    if attempts.count % 2 == 0:
-        pause_s = backoff_s(attempts.count // 2 - 1, green.monotonic() - started_s)
+    pair_count, is_odd = divmod(attempts.count, 2)
+    if not is_odd:
+        pause_s = backoff_s(pair_count - 1, green.monotonic() - started_s)
         green.sleep(max(0.0, min(pause_s, attempts.remaining_s)))

@@ -1,4 +1,4 @@
-"""The boto3 jobs of apps.py. This program runs in the clients' environment, and gets its endpoint and keys from theirs.
+"""The boto3 jobs of benchmarks/apps.py. Runs in a Python that has boto3, with endpoint and keys in the environment.
 
 Each line of its input is a JSON list of a job's name and arguments. It prints a line when the job has ended.
 """
