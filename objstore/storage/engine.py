@@ -433,7 +433,7 @@ class CachedReader(Protocol):
         """Opens an object. A body without a descriptor has been verified. Raises DamagedObject or NameMismatch."""
 
 
-class CachedKeyReader(Protocol):
+class CachedKeyReader(CachedReader, Protocol):
     """An optional capability of a CachedReader."""
 
     def latest_entry(self, null: ObjectAddress, opens: bool) -> tuple[LatestEntry, StoredObject | Absent | None]:

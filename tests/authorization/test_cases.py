@@ -204,7 +204,8 @@ def test_the_parts_of_an_upload_have_the_acl_of_the_upload(world):
     multipart(world, "k", b"parts", x_amz_acl="bucket-owner-full-control")
     stored = world.system("GET", "k")
     assert stored.body == b"parts"
-    assert not [name for name in stored.headers if "conditions" in name]
+    # The object keeps the values by which a repeated completion is authorized, but does not name its uploader.
+    assert not [value for value in stored.headers.values() if "uploader" in value]
 
 
 # Each effect needs its permission

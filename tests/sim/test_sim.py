@@ -64,6 +64,7 @@ PROMISE_CAUGHT_BY = {
     "old rings trusted": "left-behind",
 }
 """Mutations of the strong consistency protocol, and the faults that make each visible to clients."""
+SWAPS_CAUGHT_BY = {"logged promises forgotten": "none"}
 RACE_CAUGHT_BY = {"nothing withdrawn": "busy,clocks"}
 """The same, for mutations that are visible only when all clients write one object."""
 LOCKS_CAUGHT_BY = {"own clock ends retention": "1..10", "locks checked early": "1..20"}
@@ -293,8 +294,9 @@ def test_of_competing_conditional_writes_at_most_one_succeeds(options):
 
 
 @pytest.mark.long
-def test_clients_hear_of_it_when_promises_in_the_log_are_forgotten():
-    assert_heard("swaps", "logged promises forgotten", "none", "--engine", "native")
+@pytest.mark.parametrize("mutation", SWAPS_CAUGHT_BY)
+def test_clients_hear_of_it_when_promises_in_the_log_are_forgotten(mutation):
+    assert_heard("swaps", mutation, SWAPS_CAUGHT_BY[mutation], "--engine", "native")
 
 
 @pytest.mark.parametrize("engine", ["packed", "native"])
@@ -464,6 +466,7 @@ def test_every_mutation_is_tried():
     assert not CAUGHT_BY.keys() & CAUGHT_BY_MORE.keys()
     caught = CAUGHT_BY | CAUGHT_BY_MORE | PROMISE_CAUGHT_BY | RACE_CAUGHT_BY | MOVES_CAUGHT_BY | LOCKS_CAUGHT_BY
     caught |= PACKED_CAUGHT_BY | FRAGMENTS_CAUGHT_BY | SCENARIO_CAUGHT_BY | GROWTH_CAUGHT_BY | POWER_CAUGHT_BY
+    caught |= SWAPS_CAUGHT_BY
     source = "".join((ROOT / "tests/sim" / name).read_text() for name in ("mutations.py", "fragment_mutations.py"))
     known = re.findall(r'^    "(.+)": _\w+,$', source, re.MULTILINE)
     assert sorted(known) == sorted(caught)

@@ -206,6 +206,7 @@ class Drives:
         """Runs a statement on all replicas of a database, or on the first ones. Returns the last one's rows."""
         for file in self.databases(path)[:count]:
             with closing(connect(str(file))) as connection:
+                connection.execute("PRAGMA busy_timeout = 60000")  # The server may be merging pending rows.
                 rows = connection.execute(statement, values).fetchall()
         return rows
 

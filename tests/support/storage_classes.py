@@ -33,6 +33,7 @@ class ClassWorld(LifecycleWorld):
         self.s3 = S3Site(self.proxy, inside=inside, min_segment_size="1")
 
     def body_containers(self, bucket):
+        self.nodes.merge_pending_rows()
         names = {
             job.bucket for daemon in self.daemons for job in daemon.jobs(EVERYTHING) if job.account == BODIES_ACCOUNT
         }

@@ -29,8 +29,8 @@ PutObject                                   6            22         22         1
 PutObject, overwrite                        6            18         18         11             31          31
 PutObject, 256 KiB                          6            22         22         11             31          31
 PutObject, 5 MiB                            9            25         25         15             35          35
-PutObject, If-None-Match                   13            37         37         19             45          45
-PutObject, If-Match                        15            31         31         24             50          50
+PutObject, If-None-Match                   13            37         37         18             44          44
+PutObject, If-Match                        13            31         31         21             50          50
 CopyObject                                 10            30         30         17             43          43
 GetObject                                   2             4          4          3              6           6
 GetObject, 5 MiB                            2             4          4          3              6           6
@@ -38,21 +38,21 @@ GetObject, range                            2             4          4          
 GetObject, missing key                      4             6          6          3              5           5
 HeadObject                                  2             4          4          3              6           6
 GetObjectAttributes                         2             4          4          3              6           6
-PutObjectTagging                            8            12         19         11             17          27
+PutObjectTagging                            8            12         19         10             17          27
 GetObjectTagging                            2             4          4          3              6           6
-DeleteObjectTagging                         8            12         19         11             17          27
+DeleteObjectTagging                         8            12         19         10             17          27
 GetObjectAcl                                2             4          4          3              6           6
-PutObjectRetention                          -             -         23          -              -          33
+PutObjectRetention                          -             -         23          -              -          32
 GetObjectRetention                          -             -          4          -              -           6
-PutObjectLegalHold                          -             -         23          -              -          33
+PutObjectLegalHold                          -             -         23          -              -          32
 GetObjectLegalHold                          -             -          4          -              -           6
 ListObjects                                 2             2          2          2              2           2
 ListObjectsV2                               2             2          2          2              2           2
 ListObjectVersions                          2             4          4          2              4           4
 HeadBucket                                  2             2          2          2              2           2
 GetObject, version                          -             2          2          -              3           3
-DeleteObject, old version                   -            12         23          -             16          32
-DeleteObject, current version               -            26         37          -             37          53
+DeleteObject, old version                   -            12         21          -             16          29
+DeleteObject, current version               -            26         35          -             37          50
 DeleteObject                                6            16         16          7             24          24
 DeleteObjects, 2 keys                      12            32         32         14             48          48
 CreateMultipartUpload, first               20            20         20         25             25          25
@@ -65,7 +65,7 @@ CompleteMultipartUpload, 3 parts           40            56         56         5
 GetObject, 3 parts                          8            10         10         12             15          15
 GetObject, range of a part                  4             6          6          6              9           9
 HeadObject, 3 parts                         2             4          4          3              6           6
-DeleteObject for good, 3 parts             19            41         52         22             50          66
+DeleteObject for good, 3 parts             19            41         50         22             50          63
 PutObject over a multipart object          19            18         18         26             31          31
 PutObject, bucket with uploads              6            22         22         11             31          31
 DeleteObject, bucket with uploads           6            16         16          7             24          24
@@ -82,8 +82,8 @@ PutObject                                   6             6          6         1
 PutObject, overwrite                        6             6          6         11             11          11
 PutObject, 256 KiB                          6             6          6         11             11          11
 PutObject, 5 MiB                            9             9          9         15             15          15
-PutObject, If-None-Match                   13            13         13         19             19          19
-PutObject, If-Match                        15            15         15         24             24          24
+PutObject, If-None-Match                   10             9          9         15             15          15
+PutObject, If-Match                        11            11         11         18             18          18
 CopyObject                                 10            10         10         17             17          17
 GetObject                                   2             2          2          3              3           3
 GetObject, 5 MiB                            2             2          2          3              3           3
@@ -91,41 +91,41 @@ GetObject, range                            2             2          2          
 GetObject, missing key                      4             4          4          3              3           3
 HeadObject                                  2             2          2          3              3           3
 GetObjectAttributes                         2             2          2          3              3           3
-PutObjectTagging                            8            10         17         11             14          24
+PutObjectTagging                            8            10         17         10             14          24
 GetObjectTagging                            2             2          2          3              3           3
-DeleteObjectTagging                         8            10         17         11             14          24
+DeleteObjectTagging                         8            10         17         10             14          24
 GetObjectAcl                                2             2          2          3              3           3
-PutObjectRetention                          -             -         17          -              -          24
+PutObjectRetention                          -             -         17          -              -          23
 GetObjectRetention                          -             -          2          -              -           3
-PutObjectLegalHold                          -             -         17          -              -          24
+PutObjectLegalHold                          -             -         17          -              -          23
 GetObjectLegalHold                          -             -          2          -              -           3
 ListObjects                                 2             2          2          2              2           2
 ListObjectsV2                               2             2          2          2              2           2
 ListObjectVersions                          2             2          2          2              2           2
 HeadBucket                                  2             2          2          2              2           2
 GetObject, version                          -             2          2          -              3           3
-DeleteObject, old version                   -             6         13          -              8          18
-DeleteObject, current version               -             6         13          -              8          18
+DeleteObject, old version                   -             6          9          -              7          11
+DeleteObject, current version               -             6          9          -              7          11
 DeleteObject                                6             6          6          7             11          11
 DeleteObjects, 2 keys                      12            12         12         14             22          22
 CreateMultipartUpload, first               20            20         20         25             25          25
 CreateMultipartUpload                       6             6          6         11             11          11
 UploadPart                                 12            12         12         17             17          17
 UploadPart, 5 MiB                          15            15         15         21             21          21
-ListParts                                   8             8          8          8              8           8
+ListParts                                   4             4          4          5              5           5
 ListMultipartUploads                        5             5          5          5              5           5
-CompleteMultipartUpload, 3 parts           40            40         40         58             58          58
+CompleteMultipartUpload, 3 parts           20            20         20         27             27          27
 GetObject, 3 parts                          8             8          8         12             12          12
 GetObject, range of a part                  4             4          4          6              6           6
 HeadObject, 3 parts                         2             2          2          3              3           3
-DeleteObject for good, 3 parts             19            21         28         22             25          35
-PutObject over a multipart object          19             6          6         26             11          11
+DeleteObject for good, 3 parts              9             9         12         10             10          14
+PutObject over a multipart object           9             6          6         14             11          11
 PutObject, bucket with uploads              6             6          6         11             11          11
 DeleteObject, bucket with uploads           6             6          6          7             11          11
 ListObjectsV2, bucket with uploads          2             2          2          2              2           2
-UploadPart, replacement                    33            35         35         49             51          51
+UploadPart, replacement                    30            32         32         46             48          48
 UploadPartCopy                             16            16         16         23             23          23
-AbortMultipartUpload                       19            21         21         18             20          20
+AbortMultipartUpload                       16            16         16         20             20          20
 CreateBucket                                9             9          9          9              9           9
 DeleteBucket                               14            14         14         14             14          14
 """

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from objstore.copying.version import ObjectVersion, VersionKind
+from objstore.object_layer.parts import PartCleanup
 from tests.integration.s3.test_replicas import shifted
 from tests.support.replicas import ReplicaBucket, site_with_own_secrets
 from tests.support.storage_nodes import StorageNodes
@@ -75,12 +76,14 @@ def test_a_later_null_version_does_not_destroy_one_that_is_locked(site):
     assert (b.content(), kept.id, kept.body, kept.hold.value) == (b"later", held.time.normal, b"held", "ON")
 
 
-def test_the_parts_of_a_replaced_null_version_are_released_while_versioning_is_enabled(site):
+def test_the_parts_of_a_replaced_null_version_are_released_while_versioning_is_enabled(site, monkeypatch):
     a, b = ReplicaBucket(site, "Suspended"), ReplicaBucket(site, "Enabled")
     b.take(a, a.upload({1: b"a", 2: b"b"}))
-    hidden = f"/v1/AUTH_main/\0uploads\0{b.name}", {"x-backend-allow-reserved-names": "true"}
-    assert b"done" in site.system.get(*hidden).body
+    released = []
+    monkeypatch.setattr(
+        PartCleanup, "release_soon", lambda *arguments: released.append(PartCleanup.release(*arguments))
+    )
 
     assert b.take(a, a.put(b"plain")) == ["applied"]
 
-    assert b"done" not in site.system.get(*hidden).body and ids(b) == ["null"]
+    assert set(released) == {True} and ids(b) == ["null"]

@@ -149,10 +149,12 @@ def test_a_promise_outlasts_the_move_of_its_object(start):
 def test_a_batch_sees_files_that_have_not_moved_yet(start, tmp_path):
     at = address(MOVING, 3)
     put(start(2), at, FILE, NOW + 1)
-    with start(3).batch("sda", 0) as batch:
+    with (engine := start(3)).batch("sda", 0) as batch:
         with pytest.raises(Conflict):
             batch.delete(at, ts(NOW), order=WriteOrder.LAST)
         batch.delete(at, ts(NOW + 2))
+    while engine.maintain("sda", 0):
+        pass
     assert not list(tmp_path.rglob("*.data"))
 
 

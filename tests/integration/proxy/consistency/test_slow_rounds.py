@@ -3,9 +3,11 @@
 import pytest
 
 from objstore.core.timestamp import Timestamp
-from objstore.proxy.consistency import conditional_write, container_deletion
+from objstore.proxy.consistency import conditional_write, container_deletion, promised_read, promises
 from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
 from objstore.proxy.read import object_quorum
+from tests.support.object_lock import versioning
+from tests.support.s3_site import S3Site
 from tests.support.storage_nodes import StorageNodes
 
 CONTAINER = "/v1/AUTH_a/c"
@@ -21,19 +23,32 @@ def proxy(tmp_path):
         yield proxy
 
 
-def test_promises_that_took_too_long_are_released_and_requested_again(proxy, monkeypatch):
+@pytest.fixture
+def separate_rounds(monkeypatch):
+    """Makes the round that reads and promises at once take too long."""
+    monkeypatch.setattr(promised_read, "PROMISE_SPREAD_S", -1.0)
+
+
+@pytest.mark.parametrize("is_versioned", [False, True])
+def test_promises_that_took_too_long_are_released_and_requested_again(
+    proxy, monkeypatch, separate_rounds, is_versioned
+):
+    s3 = S3Site(proxy)
+    assert not is_versioned or s3("PUT", "c", query={"versioning": ""}, body=versioning("Enabled")).status == 200
     acquire, limits = PromiseRound.acquire, [3600.0, -1.0]
 
     def timed(*arguments, **options):
-        monkeypatch.setattr(conditional_write, "PROMISE_SPREAD_S", limits.pop())
+        monkeypatch.setattr(promises, "PROMISE_SPREAD_S", limits.pop())
         return acquire(*arguments, **options)
 
     monkeypatch.setattr(PromiseRound, "acquire", timed)
-    assert (proxy.put(PATH, CREATE_ONLY, body=b"x").status, limits) == (201, [])
+    assert (s3("PUT", "c", "o", headers={"if-none-match": "*"}, body=b"x").status, limits) == (200, [])
 
 
 @pytest.mark.parametrize(("missed_count", "status"), [(2, 201), (3, 503)])
-def test_a_round_of_promises_that_has_timed_out_is_repeated_twice(proxy, monkeypatch, missed_count, status):
+def test_a_round_of_promises_that_has_timed_out_is_repeated_twice(
+    proxy, monkeypatch, separate_rounds, missed_count, status
+):
     acquire, missed = PromiseRound.acquire, [PromiseOutcome.NO_QUORUM] * missed_count
     monkeypatch.setattr(conditional_write, "PROMISE_TIMEOUT_S", 0.0)
     monkeypatch.setattr(PromiseRound, "acquire", lambda *a, **k: missed.pop() if missed else acquire(*a, **k))

@@ -40,6 +40,7 @@ def test_a_write_batch_does_not_free_the_large_file_that_it_deletes(tmp_path, fr
     store(engine, "o", bytes(SLOW_TO_FREE_BYTES))
     with engine.batch("sda", 0) as batch:
         batch.delete(address("o"), ts(NOW + 1))
+    assert engine.remove_postponed("sda", 0)
     assert not list(tmp_path.rglob("*.data"))
     assert freed_by.get(timeout=120) is not threading.current_thread()
 
