@@ -127,6 +127,16 @@ class ContainerInfo:
         """Whether any key may have the native format."""
         return self.has_entries or self.conversion is not None
 
+    def has_replaced(self, earlier: ContainerInfo) -> bool:
+        """Returns whether this is a new container that would not show an object which is written for the earlier one.
+
+        A container never loses its versions, and changes its policy only by a move.
+        """
+        if self is earlier or not (self.exists and earlier.exists):
+            return False
+        has_other_policy = self.policy_index != earlier.policy_index and self.move is None
+        return has_other_policy or (earlier.has_versions and not self.has_versions)
+
     def for_key(self, name: str) -> ContainerInfo:
         """Returns the info with the format of a key, or of the entry with this name."""
         if CONVERSION not in self.sysmeta or (running := self.conversion) is None:

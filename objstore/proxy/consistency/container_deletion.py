@@ -138,11 +138,12 @@ class ContainerDeletions:
             info = self._infos.container(request.environ, account, container, fresh=True)
         return ContainerInfo(HTTPStatus.SERVICE_UNAVAILABLE) if info.is_closed else info
 
-    def doubt(self, request: Request, account: str, container: str) -> int | None:
+    def doubt(self, request: Request, account: str, container: str, began: ContainerInfo | None = None) -> int | None:
         """Checks the container after an object PUT, and returns None if the PUT stands.
 
-        Returns 404 if the container was deleted during the PUT, and 503 if that is unknown. The lease is usually still
-        valid, so that no request is needed.
+        Returns 404 if the container was deleted during the PUT, and 503 if that is unknown. Returns 410 if another
+        container has replaced the one that the PUT began with. The lease is usually still valid, so that no request is
+        needed.
         """
         if not self._infos.is_strong:
             return None
@@ -151,6 +152,8 @@ class ContainerDeletions:
         while info.is_closed and green.monotonic() < until_s:
             green.sleep(_POLL_INTERVAL_S)
             info = self._infos.container_now(request.environ, account, container)
+        if began is not None and info.has_replaced(began):
+            return HTTPStatus.GONE
         if info.exists:
             # A deleted container appears to exist only because of this PUT, or of others that are being rolled back.
             return HTTPStatus.NOT_FOUND if info.was_deleted else None

@@ -17,6 +17,7 @@ from functools import partial
 
 from objstore.authz.original_time import ORIGINAL_TIME_KEY, take_original_time
 from objstore.consistency.quorum import fragment_write_quorum, majority
+from objstore.core.entries import entry_id
 from objstore.core.errors import ClientDisconnected, EtagMismatch
 from objstore.core.http.headers import environ_key, title
 from objstore.core.policy import ERASURE_CODING
@@ -433,7 +434,11 @@ class ObjectPuts:
         the container.
         """
         account, container, _ = change.names
-        doubt = self._deletions.doubt(change.request, account, container)
+        doubt = self._deletions.doubt(change.request, account, container, change.container)
+        if doubt == HTTPStatus.GONE:
+            if entry_id(change.names[2]) is not None:  # Any other object may have replaced one of the new container.
+                self._changes.roll_back(change, stamp)
+            return HTTPStatus.SERVICE_UNAVAILABLE
         if doubt != HTTPStatus.NOT_FOUND:
             return doubt
         is_in_doubt = self._changes.roll_back(change, stamp).status >= HTTPStatus.INTERNAL_SERVER_ERROR

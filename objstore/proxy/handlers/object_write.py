@@ -23,7 +23,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import CONDITION, CONTENT_TYPE_PARAMETERS, META_VALUE_LENGTH, NEVER_EXPIRES
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import HTML, Response, bad_request, page
+from objstore.http.wsgi.response import HTML, Response, bad_request, page, retry_needed
 from objstore.object_access.unversioned_writes import versioning_refusal
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.conditional_write import WriteAttempt
@@ -150,6 +150,8 @@ class ObjectWrites:
         """Keeps what the bucket's versioning and snapshots need. It reads the info again, which an upload outlasts."""
         environ = change.request.environ
         info = self._infos.container_leased(environ, *change.names[:2])
+        if info.has_replaced(change.container) and self._infos.is_strong:
+            return retry_needed("The bucket was deleted and created again during the request. Try again.")
         if info.is_plain:
             return conversion_refusal(self._infos, change)
         if (refused := versioning_refusal(environ, info) or conversion_refusal(self._infos, change)) is not None:

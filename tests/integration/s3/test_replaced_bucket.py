@@ -1,0 +1,45 @@
+"""A PUT whose bucket is deleted and created again while it runs. If it is acknowledged, the new bucket shows it."""
+
+import pytest
+
+from objstore.proxy.handlers.object_put import ObjectPuts
+from tests.support.object_lock import versioning
+from tests.support.s3_site import S3Site
+from tests.support.storage_nodes import StorageNodes
+
+pytestmark = pytest.mark.both_formats
+
+
+@pytest.fixture(scope="module")
+def nodes(tmp_path_factory, stored_format):
+    with StorageNodes(tmp_path_factory.mktemp("nodes"), stored_format=stored_format) as running:
+        yield running
+
+
+def create(s3, bucket, kind):
+    policy = {"x-storage-policy": "silver"} if kind == "silver" else {}
+    assert s3.swift.put(f"/v1/AUTH_a/{bucket}", policy).status == 201
+    if kind == "versioned":
+        assert s3("PUT", bucket, query={"versioning": ""}, body=versioning("Enabled")).status == 200
+
+
+@pytest.mark.parametrize("is_checked", [False, True], ids=["before the last check", "after it"])
+@pytest.mark.parametrize(("old", "new"), [("versioned", "plain"), ("plain", "silver"), ("plain", "plain")])
+def test_an_acknowledged_object_is_in_the_new_bucket(nodes, monkeypatch, old, new, is_checked):
+    s3, other, bucket = S3Site(nodes.proxy()), S3Site(nodes.proxy()), f"{old}-{new}-{is_checked:d}"
+    check = ObjectPuts._refusal_before_commit
+
+    def overtaken(*arguments):
+        monkeypatch.undo()
+        refusal = check(*arguments) if is_checked else None
+        assert other("DELETE", bucket).status == 204
+        create(other, bucket, new)
+        return refusal if is_checked else check(*arguments)
+
+    create(s3, bucket, old)
+    monkeypatch.setattr(ObjectPuts, "_refusal_before_commit", overtaken)
+    status = s3("PUT", bucket, "k", body=b"late").status
+
+    assert (status, other("GET", bucket, "k").status) in ([(200, 200)] if old == new else [(503, 404), (404, 404)])
+    if old == "versioned":
+        assert other("DELETE", bucket).status == 204
