@@ -52,7 +52,7 @@ encrypt = {encrypt}
 _ERROR_LIMIT_S = 61.0
 """For this long, a proxy avoids a node that has failed."""
 _REPAIR_ROUNDS = 3
-_FINAL_PAUSES_S = (61.0, 61.0, 61.0, DAY_S, DAY_S)
+_FINAL_PAUSES_S = (61.0, 61.0, 61.0, DAY_S, DAY_S, 61.0)
 """Each node has its turn with the pins of snapshots on another day."""
 _LIFECYCLE_ROUNDS_MAX = 12
 _SHARD_SIZE = "2"
