@@ -265,15 +265,20 @@ class InfoCache:
     ) -> AccountInfo | ContainerInfo:
         """Fetches and caches an entry.
 
-        If a fetch is already running, the caller waits for it once and checks the cache again, because all concurrent
-        requests miss when an entry expires.
+        All concurrent requests miss when an entry expires, so a caller waits for a running fetch and checks the cache
+        again. On a slow machine, the lease can end before the fetch does. The waiters then share the next fetch, which
+        has begun after their calls and therefore needs no lease.
 
         creator: The transaction ID of a request that may reuse the absence of the container.
         """
+        found: AccountInfo | ContainerInfo | None
         if not fresh and (fetched := self._fetching.get(name)) is not None:
             fetched.wait()
             if (found := self._cached(name)) is not None:
                 return found
+            if (fetched := self._fetching.get(name)) is not None and (found := fetched.wait()) is not None:
+                return found
+        found = None
         stamp, fetched_s = self._services.generations.current(name), self._services.clock.monotonic()
         self._fetching[name] = done = green.Future()
         try:
@@ -282,7 +287,7 @@ class InfoCache:
         finally:
             if self._fetching.get(name) is done:
                 del self._fetching[name]
-            done.set()
+            done.set(found)
         return found
 
     def _cached(self, name: str, environ: Environ | None = None) -> AccountInfo | ContainerInfo | None:

@@ -4,8 +4,10 @@ import os
 import signal
 import subprocess
 import time
+from base64 import b64encode
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
+from hashlib import md5
 from itertools import count, takewhile
 
 import pytest
@@ -44,6 +46,14 @@ def multipart(client, name):
     part = client.put(f"{path}&partNumber=1", bytes(5 << 20))
     listed = f"<Part><PartNumber>1</PartNumber><ETag>{part.headers.get('etag')}</ETag></Part>"
     return [part, client.ask("POST", path, f"<CompleteMultipartUpload>{listed}</CompleteMultipartUpload>".encode())]
+
+
+def many_deletions(client, name):
+    keys = "".join(f"<Object><Key>{name}-{number}</Key></Object>" for number in range(100))
+    body = f"<Delete>{keys}</Delete>".encode()
+    deleted = client.ask("POST", "/versioned?delete", body, {"Content-MD5": b64encode(md5(body).digest()).decode()})
+    assert len(deleted.texts("Deleted")) == 100, deleted.texts("Code")
+    return [deleted]
 
 
 JOBS = plain, versioned, conditional, bucket, multipart
@@ -101,25 +111,13 @@ def test_no_request_fails_beside_busy_loops(cluster, client):
     def names():
         return (str(number) for number in takewhile(lambda _: time.monotonic() < until_s, count()))
 
-    with ExitStack() as stack, ThreadPoolExecutor(len(JOBS)) as pool:
-        command = [
-            "timeout",
-            "20",
-            "nice",
-            "-n",
-            "19",
-            "taskset",
-            "-c",
-            str(*processor),
-            "sh",
-            "-c",
-            "while :; do :; done",
-        ]
+    with ExitStack() as stack, ThreadPoolExecutor(len(JOBS) + 1) as pool:
+        command = [*f"timeout 20 nice -n 19 taskset -c {max(processor)} sh -c".split(), "while :; do :; done"]
         for _ in range(15):
             stack.enter_context(subprocess.Popen(command))
         for thread in (int(each) for pid in cluster.pids() for each in os.listdir(f"/proc/{pid}/task")):
             with suppress(ProcessLookupError):
                 os.sched_setaffinity(thread, processor)
                 os.setpriority(os.PRIO_PROCESS, thread, 19)
-        results = [pool.submit(failures_of, client, job, names()) for job in JOBS]
+        results = [pool.submit(failures_of, client, job, names()) for job in (*JOBS, many_deletions)]
     assert [each for result in results for each in result.result()] == []

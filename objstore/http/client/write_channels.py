@@ -24,6 +24,7 @@ from objstore.runtime import green
 from objstore.runtime.concurrency import cohorts
 from objstore.runtime.concurrency.watch import ManualWatch, wait_any_readable
 from objstore.runtime.green import monotonic
+from objstore.runtime.host.thread_speed import thread_speed
 from objstore.wire.write_batches import (
     DECLINED,
     METHOD,
@@ -136,13 +137,13 @@ class WriteChannel:
         lane, now_s = self._lanes.get(lane_name), monotonic()
         if not self._calls:
             self._awaited_since_s = now_s
-        if self._is_closed or now_s - self._awaited_since_s > STALLED_S:
+        if self._is_closed or (now_s - self._awaited_since_s > STALLED_S and _is_stalled(self._awaited_since_s)):
             return None
         if lane is None:
             lane = self._lanes[lane_name] = _Lane(lane_name, is_slow)
         if not lane.in_flight:
             self._pacer.note_waiting(self)
-        elif now_s - lane.sent_s > STALLED_S:
+        elif now_s - lane.sent_s > STALLED_S and _is_stalled(lane.sent_s):
             return None
         self._last_id += 1
         call = self._calls[self._last_id] = RecordCall(self, lane, self._last_id, fields, body)
@@ -251,6 +252,11 @@ def _decline(call: RecordCall) -> None:
     call.status = DECLINED
     if call.on_result is not None:
         call.on_result(call)
+
+
+def _is_stalled(since_s: float) -> bool:
+    """A starved machine gets longer, because HTTP requests in place of the records would slow it down further."""
+    return (monotonic() - since_s) * thread_speed() > STALLED_S
 
 
 class _Wait:

@@ -17,6 +17,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from urllib.parse import unquote
 
+from objstore.consistency.quorum import majority
 from objstore.consistency.write_quorum import is_done
 from objstore.core.http.headers import title
 from objstore.http.client.write_channels import RecordCall, WriteChannel, wait_for_results
@@ -30,6 +31,7 @@ from objstore.proxy.write.update_targets import Headers, RequestPlan, Servers
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.concurrency import cohorts
+from objstore.runtime.concurrency.running_time import running_s
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.entries import KEYED
 from objstore.wire.staging import STAGED_TITLE, StagedBody
@@ -77,6 +79,26 @@ def staged_lane(node: ReplicaLocation, policy_index: int, body: StagedBody) -> s
     return f"{node.name}/{policy_index}/{body.token[:16]}"
 
 
+def await_records(write: ReplicatedWrite, calls: Sequence[RecordCall]) -> None:
+    """Waits for the records of a write, which have no results yet, until its own timeouts should begin."""
+    wait_for_results(calls, PROMPT_S)
+    if write.quorum.is_strong and (late := [call for call in calls if call.status is None]):
+        await_late_records(late, write.replicas.count - write.quorum.quorum, write.times.answer_s)
+
+
+def await_late_records(late: Sequence[RecordCall], spare_count: int, timeout_s: float) -> None:
+    """Waits until at most spare_count of these records lack a result. The rest then get as much time again.
+
+    If a quorum is late, its servers are probably all slow. No handoff can replace them, and HTTP requests in place of
+    the records would multiply their load.
+    """
+    if len(late) > spare_count:
+        began_s = running_s()
+        wait_for_results(late, timeout_s, len(late) - spare_count)
+        if len(rest := [call for call in late if call.status is None]) <= spare_count:
+            wait_for_results(rest, running_s() - began_s)
+
+
 class BatchedWrite:
     """One attempt of a write."""
 
@@ -112,8 +134,7 @@ class BatchedWrite:
             for node, channel in channels
             if (call := self.submit(channel, node, fields, body or b"")) is not None
         ]
-        calls = [call for _, call in sent]
-        wait_for_results(calls, PROMPT_S)
+        await_records(write, [call for _, call in sent])
         stored = self._stored(sent)
         if len(stored) == len(whom.slots) == write.replicas.count:
             write.finish_with(sent)
@@ -176,12 +197,15 @@ class BatchedWrite:
             for node, channel in channels[name]:
                 if call := channel.submit(f"/{node.name}{path}", fields):
                     sent.append((name, node, call))
-        wait_for_results([call for _, _, call in sent], self._services.settings.lend_timeout)
+        calls, settings = [call for _, _, call in sent], self._services.settings
+        wait_for_results(calls, settings.lend_timeout)
+        if settings.is_strong and (late := [call for call in calls if call.status is None]):
+            await_late_records(late, len(calls) - majority(len(calls)), settings.node_timeout)
         found: RowReplicas = {name: [] for name in channels}
         for name, node, call in sent:
             if call.status == HTTPStatus.CREATED:
                 found[name].append(node)
-            elif call.status is None:
+            elif call.status is None and not any(each.status for each in calls if each.channel is call.channel):
                 self._services.faults.silent(node)
         return found
 

@@ -18,12 +18,12 @@ from urllib.parse import unquote
 from objstore.core.http.headers import LATER, title
 from objstore.core.policy import ErasureScheme
 from objstore.erasure.encoder import encode_whole
-from objstore.http.client.write_channels import RecordCall, wait_for_results
+from objstore.http.client.write_channels import RecordCall
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.nodes.order import WriteCandidates
 from objstore.proxy.services import RingLocation, Services
-from objstore.proxy.write.batched_write import PROMPT_S, BatchablePlan, BatchedWrite, RowReplicas, size_and_crc
+from objstore.proxy.write.batched_write import BatchablePlan, BatchedWrite, RowReplicas, await_records, size_and_crc
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.staged_upload import StagedObject
 from objstore.proxy.write.update_targets import Headers, RequestPlan, Servers
@@ -184,7 +184,7 @@ def _index_of(member: ReplicaLocation) -> int:
 
 def _finish(write: ReplicatedWrite, chosen: WriteCandidates, sent: _Sent, *, can_be_retried: bool = False) -> None:
     """Waits for the records, and sends HTTP requests to the servers that have not promptly stored one."""
-    wait_for_results([call for _, call in sent if call.status is None], PROMPT_S)
+    await_records(write, [call for _, call in sent if call.status is None])
     if len(sent) == len(chosen.slots) == write.replicas.count and all(is_success(call.status or 0) for _, call in sent):
         write.finish_with(sent)
     else:

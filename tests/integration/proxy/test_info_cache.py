@@ -38,6 +38,20 @@ def test_requests_of_one_moment_ask_once_for_all(nodes, proxy):
     assert [len(nodes.asked(kind, "HEAD")) for kind in ("account", "container")] == [each + 1 for each in before]
 
 
+def test_requests_share_a_second_fetch_if_the_first_has_outlasted_its_lease(proxy, monkeypatch):
+    infos, fetches = proxy.app.infos, []
+
+    def slow_fetch(*names):
+        fetches.append(number := len(fetches))
+        green.sleep(0)
+        return ContainerInfo(204, object_count=number)
+
+    monkeypatch.setattr(info_cache, "LEASE_S", -1.0)
+    monkeypatch.setattr(infos, "container_now", slow_fetch)
+    tasks = [green.spawn(infos.container_leased, {}, "AUTH_a", "other") for _ in range(8)]
+    assert [task.join().object_count for task in tasks] == [0] + [1] * 7
+
+
 def test_writes_that_outlast_a_lease_ask_once_for_the_next(nodes, proxy, monkeypatch):
     monkeypatch.setattr(info_cache, "LEASE_S", 60.0)
     proxy.app.infos._entries.clear()
