@@ -27,8 +27,8 @@ from tests.s3.client import Client
 from tests.s3.signing import Signer
 from tests.support.bit_rot import flip_bit
 from tests.support.cluster import Cluster, objstore
+from tests.support.databases import account_databases, container_databases
 from tests.support.drive_objects import DriveObjects
-from tests.support.healing import asked
 from tests.support.lying_there import Disks
 
 ACCOUNT = "AUTH_admin"
@@ -197,7 +197,8 @@ class Drives:
         ring, hash_hex = self.disks.rings[kind], self.disks.cluster.secrets.hash_path(*names)
         partition, found = ring.partition(bytes.fromhex(hash_hex)), []
         for place in self.disks.homes(ring, partition):
-            asked(self.etc, place.address, "TIMES", quote(f"/{place.device}/{partition}/{_full(path)}"))
+            with closing(account_databases() if kind == "account" else container_databases()) as databases:
+                databases.at(str(place.path), str(partition), hash_hex).flush()
             found += sorted(Path(place.path, f"{kind}s", str(partition), hash_hex[-3:], hash_hex).glob("*.db"))[-1:]
         assert found
         return found
