@@ -214,6 +214,9 @@ def _check_existing_bucket(call: S3Call, account: str, policy: str) -> None:
     """Raises S3Error if the client is not permitted to create the bucket, which already exists, or if the bucket lacks
     the requested storage policy."""
     response = call.subrequest("HEAD", account=account)
+    if response.status == HTTPStatus.NOT_FOUND:
+        response.discard()
+        raise S3Error("OperationAborted", "The bucket is being deleted. Try again.", {"BucketName": call.bucket})
     if not response.is_success:
         raise call.failure(response)
     response.discard()

@@ -1,10 +1,13 @@
-"""A PUT whose bucket is deleted and created again while it runs. If it is acknowledged, the new bucket shows it."""
+"""Requests during which their bucket is deleted, and perhaps created again."""
 
 import pytest
 
+from objstore.object_layer.uploads import StoredUpload
 from objstore.proxy.handlers.object_put import ObjectPuts
+from objstore.s3.operations import buckets
 from tests.support.object_lock import versioning
 from tests.support.s3_site import S3Site
+from tests.support.s3_uploads import Upload
 from tests.support.storage_nodes import StorageNodes
 
 pytestmark = pytest.mark.both_formats
@@ -43,3 +46,18 @@ def test_an_acknowledged_object_is_in_the_new_bucket(nodes, monkeypatch, old, ne
     assert (status, other("GET", bucket, "k").status) in ([(200, 200)] if old == new else [(503, 404), (404, 404)])
     if old == "versioned":
         assert other("DELETE", bucket).status == 204
+
+
+def test_a_creation_that_a_deletion_overtakes_is_told_to_try_again(nodes, monkeypatch):
+    s3, check = S3Site(nodes.proxy()), buckets._check_existing_bucket
+    bucket = s3.bucket()
+    monkeypatch.setattr(buckets, "_check_existing_bucket", lambda *args: (s3("DELETE", bucket), check(*args)))
+    assert s3("PUT", bucket).code == "OperationAborted"
+
+
+def test_a_completion_that_a_deletion_overtakes_finds_no_bucket(nodes, monkeypatch):
+    s3, other = S3Site(nodes.proxy(), min_segment_size="1"), S3Site(nodes.proxy())
+    upload, complete = Upload(s3, bucket := s3.bucket()), StoredUpload.complete
+    upload.put(1, b"part")
+    monkeypatch.setattr(StoredUpload, "complete", lambda *args: other("DELETE", bucket) and complete(*args))
+    assert upload.complete().code in ("NoSuchBucket", "NoSuchUpload")

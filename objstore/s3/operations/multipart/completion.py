@@ -91,6 +91,8 @@ def _complete_or_replay(call: S3Call, upload_id: str, requested: Sequence[Reques
         except S3Error as error:
             # Any other refusal can stem from an upload that has ended, such as a condition that its own object fails.
             is_refusal = error.status < HTTPStatus.INTERNAL_SERVER_ERROR
+            if not is_refusal and call.info(call.account, call.bucket, fresh=True).status == HTTPStatus.NOT_FOUND:
+                raise S3Error("NoSuchBucket", fields={"BucketName": call.bucket}) from None
             if error.code != "NoSuchUpload" and not (is_refusal and upload.open_record() is None):
                 raise
         record = upload.completion_record()
