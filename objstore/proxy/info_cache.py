@@ -271,14 +271,14 @@ class InfoCache:
 
         creator: The transaction ID of a request that may reuse the absence of the container.
         """
-        found: AccountInfo | ContainerInfo | None
+        found: AccountInfo | ContainerInfo | None = None
         if not fresh and (fetched := self._fetching.get(name)) is not None:
             fetched.wait()
-            if (found := self._cached(name)) is not None:
+            found = self._cached(name)
+            if found is None and (fetched := self._fetching.get(name)) is not None:
+                found = fetched.wait()
+            if found is not None:
                 return found
-            if (fetched := self._fetching.get(name)) is not None and (found := fetched.wait()) is not None:
-                return found
-        found = None
         stamp, fetched_s = self._services.generations.current(name), self._services.clock.monotonic()
         self._fetching[name] = done = green.Future()
         try:
