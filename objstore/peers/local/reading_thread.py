@@ -130,7 +130,7 @@ class ReadingThread:
         self._waiting.append(read)
         if not self._is_busy:
             self._is_busy = True
-            green.call_soon(self._start)
+            green.call_after(0, self._start)  # With call_soon(), fewer reads share a turn, and each costs a sixth more.
         read.done.wait_readable()
         cohorts.rejoin()
         if read.error is not None:
@@ -172,4 +172,4 @@ class ReadingThread:
             read.done.notify()
         self._is_busy = bool(self._waiting)
         if self._is_busy:
-            green.call_soon(self._start)
+            green.call_after(0, self._start)
