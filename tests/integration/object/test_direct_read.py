@@ -66,8 +66,12 @@ def test_damaged_replicas_are_quarantined_and_the_client_gets_the_object(nodes, 
     for path in data_files(nodes)[1:]:
         with path.open("r+b") as file:
             os.pwrite(file.fileno(), bytes([BODY[offset] ^ 1]), offset)
-    eventually(lambda: read(nodes) != BODY or len(data_files(nodes)) < 3, "a read has met the damage")
-    assert len(data_files(nodes)) < 3 and read(nodes) == BODY
+
+    def has_met_damage():
+        assert read(nodes) == BODY
+        return any(nodes.directory.glob("node*/sd*/quarantined/objects/*"))  # Read repair may replace the file at once.
+
+    eventually(has_met_damage, "a read has met the damage")
 
 
 @pytest.mark.sampled
