@@ -150,7 +150,7 @@ def test_the_deletions_of_lifecycle_rules_share_batches(nodes, monkeypatch):
     monkeypatch.setattr(Lanes, "submit", lambda *given: sizes.append(len(given[2])) or submit(*given))
     assert world.run(bucket, days=3)["expired"] == 16
     assert (world.keys(bucket), http_writes(nodes)) == ([], [])
-    assert sum(sizes) == 16 * 6 and max(sizes) > 1
+    assert sum(sizes) == 16 * 9 and max(sizes) > 1  # Each replica gets a promise, a tombstone and a row.
 
 
 @pytest.mark.long
