@@ -20,7 +20,7 @@ from objstore.wire.shared_upload import BLOCK_COUNT, WINDOW_BYTES
 
 BLOCK_BYTES = 4 << 20
 """Each block costs both processes a wake-up. An object of less than one block travels through the socket."""
-RETRY_S = file_pool.RETRY_S
+RETRY_S = file_pool.RETRY_S  # Programs for earlier releases import it from here.
 
 
 class SharedMemoryFilePool:
