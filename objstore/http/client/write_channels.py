@@ -22,6 +22,7 @@ from objstore.http.transport.queued_sender import QueuedSender
 from objstore.http.transport.stream import PeerStream, PlainStream
 from objstore.runtime import green
 from objstore.runtime.concurrency import cohorts
+from objstore.runtime.concurrency.running_time import running_s
 from objstore.runtime.concurrency.watch import ManualWatch, wait_any_readable
 from objstore.runtime.green import monotonic
 from objstore.runtime.host.thread_speed import thread_speed
@@ -284,6 +285,18 @@ def wait_for_results(calls: Sequence[RecordCall], timeout_s: float, enough: int 
             call.on_result = count
         wait_any_readable((wait.watch,), monotonic() + timeout_s)
         cohorts.rejoin()
+
+
+def wait_for_quorum(calls: Sequence[RecordCall], quorum: int, timeout_s: float, grace_s: float = 0.0) -> None:
+    """Waits until `quorum` of these calls have results, or until the timeout.
+
+    After a quorum, the other calls get as much time again and grace_s, because slow servers are usually all slow.
+    """
+    began_s, spare_count = running_s(), len(calls) - quorum
+    if len(late := [call for call in calls if call.status is None]) > spare_count:
+        wait_for_results(late, timeout_s, len(late) - spare_count)
+    if len(late := [call for call in late if call.status is None]) <= spare_count:
+        wait_for_results(late, grace_s + running_s() - began_s)
 
 
 class RecordConnection(SharedCall):

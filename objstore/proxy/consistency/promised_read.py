@@ -14,7 +14,7 @@ from objstore.consistency.in_sync_replicas import InSyncReplicas, is_ring_outdat
 from objstore.consistency.joint_quorum import replica_slots_of
 from objstore.core.timestamp import Timestamp
 from objstore.http.client.api import ResponseHead
-from objstore.http.client.write_channels import RecordCall, wait_for_results
+from objstore.http.client.write_channels import RecordCall, wait_for_quorum
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import CONDITION
 from objstore.http.wsgi.hooks import BeforeCommit, PassedCondition
@@ -26,7 +26,6 @@ from objstore.proxy.policy_types.interface import ObjectReadResult
 from objstore.proxy.services import RingLocation, Services
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
-from objstore.runtime.concurrency.running_time import running_s
 from objstore.wire.consistency.promise import UnresolvedPromise
 from objstore.wire.consistency.promised_read import READS, conditions_of, is_unchanged, state_in
 from objstore.wire.consistency.times import TIMES
@@ -110,13 +109,8 @@ def read_and_promise(
 
 def _wait(services: Services, place: RingLocation, calls: _Calls) -> None:
     """Waits for all results, but only briefly for those of a minority."""
-    pending, deadline_s = list(calls.values()), running_s() + PROMISE_TIMEOUT_S
-    while pending and (left_s := deadline_s - running_s()) > 0:
-        had_majority = len(calls) - len(pending) >= replica_slots_of(place.members).majority
-        wait_for_results(pending, min(left_s, place.settings.post_quorum_timeout))
-        pending = [call for call in pending if call.status is None]
-        if had_majority:
-            break
+    majority = replica_slots_of(place.members).majority
+    wait_for_quorum(list(calls.values()), majority, PROMISE_TIMEOUT_S, place.settings.post_quorum_timeout)
     for node, call in calls.items():
         if call.status is None:
             services.faults.silent(node)

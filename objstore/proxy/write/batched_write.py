@@ -20,7 +20,7 @@ from urllib.parse import unquote
 from objstore.consistency.quorum import majority
 from objstore.consistency.write_quorum import is_done
 from objstore.core.http.headers import title
-from objstore.http.client.write_channels import RecordCall, WriteChannel, wait_for_results
+from objstore.http.client.write_channels import RecordCall, WriteChannel, wait_for_quorum, wait_for_results
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.nodes.order import WriteCandidates
@@ -31,7 +31,6 @@ from objstore.proxy.write.update_targets import Headers, RequestPlan, Servers
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.concurrency import cohorts
-from objstore.runtime.concurrency.running_time import running_s
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.entries import KEYED
 from objstore.wire.staging import STAGED_TITLE, StagedBody
@@ -82,21 +81,17 @@ def staged_lane(node: ReplicaLocation, policy_index: int, body: StagedBody) -> s
 def await_records(write: ReplicatedWrite, calls: Sequence[RecordCall]) -> None:
     """Waits for the records of a write, which have no results yet, until its own timeouts should begin."""
     wait_for_results(calls, PROMPT_S)
-    if write.quorum.is_strong and (late := [call for call in calls if call.status is None]):
-        await_late_records(late, write.replicas.count - write.quorum.quorum, write.times.answer_s)
+    if write.quorum.is_strong:
+        _await_late_quorum(calls, write.replicas.count - write.quorum.quorum, write.times.answer_s)
 
 
-def await_late_records(late: Sequence[RecordCall], spare_count: int, timeout_s: float) -> None:
-    """Waits until at most spare_count of these records lack a result. The rest then get as much time again.
+def _await_late_quorum(calls: Sequence[RecordCall], spare_count: int, timeout_s: float) -> None:
+    """Waits if more than spare_count of these records lack a result.
 
-    If a quorum is late, its servers are probably all slow. No handoff can replace them, and HTTP requests in place of
-    the records would multiply their load.
+    No handoff can replace a quorum, and HTTP requests in place of the records would multiply the load of its servers.
     """
-    if len(late) > spare_count:
-        began_s = running_s()
-        wait_for_results(late, timeout_s, len(late) - spare_count)
-        if len(rest := [call for call in late if call.status is None]) <= spare_count:
-            wait_for_results(rest, running_s() - began_s)
+    if [call.status for call in calls].count(None) > spare_count:
+        wait_for_quorum(calls, len(calls) - spare_count, timeout_s)
 
 
 class BatchedWrite:
@@ -199,8 +194,8 @@ class BatchedWrite:
                     sent.append((name, node, call))
         calls, settings = [call for _, _, call in sent], self._services.settings
         wait_for_results(calls, settings.lend_timeout)
-        if settings.is_strong and (late := [call for call in calls if call.status is None]):
-            await_late_records(late, len(calls) - majority(len(calls)), settings.node_timeout)
+        if settings.is_strong:
+            _await_late_quorum(calls, len(calls) - majority(len(calls)), settings.node_timeout)
         found: RowReplicas = {name: [] for name in channels}
         for name, node, call in sent:
             if call.status == HTTPStatus.CREATED:

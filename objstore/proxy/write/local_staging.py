@@ -22,7 +22,7 @@ from objstore.core.policy import ERASURE_CODING
 from objstore.erasure.encoder import Encoder
 from objstore.erasure.layout import Layout
 from objstore.http.body import RequestBody
-from objstore.http.client.write_channels import RecordCall, WriteChannel, wait_for_results
+from objstore.http.client.write_channels import RecordCall, WriteChannel, wait_for_quorum
 from objstore.http.status import HTTPStatus
 from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.write.batched_write import staged_lane
@@ -143,13 +143,11 @@ class LocalUpload:
         return StagedObject(self._copies.length, place.primaries, bodies)
 
     def _await_drives(self, block_count: int) -> None:
-        """Waits for the results. After a majority, the rest get as much time again, and that of a stalled stream."""
-        settings, began_s, enough = self._place.settings, green.monotonic(), majority(len(self._calls))
-        wait_for_results(self._calls, min(block_count * settings.node_timeout, FINAL_TIMEOUT_S), enough)
-        pending = [call for call in self._calls if call.status is None]
-        if len(self._calls) - len(pending) >= enough:
-            grace_s = block_count * max(settings.lend_timeout, settings.post_quorum_timeout)
-            wait_for_results(pending, grace_s + green.monotonic() - began_s)
+        """Waits for the results. A minority gets at least the time of a stalled stream."""
+        settings = self._place.settings
+        timeout_s = min(block_count * settings.node_timeout, FINAL_TIMEOUT_S)
+        grace_s = block_count * max(settings.lend_timeout, settings.post_quorum_timeout)
+        wait_for_quorum(self._calls, majority(len(self._calls)), timeout_s, grace_s)
 
     def _release(self) -> None:
         for call in self._calls:

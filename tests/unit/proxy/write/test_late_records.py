@@ -4,6 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from objstore.http.client import write_channels
 from objstore.proxy.write import batched_write
 
 
@@ -25,7 +26,8 @@ def test_the_number_of_results_that_each_wait_needs(monkeypatch, is_strong, prom
         for call in calls[: next(arrivals)]:
             call.status = 201
 
-    monkeypatch.setattr(batched_write, "wait_for_results", wait)
+    for module in (batched_write, write_channels):
+        monkeypatch.setattr(module, "wait_for_results", wait)
     write = SimpleNamespace(
         quorum=SimpleNamespace(is_strong=is_strong, quorum=2),
         replicas=SimpleNamespace(count=3),
