@@ -43,11 +43,12 @@ class SwiftSharing:
         place = _container_of(environ) if is_relevant and keys.BUCKET_NAMES in environ else None
         if place is None or (method == "DELETE" and not _may_have_claim(environ, *place)):
             return self._app(environ, start_response)
+        release = environ[keys.BUCKET_NAMES].prepare_release(place[1], place[0])
 
         def start(status: str, headers: list[tuple[str, str]], *exc_info: Any) -> Any:
             if is_success(int(status[:3])):
                 if method == "DELETE":
-                    environ[keys.BUCKET_NAMES].release(place[1], place[0])
+                    release()
                 # The stored ACLs decide, because the proxy ignores these headers unless the owner sends them.
                 elif _is_shared(place[0], environ[keys.INFO].container(environ, *place, fresh=True)):
                     headers = _with_result(headers, _claim(environ, *place))

@@ -6,6 +6,7 @@ are about implementations of a protocol.
 
 PROVIDED = {
     "objstore.authz.iam.service:IdentityService",
+    "objstore.http.wsgi.environ:BucketNames",
     "objstore.http.wsgi.environ:InfoService",
     "objstore.http.wsgi.events:EventService",
     "objstore.http.wsgi.moves:MoveService",

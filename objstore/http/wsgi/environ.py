@@ -260,14 +260,19 @@ class BucketNames(Protocol):
     def owner(self, environ: Environ, bucket: str) -> str | None:
         """Returns the account that owns a name, or None if no owner is known. The result can be a few seconds old."""
 
-    def claim(self, environ: Environ, bucket: str, account: str) -> str | None:
+    def claim(self, environ: Environ, bucket: str, account: str, *, renews: bool = False) -> str | None:
         """Claims a name for an account and returns its owner, which may be a different account.
+
+        renews: Stores the account's existing claim again, so that a deletion which is still running cannot release it.
 
         Returns None if too few servers respond.
         """
 
     def release(self, bucket: str, account: str) -> None:
         """Releases the name of a deleted bucket."""
+
+    def prepare_release(self, bucket: str, account: str) -> Callable[[], None]:
+        """Returns release() for a deletion that is about to begin. It spares a claim that is stored meanwhile."""
 
 
 @dataclass(frozen=True, slots=True)

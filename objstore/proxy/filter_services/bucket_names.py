@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -92,16 +92,24 @@ class ClaimedNames:
             return known.owner
         return self._remember(bucket, min(found).account if found else None, generation)
 
-    def claim(self, environ: Environ, bucket: str, account: str) -> str | None:
+    def claim(self, environ: Environ, bucket: str, account: str, *, renews: bool = False) -> str | None:
         try:
-            found = self._claimed(environ, bucket, account)
+            found = self._claimed(environ, bucket, account, renews)
         except _TooFew:
             return None
         return self._remember(bucket, found, self._changed(bucket))
 
     def release(self, bucket: str, account: str) -> None:
-        self._withdraw(bucket, account)
-        self._changed(bucket)
+        self.prepare_release(bucket, account)()
+
+    def prepare_release(self, bucket: str, account: str) -> Callable[[], None]:
+        began = self._services.clock.now()
+
+        def release() -> None:
+            self._withdraw(bucket, account, began)
+            self._changed(bucket)
+
+        return release
 
     def claimed(self, prefix: str, most: int, *, except_for: str) -> list[tuple[str, str]]:
         """Returns the first claims of other accounts as (bucket, account). Their containers may no longer exist.
@@ -128,7 +136,7 @@ class ClaimedNames:
         self._services.generations.bump(_generation(bucket))
         return self._services.generations.current(_generation(bucket))
 
-    def _claimed(self, environ: Environ, bucket: str, account: str) -> str | None:
+    def _claimed(self, environ: Environ, bucket: str, account: str, renews: bool) -> str | None:
         """Claims the name and returns its owner, or None if the claim could not be stored. Raises _TooFew."""
         now = self._services.clock.now()
         own = _Claim(now.isoformat, account)
@@ -144,7 +152,9 @@ class ClaimedNames:
         claims = self._valid_claims(environ, bucket, found)
         others = [claim for claim in claims if claim.account != account]
         if len(others) < len(claims):
-            return min(others).account if others else account
+            if others:
+                return min(others).account
+            return None if renews and not self._rows.add_many([row]) else account
         # If concurrent claimants have each reached some replicas, the oldest must go on.
         if others and (min(others) < own or HTTPStatus.CREATED not in statuses):
             if statuses & {HTTPStatus.CREATED, None}:
@@ -192,8 +202,8 @@ class ClaimedNames:
             if claim.at > oldest or self._infos.container(environ, claim.account, bucket, fresh=True).status != 404
         ]
 
-    def _withdraw(self, bucket: str, account: str) -> None:
-        removal = Removal(f"{bucket}/{account}", self._services.clock.now())
+    def _withdraw(self, bucket: str, account: str, at: Timestamp | None = None) -> None:
+        removal = Removal(f"{bucket}/{account}", self._services.clock.now() if at is None else at)
         self._rows.remove(ACCOUNT, _place(bucket), [removal], by_quorum=True)
 
     def _remember(self, bucket: str, owner: str | None, generation: int) -> str | None:

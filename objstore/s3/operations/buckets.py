@@ -154,6 +154,15 @@ def _rows_of(call: S3Call, names: list[str]) -> list[dict[str, str]]:
 
 
 def create(call: S3Call) -> Response:
+    try:
+        return _create(call)
+    except S3Error as error:
+        if error.code != "NoSuchBucket":
+            raise
+        raise S3Error("OperationAborted", "The bucket is being deleted. Try again.", error.fields) from None
+
+
+def _create(call: S3Call) -> Response:
     if call.signed is None:
         raise S3Error("AccessDenied")
     bucket, account = call.bucket, call.signed.key.account
@@ -163,12 +172,14 @@ def create(call: S3Call) -> Response:
     headers = new_bucket_headers(call, sysmeta) | ({_POLICY: policy} if policy else {})
     lock = object_lock.of_new_bucket(call)
     names: BucketNames | None = call.environ.get(keys.BUCKET_NAMES)
-    owner = account if names is None else names.claim(call.environ, bucket, account)
+    # This read precedes the claim, so a deletion that it reveals has an earlier timestamp and spares the claim.
+    info = call.info(account, bucket, fresh=True)
+    owner = account if names is None else names.claim(call.environ, bucket, account, renews=not info.exists)
     if owner is None:
         raise S3Error("ServiceUnavailable")
     if owner != account:
         raise S3Error("BucketAlreadyExists", fields={"BucketName": bucket})
-    if (info := call.info(account, bucket, fresh=True)).exists:
+    if info.exists:
         _check_existing_bucket(call, account, policy)
         if lock and not info.has_object_lock:
             why = "You already own this bucket, and it has no object lock. Enable versioning and then object lock."
@@ -214,9 +225,6 @@ def _check_existing_bucket(call: S3Call, account: str, policy: str) -> None:
     """Raises S3Error if the client is not permitted to create the bucket, which already exists, or if the bucket lacks
     the requested storage policy."""
     response = call.subrequest("HEAD", account=account)
-    if response.status == HTTPStatus.NOT_FOUND:
-        response.discard()
-        raise S3Error("OperationAborted", "The bucket is being deleted. Try again.", {"BucketName": call.bucket})
     if not response.is_success:
         raise call.failure(response)
     response.discard()
@@ -258,7 +266,8 @@ def head(call: S3Call) -> Response:
 
 
 def delete(call: S3Call) -> Response:
-    account = call.account
+    names: BucketNames | None = call.environ.get(keys.BUCKET_NAMES)
+    release = None if names is None else names.prepare_release(call.bucket, call.account)
     response = call.subrequest("DELETE")
     if response.status == HTTPStatus.CONFLICT and not isinstance(response.error, SnapshotRefused):
         response.discard()
@@ -267,9 +276,8 @@ def delete(call: S3Call) -> Response:
     if not response.is_success:
         raise call.failure(response)
     response.discard()
-    names: BucketNames | None = call.environ.get(keys.BUCKET_NAMES)
-    if names is not None:
-        names.release(call.bucket, account)
+    if release is not None:
+        release()
     return Response(HTTPStatus.NO_CONTENT)
 
 

@@ -3,6 +3,7 @@
 import pytest
 
 from objstore.object_layer.uploads import StoredUpload
+from objstore.proxy.filter_services.bucket_names import ClaimedNames
 from objstore.proxy.handlers.object_put import ObjectPuts
 from objstore.s3.operations import buckets
 from tests.support.object_lock import versioning
@@ -53,6 +54,20 @@ def test_a_creation_that_a_deletion_overtakes_is_told_to_try_again(nodes, monkey
     bucket = s3.bucket()
     monkeypatch.setattr(buckets, "_check_existing_bucket", lambda *args: (s3("DELETE", bucket), check(*args)))
     assert s3("PUT", bucket).code == "OperationAborted"
+
+
+def test_a_bucket_that_is_created_before_a_deletion_has_released_the_name_keeps_its_claim(nodes, monkeypatch):
+    proxy, withdraw, statuses = nodes.proxy(), ClaimedNames._withdraw, []
+    s3, other = S3Site(proxy), S3Site(nodes.proxy())
+    bucket = s3.bucket()
+
+    def create_first(*args):
+        statuses.append(other("PUT", bucket).status)
+        withdraw(*args)
+
+    monkeypatch.setattr(ClaimedNames, "_withdraw", create_first)
+    assert (s3("DELETE", bucket).status, statuses) == (204, [200])
+    assert len(ClaimedNames(proxy.app._services, proxy.app.infos)._claims(bucket)) == 1
 
 
 def test_a_completion_that_a_deletion_overtakes_finds_no_bucket(nodes, monkeypatch):
