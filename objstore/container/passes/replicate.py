@@ -22,7 +22,7 @@ from objstore.core.errors import InvalidTimestamp
 from objstore.core.hashing import HashSecrets
 from objstore.daemon.context import DaemonContext
 from objstore.db.container import misplaced, shards
-from objstore.db.container.broker import KIND, ContainerBroker, read_info
+from objstore.db.container.broker import KIND, ContainerBroker, read_info, with_last_report
 from objstore.db.container.moved import move_in
 from objstore.db.database import Database
 from objstore.db.location import Location
@@ -83,7 +83,8 @@ class ContainerReplicationHooks:
         The account must have acknowledged the deletion. A root is kept while it has shards, which would otherwise be
         lost.
         """
-        info = read_info(connection)
+        _, _, path = connection.execute("PRAGMA database_list").fetchone()
+        info = with_last_report(read_info(connection), path)
         if shards.is_root(info) and shards.read_ranges(connection):
             return False
         reported = (info.reported_put_timestamp, info.reported_delete_timestamp)

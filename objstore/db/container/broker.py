@@ -555,8 +555,8 @@ class ContainerBroker:
     def acknowledge(self, info: ContainerStat) -> None:
         """Records that all replicas of the account have these values, which info() has returned.
 
-        The updater skips the container until they change. A deletion is committed, because the removal of the database
-        depends on it. Any other report clears the columns if they are in use, so that the next one needs no commit.
+        The updater skips the container until they change. A report clears the columns if they are in use, so that the
+        next one needs no commit. Release 0.4 removes a deleted database only if its columns have the report.
         """
         database = self.database
         report = info.put_timestamp, info.delete_timestamp, info.count_to_report, info.bytes_used
@@ -574,7 +574,7 @@ class ContainerBroker:
             else:
                 self._commit_report(report, connection)
 
-        if info.delete_timestamp > info.put_timestamp:
+        if info.delete_timestamp > info.put_timestamp and not self._may_log:
             return self.reported(*report)
         with disk_errors(database.location.device):
             is_stored = database.shared.threads.run_short(database.location.device_path, store)

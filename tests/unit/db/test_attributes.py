@@ -11,9 +11,10 @@ import pytest
 
 from objstore.container.batch_reports import read_stat
 from objstore.container.passes.lifecycle.discovery import names_if_has_rules
+from objstore.container.passes.replicate import ContainerReplicationHooks
 from objstore.container.report_state import IN_DOUBT, is_in_doubt, needs_report
 from objstore.container.template import ContainerTemplate
-from objstore.db.container.broker import read_info, set_policy
+from objstore.db.container.broker import ContainerBroker, read_info, set_policy
 from objstore.db.maintenance.snapshot import read_snapshot
 from objstore.db.replication import summary
 from objstore.db.replication.inbound import assign_new_id
@@ -152,6 +153,16 @@ def test_an_acknowledgement_clears_the_columns_so_that_the_next_one_needs_no_com
     info, content = broker.info(), Path(path_of(broker)).read_bytes()
     broker.acknowledge(info)
     assert Path(path_of(broker)).read_bytes() == content and not needs_report(broker.info())
+
+
+def test_in_the_native_format_the_report_of_a_deletion_needs_no_commit_and_permits_the_removal(broker):
+    broker, hooks = ContainerBroker(broker.database, may_log=True), ContainerReplicationHooks(None, None, None)
+    broker.delete(time_of(5), is_final=True)
+    broker.database.flush()
+    content = Path(path_of(broker)).read_bytes()
+    assert not broker.database.read(hooks.may_go)
+    broker.acknowledge(broker.info())
+    assert broker.database.read(hooks.may_go) and Path(path_of(broker)).read_bytes() == content
 
 
 @pytest.mark.parametrize("reason", ["deleted", "no attributes"])
