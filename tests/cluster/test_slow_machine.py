@@ -1,20 +1,21 @@
 """A cluster whose processes get little time to run responds slowly, but does not fail."""
 
 import os
+import shutil
 import signal
 import subprocess
 import time
 from base64 import b64encode
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from hashlib import md5
-from itertools import count, takewhile
+from itertools import count, islice, takewhile
 
 import pytest
 
 from tests.s3.client import Client
 from tests.s3.signing import Signer
-from tests.support.cluster import like_a_newcomers
+from tests.support.cluster import like_a_newcomers, until
 from tests.support.cluster_pair import new_bucket
 
 NODE_TIMEOUT_S = 2
@@ -103,15 +104,11 @@ def test_no_request_fails_because_the_whole_machine_was_stopped(cluster, client)
     assert [each for result in results for each in result.result()] == []
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("policy", ["3", "2+2"])
-def test_no_request_fails_beside_busy_loops(cluster, client):
+@contextmanager
+def busy_loops(cluster):
+    """Lets the cluster share one processor with 15 busy loops for 20 s. Yields a function that makes names so long."""
     processor, until_s = {max(os.sched_getaffinity(0))}, time.monotonic() + 20
-
-    def names():
-        return (str(number) for number in takewhile(lambda _: time.monotonic() < until_s, count()))
-
-    with ExitStack() as stack, ThreadPoolExecutor(len(JOBS) + 1) as pool:
+    with ExitStack() as stack:
         command = [*f"timeout 20 nice -n 19 taskset -c {max(processor)} sh -c".split(), "while :; do :; done"]
         for _ in range(15):
             stack.enter_context(subprocess.Popen(command))
@@ -119,5 +116,30 @@ def test_no_request_fails_beside_busy_loops(cluster, client):
             with suppress(ProcessLookupError):
                 os.sched_setaffinity(thread, processor)
                 os.setpriority(os.PRIO_PROCESS, thread, 19)
+        yield lambda: (str(number) for number in takewhile(lambda _: time.monotonic() < until_s, count()))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("policy", ["3", "2+2"])
+def test_no_request_fails_beside_busy_loops(cluster, client):
+    with busy_loops(cluster) as names, ThreadPoolExecutor(len(JOBS) + 1) as pool:
         results = [pool.submit(failures_of, client, job, names()) for job in (*JOBS, many_deletions)]
+    assert [each for result in results for each in result.result()] == []
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("policy", ["3", "2+2"])
+def test_no_deletion_fails_beside_busy_loops_and_a_rebuild(cluster, client):
+    def deletions(client, name):
+        return [client.delete(f"/{each}/{name}") for each in ("plain", "versioned")]
+
+    for number in range(100):
+        assert {client.put(f"/{each}/{number}", bytes(50_000)).status for each in ("plain", "versioned")} == {200}
+    drive = cluster.device_path("n1")
+    with cluster.killed("n1"):
+        for name in ("accounts", "containers", "objects", "votes"):
+            shutil.rmtree(drive / name, ignore_errors=True)
+    until(lambda: any(drive.glob("objects/*")), "the rebuild has begun")
+    with busy_loops(cluster) as names, ThreadPoolExecutor(4) as pool:
+        results = [pool.submit(failures_of, client, deletions, islice(names(), n, None, 4)) for n in range(4)]
     assert [each for result in results for each in result.result()] == []
