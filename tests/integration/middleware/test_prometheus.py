@@ -31,7 +31,7 @@ from tests.support.pipeline import RecordingApp, finish, make_environ, send
 SECRETS = HashSecrets(b"", b"changeme")
 TOKEN = metrics_token(SECRETS)
 PATIENCE_S = 30.0
-PAGE = Path(__file__).parents[3] / "doc" / "formats" / "metrics.md"
+PAGE = Path(__file__).parents[3] / "doc" / "operations" / "metrics.md"
 
 
 def auth(environ):
