@@ -13,6 +13,7 @@ from tests.clients.machine import COMMANDS_S, ROOT, Machine
 from tests.clients.test_first_pages import command_blocks
 from tests.support.cluster import until
 from tests.support.namespaces import Network, why_not
+from tests.support.packages import programs
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 GUIDE = {heading: "".join(blocks) for heading, blocks in command_blocks("doc/guide.md").items() if blocks}
@@ -28,10 +29,14 @@ class Reader:
         self.unread = set(GUIDE)
         self._exports = ""
 
-    def follow(self, heading):
-        """Runs the commands of a section. `objstore status` may exit with 3, which the guide describes."""
+    def follow(self, heading, before=None):
+        """Runs the commands of a section. `objstore status` may exit with 3, which the guide describes.
+
+        before: The beginning of a command, and a line to run before that command.
+        """
         self.unread.remove(heading)
-        printed = self.run(re.sub(r"(?m)^objstore status .*", r"\g<0> || [ $? = 3 ]", GUIDE[heading]))
+        script = GUIDE[heading].replace(before[0], f"{before[1]}\n{before[0]}") if before else GUIDE[heading]
+        printed = self.run(re.sub(r"(?m)^objstore status .*", r"\g<0> || [ $? = 3 ]", script))
         self._exports += "".join(re.findall(r"(?m)^export .*\n", GUIDE[heading]))
         return printed
 
@@ -55,7 +60,42 @@ def mount_empty_drive(machine, name):
     machine.run(f"mkdir -p /mnt/{name}; mount -t tmpfs -o size=1G none /mnt/{name}")
 
 
+def start_other_store(machine):
+    """Starts the store to which the guide replicates, and prepares the bucket and the files that its text describes."""
+    machine.run(
+        """echo '127.0.0.1 localhost backup.example.com' > ~/hosts; mount --bind ~/hosts /etc/hosts
+        echo 6b1f0c2d9e4a7385 > ~/backup-secret"""
+    )
+    process, _ = machine.start(
+        "env OBJSTORE_ACCESS_KEY=backup OBJSTORE_SECRET_KEY_FILE=$HOME/backup-secret objstore up ~/other --dev"
+        " --no-console --port 9000 --node-port 7200 --tls-self-signed --tls-names backup.example.com"
+    )
+    until(lambda: (machine.home / "other/etc/tls/ca.crt").exists(), "the other store's certificate", COMMANDS_S)
+    machine.run(
+        f"""objstore ready ~/other --wait {COMMANDS_S - 20}
+        objstore bucket create photos --versioning --cluster ~/other
+        cp ~/other/etc/tls/ca.crt ~/backup-ca.crt"""
+    )
+    return process
+
+
+def back_up(reader):
+    """Follows the section on backups. A reader takes longer to reach the import than the first copy takes."""
+    other = start_other_store(reader.machine)
+    copied = "until objstore replicate verify photos > /dev/null; do sleep 1; done"
+    printed = reader.follow("Back up", before=("objstore import", copied))
+    assert "before-cleanup" in printed
+    reader.run(
+        "cmp README.md /mnt/backup/photos/README.md; objstore cp objstore:restored/README.md ~/r; cmp README.md ~/r"
+    )
+    versions = [reader.run(f"objstore versions {bucket}/README.md") for bucket in ("photos", "restored")]
+    assert len(versions[0].splitlines()) == len(versions[1].splitlines()) >= 5
+    reader.run("objstore replicate remove photos --all")
+    other.terminate()
+
+
 def test_one_machine_goes_through_the_guide(machine):
+    programs({"rsync": "rsync"})
     machine.path.insert(1, tools.python_with("s3").parent)
     mount_drives(machine, ["a", "b", "c", "d", "e", "backup"])
     reader = Reader(machine)
@@ -68,10 +108,8 @@ def test_one_machine_goes_through_the_guide(machine):
     assert "admin:app" in reader.follow("Add users")
     assert "family:ann" not in reader.run("objstore user list ~/objstore-data")
 
-    reader.follow("Back up")
-    reader.run(
-        "cmp README.md /mnt/backup/photos/README.md; objstore cp objstore:restored/README.md ~/r; cmp README.md ~/r"
-    )
+    back_up(reader)
+    reader.run(read_back)
 
     machine.run("umount -l /mnt/b")
     reader.wait_for("Health: DEGRADED")
