@@ -1,6 +1,7 @@
 """Checks the performance budgets: CPU per operation, throughput and latency of a default cluster on this machine.
 
     python -m benchmarks.speed [--only get-4k,put-64m] [--before COMMIT] [--s3] [--connections 1] [--profile OUT]
+    python -m benchmarks.speed --pythons python3.11 python3.13 python3.14
 
 The benchmark starts two clusters in a temporary directory, one with `strong` and one with `available` consistency
 (objstore up --no-daemons, four nodes, three replicas, fsync on). Client processes, whose CPU time is not counted, load
@@ -9,6 +10,9 @@ plus system time of all server processes, by role.
 
 With --daemons, the replicators, auditors and other daemons also run, and process everything that the load changes. With
 --before, the second cluster runs the given commit, which is installed for this run.
+
+With --pythons, the commit HEAD is installed for each interpreter, and their strong clusters take turns. Take all
+interpreters from one distributor, because the options of a build can matter more than its version.
 
 The targets for the strong cluster, relative to the other, are at most 1.25 times the cost for GET and HEAD, 1.10 for
 PUT and DELETE of small objects, and no measurable difference for the rest. A listing during writes and a conditional
@@ -24,6 +28,7 @@ import json
 import multiprocessing
 import shutil
 import statistics
+import subprocess
 import sys
 import tempfile
 import time
@@ -271,17 +276,27 @@ def once(bench: Bench, site: Site, number: int) -> Figures:
 
 
 def measure(benches: Sequence[Bench], sites: Sequence[Site], runs: int, first_number: int = 0) -> Result:
-    """Measures two benchmarks, each on its own site, after a warm-up. Their order alternates with every run."""
-    found: tuple[list[Figures], list[Figures]] = [], []
+    """Measures two benchmarks, each on its own site."""
+    return _compared(benches[0], *in_turns(benches, sites, runs, first_number))
+
+
+def in_turns(benches: Sequence[Bench], sites: Sequence[Site], runs: int, first_number: int = 0) -> list[list[Figures]]:
+    """Returns the runs of each benchmark on its site, after a warm-up. Their order rotates with every run."""
+    found: list[list[Figures]] = [[] for _ in sites]
     for number in range(runs + 1):
-        for index in (0, 1) if number % 2 else (1, 0):
+        for place in range(len(sites)):
+            index = (number + 1 + place) % len(sites)
             figures = once(benches[index], sites[index], first_number + number)
             if number:
                 found[index].append(figures)
-    turns = list(zip(*found, strict=True))
+    return found
+
+
+def _compared(bench: Bench, ones: Sequence[Figures], others: Sequence[Figures]) -> Result:
+    turns = list(zip(ones, others, strict=True))
     ratio = statistics.median(one.total_cpu_ms / other.total_cpu_ms for one, other in turns)
     p50_ratio = statistics.median(one.p50_ms / other.p50_ms for one, other in turns)
-    return Result(benches[0], _median(found[0]), _median(found[1]), ratio, p50_ratio)
+    return Result(bench, _median(ones), _median(others), ratio, p50_ratio)
 
 
 def with_plain(result: Result, site: Site, runs: int) -> Result:
@@ -350,6 +365,32 @@ def table(results: Sequence[Result], other_name: str) -> str:
     return "\n".join(lines)
 
 
+def python_table(rows: Sequence[Sequence[Result]], versions: Sequence[str]) -> str:
+    """rows: For each operation, the comparison of every interpreter with the first."""
+    lines = [
+        f"| operation | Python | CPU-ms | CPU to {versions[0]} | rate | p50 ms | p50 to {versions[0]} |",
+        "|---|" + "---|" * 6,
+    ]
+    for row in rows:
+        for version, (bench, found, _, ratio, p50_ratio, _) in zip(versions, row, strict=True):
+            unit, rate_unit = ("", "/s") if bench.budget.unit == "op" else ("/MiB", " MiB/s")
+            lines.append(
+                f"| {bench.title} | {version} | {found.total_cpu_ms:.3f}{unit} | {ratio:.2f} "
+                f"| {found.rate:.0f}{rate_unit} | {found.p50_ms:.1f} | {p50_ratio:.2f} |"
+            )
+    return "\n".join(lines)
+
+
+def _interpreter(name: str) -> str:
+    if (path := shutil.which(name)) is None:
+        raise argparse.ArgumentTypeError(f"{name} is not a program")
+    return str(Path(path).absolute())
+
+
+def _version_of(python: str) -> str:
+    return subprocess.run([python, "-V"], check=True, capture_output=True, text=True).stdout.split()[1]
+
+
 def _verdict(is_kept: bool) -> str:
     return "ok" if is_kept else "MISSED"
 
@@ -380,11 +421,14 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
     parser.add_argument("--options", default="", help="flags for objstore init, such as '--proxy-workers 2'")
     parser.add_argument("--daemons", action="store_true", help="also run the replicators and other daemons")
     parser.add_argument("--before", metavar="COMMIT", help="compare with this commit, not with `available` consistency")
+    parser.add_argument("--pythons", nargs="+", type=_interpreter, metavar="PYTHON", help="compare these interpreters")
     parser.add_argument("--json", action="store_true", help="print JSON instead of a table")
     parser.add_argument("--profile", type=Path, metavar="FOLDER", help="write py-spy profiles of the servers to FOLDER")
     options = parser.parse_args(argv)
     if options.before and not releases.is_in_history(options.before):
         parser.error(f"--before: this clone has no commit {options.before}")
+    if options.pythons and (options.before or options.json):
+        parser.error("--pythons cannot be combined with --before or --json")
     other_name = options.before or "available"
     wanted = {word for word in options.only.split(",") if word}
     folder = Path(tempfile.mkdtemp(prefix="speed-", dir=options.dir))
@@ -394,10 +438,17 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
         print(text, file=stderr, flush=True)
 
     try:
+        programs: dict[str, Sequence[str | Path]] = {} if options.pythons else {"strong": TODAY}
+        for index, python in enumerate(options.pythons or ()):
+            tell(f"  installing HEAD for {python}")
+            programs[f"python{index}"] = (releases.installed("HEAD", folder / f"checkout{index}", python),)
+        if options.before:
+            programs["before"] = (releases.installed(options.before, folder / "checkout"),)
+        elif not options.pythons:
+            programs["available"] = TODAY
         with ExitStack() as stack:
             sites = []
-            for choice in ("strong", "before" if options.before else "available"):
-                program = (releases.installed(options.before, folder / "checkout"),) if choice == "before" else TODAY
+            for choice, program in programs.items():
                 cluster = like_a_newcomers(folder / choice, *options.options.split(), program=program)
                 stack.callback(cluster.close)
                 if program == TODAY:
@@ -407,13 +458,20 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
                 sites.append(Site(cluster, cluster.login(), *load))
             if options.profile:
                 stack.callback(Profile(options.profile, sites[0].pids(), ("proxy", "object"), NATIVE).stop)
-            results = []
+            results, rows = [], []
             for benches in zip(*(site.benches() for site in sites), strict=True):
                 if not wanted or benches[0].name in wanted:
                     tell(f"  {benches[0].title}")
-                    results.append(with_plain(measure(benches, sites, options.runs), sites[0], options.runs))
+                    if options.pythons:
+                        found = in_turns(benches, sites, options.runs)
+                        rows.append([_compared(benches[0], each, found[0]) for each in found])
+                    else:
+                        results.append(with_plain(measure(benches, sites, options.runs), sites[0], options.runs))
         # Print before the files are removed, which on some drives takes longer than the benchmark.
-        print((as_json if options.json else table)(results, other_name), file=stdout, flush=True)
+        if options.pythons:
+            print(python_table(rows, [_version_of(python) for python in options.pythons]), file=stdout, flush=True)
+        else:
+            print((as_json if options.json else table)(results, other_name), file=stdout, flush=True)
     except (AssertionError, LoadError) as error:
         tell(f"speed: {error}")
         return 1

@@ -24,15 +24,15 @@ def is_in_history(commit: str) -> bool:
     return found.returncode == 0
 
 
-def installed(commit: str, checkout: Path) -> Path:
-    """Its umbrella command, in a new directory with an environment of its own."""
+def installed(commit: str, checkout: Path, python: str = sys.executable) -> Path:
+    """Returns the commit's `objstore` command, in a new directory with its own environment of this interpreter."""
     checkout.mkdir()
     files = subprocess.run(["git", "archive", commit], cwd=ROOT, check=True, capture_output=True).stdout
     subprocess.run(["tar", "-xf", "-", "-C", checkout], input=files, check=True)
     packages = _PACKAGES / f"{commit}.txt"
     environ = {"PIP_CONSTRAINT": str(packages)} if packages.exists() else {}
-    # On the Python that runs this: a benchmark is to compare commits, not builds of Python.
-    environ["PATH"] = os.pathsep.join([str(Path(sys.executable).parent), *os.get_exec_path()])
-    subprocess.run([sys.executable, "-m", "venv", checkout / ".venv"], check=True)
+    # By default on the Python that runs this: a benchmark is to compare commits, not builds of Python.
+    environ["PATH"] = os.pathsep.join([str(Path(python).parent), *os.get_exec_path()])
+    subprocess.run([python, "-m", "venv", checkout / ".venv"], check=True)
     run("./bin/objstore", "--version", cwd=checkout, timeout_s=_INSTALL_S, environ=environ)
     return checkout / "bin" / "objstore"
