@@ -592,8 +592,9 @@ def test_a_link_to_a_prefix_and_from_an_address(commands, owner, bucket):
     assert fetch(url.replace("/dir/?", "/dir/o?")) == b"by prefix"
     assert fetch(commands.ok("temp-url", f"{bucket}/dir/o", "--ip-range", "127.0.0.0/8").strip()) == b"by prefix"
     refused = commands.ok("temp-url", f"{bucket}/dir/o", "--ip-range", "192.0.2.0/24").strip()
-    with pytest.raises(OSError, match="401"):
+    with pytest.raises(OSError, match="401") as raised:
         fetch(refused)
+    raised.value.close()
 
 
 def test_a_key_is_made_when_it_may(endpoint, swift, tmp_path):

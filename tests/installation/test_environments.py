@@ -12,7 +12,7 @@ from tests.installation.checkout import copy_to, pythons, run
 pytestmark = pytest.mark.long
 LOCK_S = 600.0
 TESTS_S = 3600.0
-VERSIONS = ("3.11", "3.12", "3.13", "3.14")
+VERSIONS = ("3.11", "3.12", "3.13", "3.14", "3.15")
 HERE = "{}.{}".format(*sys.version_info)
 
 

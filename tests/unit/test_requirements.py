@@ -20,7 +20,7 @@ ASKED = {
     **PYPROJECT["dependency-groups"],
 }
 """By file of requirements/: what it has to satisfy."""
-PYTHONS = ("3.11", "3.12", "3.13", "3.14")
+PYTHONS = ("3.11", "3.12", "3.13", "3.14", "3.15")
 
 
 def locked(file):

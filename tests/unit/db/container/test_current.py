@@ -229,7 +229,8 @@ WORK = {
 @pytest.mark.parametrize("background", BACKGROUNDS)
 def test_work_does_not_grow_with_the_history(database, background, monkeypatch):
     monkeypatch.setattr(listing, "UNSHOWN_MAX", 2)
-    short, long = (database(LATEST, *map(BACKGROUNDS[background], range(1, count))) for count in (5, 1500))
+    # With SQLite 3.54, a removal takes a constant number of steps fewer if the database has only a few rows.
+    short, long = (database(LATEST, *map(BACKGROUNDS[background], range(1, count))) for count in (100, 1500))
     assert current.is_derived(long)
     for name, work in WORK.items():
         assert steps(long, work) <= 1.1 * steps(short, work), name
