@@ -1,4 +1,4 @@
-"""Forwards the pages' Swift API requests to the local proxy, and streams the bodies in both directions.
+"""Forwards the pages' Swift API requests and MinIO's health checks to the local proxy, and streams the bodies.
 
 The pages then need only the address under which they were loaded. The node cannot know the proxy's address behind a
 container's published ports, and a browser would have to accept a self-signed certificate a second time.
@@ -25,6 +25,11 @@ from objstore.runtime.net.listen import format_address
 VIA = ("Via", "1.1 objstore-console")
 """This header keeps the proxy from taking a request for that of a local operator."""
 _PATHS, _STORAGE_PREFIX = ("/auth/v1.0", "/info"), "/v1/"
+_PROBES = {
+    "/minio/index.html": "/minio/health/live",
+    **{path: path for path in (f"/minio/health/{name}" for name in ("live", "ready", "cluster", "cluster/read"))},
+}
+"""The proxy's probe for each path that compose files check on MinIO's console. Applications wait for the proxy."""
 _BLOCK_BYTES = 256 * 1024
 _TIMEOUT_S = 600.0
 """The limit for each wait. The proxy responds to a manifest or a bulk deletion only when it has done all the work."""
@@ -66,13 +71,13 @@ class ProxyForwarder:
 
     @staticmethod
     def handles(path: str) -> bool:
-        return path in _PATHS or path.startswith(_STORAGE_PREFIX)
+        return path in _PATHS or path in _PROBES or path.startswith(_STORAGE_PREFIX)
 
     def forward(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         """Responds as a WSGI application. Raises ConsoleRefused, or the error of reading the request's body."""
         if "HTTP_TRANSFER_ENCODING" in environ:
             raise ConsoleRefused(HTTPStatus.LENGTH_REQUIRED, "expected Content-Length; send streams to the proxy")
-        path = quote(environ["PATH_INFO"], encoding="latin-1")
+        path = quote(_PROBES.get(environ["PATH_INFO"], environ["PATH_INFO"]), encoding="latin-1")
         query = quote(environ.get("QUERY_STRING", ""), safe="%&=+/:,;@", encoding="latin-1")
         length = int(environ.get("CONTENT_LENGTH") or 0)
         body = iter(lambda: environ["wsgi.input"].read(_BLOCK_BYTES), b"") if length else b""

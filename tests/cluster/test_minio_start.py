@@ -64,6 +64,25 @@ def test_the_default_keys_work_with_a_warning_and_a_folder_is_a_bucket(plain):
     until(lambda: quietly(lambda: console.get("/").status == 200), "the console")
 
 
+def test_health_checks_work_on_the_consoles_port(plain):
+    console = replace(plain.client(), address=("127.0.0.1", plain.console_port))
+    until(lambda: quietly(lambda: console.get("/minio/health/live").status == 200), "the console")
+    for path in ("/minio/index.html", "/minio/health/ready", "/minio/health/cluster"):
+        assert [console.ask(method, path).status for method in ("GET", "HEAD")] == [200, 200], path
+    # MinIO's console sends its front page for every path.
+    assert console.get("/minio/admin/v3/info").status == (200 if plain.store == "minio" else 404)
+
+
+@pytest.mark.long
+def test_a_comment_in_the_env_file_is_part_of_the_password(container, tmp_path):
+    (tmp_path / "env").write_text("MINIO_ROOT_USER=root\nMINIO_ROOT_PASSWORD=planted-password # change this\n")
+    with container.running("server", tmp_path / "data", MINIO_CONFIG_ENV_FILE=tmp_path / "env"):
+        assert container.client("root", "planted-password # change this").get("/").status == 200
+        assert container.client("root", "planted-password").get("/").status == 403
+    assert container.output.count("line 2: the # and the text after it") == (container.store == "objstore")
+    assert "planted-password" not in container.output
+
+
 @pytest.mark.parametrize("target", ["/photos/a", "/missing", "/"])
 def test_every_origin_may_send_requests(plain, target):
     headers = preflight(plain, target)

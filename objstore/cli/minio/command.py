@@ -94,7 +94,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
             raise CommandError(f"{flag} is not supported: {reason}", code=USAGE)
     if arguments.json:
         terminal = log_options.with_json_problems(terminal)
-    variables, warn = MinioVariables.load(terminal.environ), terminal.report_problem
+    variables, warn = MinioVariables.load(terminal.environ, terminal.report_problem), terminal.report_problem
     given = _volumes(arguments, variables)
     drives = given.own_drives(option_value(terminal.environ, "OBJSTORE_PEER_NAME"))
     place = None if arguments.dir else directory_place.place_for(drives, terminal.environ)

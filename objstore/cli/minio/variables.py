@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+import re
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from objstore.cli.environment import minio_variables, secret, value_of
@@ -15,6 +16,8 @@ _ENV_FILE = "MINIO_CONFIG_ENV_FILE"
 _TRUTH = dict.fromkeys("on true t 1 yes enabled".split(), True) | dict.fromkeys(
     "off false f 0 no disabled".split(), False
 )
+_has_comment = re.compile(r"""\s*("[^"]*"|'[^']*')\s*#|(?!\s*["']).*\s#""").match
+"""Matches a value with a shell's comment: a # after the closing quotation mark, or after a space."""
 
 
 class MinioVariables:
@@ -25,8 +28,11 @@ class MinioVariables:
         self._read = {_ENV_FILE}
 
     @classmethod
-    def load(cls, environ: Mapping[str, str]) -> MinioVariables:
-        """As in MinIO, the lines of MINIO_CONFIG_ENV_FILE override the environment, and the file may be missing."""
+    def load(cls, environ: Mapping[str, str], warn: Callable[[str], None] = lambda warning: None) -> MinioVariables:
+        """As in MinIO, the lines of MINIO_CONFIG_ENV_FILE override the environment, and the file may be missing.
+
+        MinIO keeps a comment after a value as part of that value, so existing passwords may contain one.
+        """
         path = _file(value_of(environ, _ENV_FILE))
         text = secret({_ENV_FILE: path}, "MINIO_CONFIG_ENV") if os.path.exists(path) and os.path.getsize(path) else ""
         found = {}
@@ -35,6 +41,11 @@ class MinioVariables:
             if name and not name.startswith("#"):
                 if not has_value:
                     raise CommandError(f"{path}, line {number}: expected NAME=VALUE", code=USAGE)
+                if _has_comment(value):
+                    warn(
+                        f"warning: {path}, line {number}: the # and the text after it are part of the value of "
+                        f"{name.strip()!r:.80}, as in MinIO; put a comment on a line of its own"
+                    )
                 found[name.strip()] = value_of({name: value}, name)
         return cls({**environ, **found})
 

@@ -149,3 +149,24 @@ def test_the_entry_point_passes_both_command_lines_to_objstore(tmp_path, words, 
     command = [IMAGE / "docker-entrypoint.sh", *words.split()]
     done = subprocess.run(command, env={"PATH": f"{tmp_path}:{IMAGE}"}, capture_output=True, text=True, timeout=60)
     assert (done.returncode, done.stdout.strip()) == ((0, passed) if passed else (2, ""))
+
+
+@pytest.mark.parametrize(
+    ("written", "value", "warns"),
+    [
+        ("hidden # note", "hidden # note", True),
+        ("hidden\t#note", "hidden\t#note", True),
+        ('"hidden" # note', '"hidden" # note', True),
+        (" # hidden", "# hidden", True),
+        ("hidden#1", "hidden#1", False),
+        ("#hidden", "#hidden", False),
+        ("'hidden # 1'", "hidden # 1", False),
+    ],
+)
+def test_a_comment_after_a_value_in_the_env_file_stays_in_it_with_a_warning(tmp_path, written, value, warns):
+    (tmp_path / "env").write_text(f"# The keys # of root\nexport MINIO_ROOT_PASSWORD={written}\n")
+    warnings = []
+    variables = MinioVariables.load({"MINIO_CONFIG_ENV_FILE": str(tmp_path / "env")}, warnings.append)
+    assert variables.exact("MINIO_ROOT_PASSWORD") == value
+    assert ["line 2" in each and "MINIO_ROOT_PASSWORD" in each for each in warnings] == [True] * warns
+    assert "hidden" not in "".join(warnings).replace(str(tmp_path), "")
