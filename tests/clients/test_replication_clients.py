@@ -38,6 +38,8 @@ replicate rm s/src --id three
 replicate rm s/src --id two
 replicate backlog s/src
 replicate export s/src
+replicate rm s/src --all --force
+replicate ls  s/src
 """
 """Both stores must accept the same lines, and print the same rules. Their error codes differ on purpose: ours are
 those of Amazon S3, and the admin API's general one."""
@@ -158,7 +160,7 @@ def test_mc_shows_the_status_and_resyncs_and_imports_rules(cluster, mc, tmp_path
     until(lambda: resync()["resyncStatus"] == "Completed", "the resync ends")
     assert keys(mc, "watched") == ["old"] and resync()["replicationCount"] == 1
 
-    mc("replicate rm s/watched --all --force")
+    assert [each["status"] for each in mc("replicate rm s/watched --all --force")] == ["success"]
     assert rules_in(mc("replicate ls s/watched")) is True
     assert rules_in(mc("replicate import s/watched", stdin=json.dumps(configuration))) is False
     assert mc("replicate export s/watched")[0]["config"] == configuration

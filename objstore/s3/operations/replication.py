@@ -65,7 +65,9 @@ def delete(call: S3Call) -> Response:
     info = authorized_info(call)
     if REPLICATION in info.sysmeta:
         _store(call, info, ReplicationRules(()))
-    return Response(HTTPStatus.NO_CONTENT)
+    # Amazon S3 responds with 204. MinIO responds with 200, and its client for Go, which mc uses, accepts nothing else.
+    is_minio_client = "minio-go/" in call.environ.get("HTTP_USER_AGENT", "")
+    return Response(HTTPStatus.OK if is_minio_client else HTTPStatus.NO_CONTENT)
 
 
 def list_targets(call: S3Call) -> Response:
