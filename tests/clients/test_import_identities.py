@@ -77,6 +77,7 @@ def cluster(tmp_path_factory):
     cluster = import_cluster(tmp_path_factory.mktemp("new") / "cluster", nodes=3, replicas=3)
     for number in range(_ACCOUNTS):
         cluster.add_user(f"account{number}:owner", KEY, ".admin")
+    cluster.add_user("admin:importer", KEY, ".admin")
     with cluster:
         yield cluster
 
@@ -261,6 +262,21 @@ def test_identities_that_the_import_did_not_write_are_left_alone(cluster, old, n
     assert all(each in users for each in before[0]) and new.mc("admin policy info @ clash") == before[1]
     assert "policyName" not in new.mc("admin user info @ client")[0] and new.reads("equal-key", "/shared/key")
     assert refused(run(code=3)) == reasons and identities(run).keys() == {"unchanged", "failed", "problems"}
+
+
+def test_users_with_the_names_of_built_in_users_are_copied_and_updated(cluster, old, tmp_path):
+    new = Store(cluster.address, "admin:importer", tmp_path / "new")
+    run = Importer(cluster, "http://{}:{}".format(*old.address), tmp_path / "importer", "root", login=new.root)
+    ok(old.client().put("/named"))
+    ok(old.client().put("/named/key", b"1"))
+    old.add_user("admin", "readonly")
+    old.add_key("admin", "key-of-admin")
+    run.rehearsed()
+    assert new.reads("admin", "/named/key") and new.reads("key-of-admin", "/named/key")
+    old.mc("admin user add @ admin another-secret")
+    old.add_key("admin", "second-key-of-admin")
+    run.rehearsed()
+    until(lambda: new.reads("admin", "/named/key", "another-secret"), "the secret is replaced")
 
 
 def test_a_user_who_would_lack_a_denial_stays_disabled_and_other_refusals_are_listed(old, new, run):

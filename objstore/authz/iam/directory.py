@@ -15,6 +15,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
+from objstore.authz.built_in_users import BUILT_IN_USERS
 from objstore.authz.iam.aws_policies import AWS_POLICIES, AWS_POLICY_ARN
 from objstore.authz.iam.chosen_keys import is_chosen_id
 from objstore.authz.iam.principal import ExternalUser, IamPrincipal
@@ -29,6 +30,7 @@ EXTERNAL_PATH = "/external/"
 """The path of a group whose members include all external users who have a group or a Keystone role of its name."""
 USER_ID_PREFIX = "AIDA"
 _STANDALONE = "standalone"
+_MINIO_SUFFIX = "+minio"
 _FORMAT = 1
 _AWS_POLICIES_CREATED_S = 1423248000
 
@@ -180,6 +182,19 @@ class IamDirectory:
         """Returns the user who has an access key."""
         return next((user for user in self.users.values() if key_id in user.keys), None)
 
+    def iam_name(self, minio_name: str) -> str:
+        """Returns the name for a new user of MinIO's admin API, where names such as `admin` are free.
+
+        ACLs, limits and logs know a user by name, so the new user must not share that of a built-in one.
+        """
+        return minio_name + _MINIO_SUFFIX if f"{self.owner}:{minio_name}" in BUILT_IN_USERS else minio_name
+
+    def minio_name(self, user: IamIdentity) -> str:
+        """Returns a user's name in MinIO's admin API and in aws:username. It reverses iam_name()."""
+        name = user.name.removesuffix(_MINIO_SUFFIX)
+        has_key = name in user.keys and user.keys[name].service is None
+        return name if has_key and self.iam_name(name) == user.name else user.name
+
     def arn(self, kind: str, name: str, path: str = "/") -> str:
         return f"arn:aws:iam::{self.owner}:{kind}{path}{name}"
 
@@ -212,7 +227,7 @@ class IamDirectory:
         with_path = f"{self.owner}:{user.path[1:]}{user.name}"
         names = (self.owner, f"{self.owner}:{user.name}", with_path, self.id_name(user))
         arn = self.arn_of(USER, user)
-        values = {"aws:principalarn": (arn,), **_tag_values(user)}
+        values = {"aws:principalarn": (arn,), "aws:username": (self.minio_name(user),), **_tag_values(user)}
         policy = self._policy_of([(USER, user), *((GROUP, self.groups[name]) for name in user.groups)])
         boundary = self._boundary_of(user)
         return IamPrincipal(

@@ -12,14 +12,17 @@ from objstore.s3.minio_admin.messages import AdminRefused, invalid
 
 def users_of(directory: IamDirectory) -> dict[str, IamIdentity]:
     """Returns the users by name, except for those that hold the service accounts of the account's owners."""
-    return {user.name: user for user in directory.users.values() if not user.stands_for}
+    # A user with a suffix comes last, and so hides the entry that has the policies of the built-in user.
+    users = sorted(directory.users.values(), key=lambda user: user.name)
+    return {directory.minio_name(user): user for user in users if not user.stands_for}
 
 
 def user_named(directory: IamDirectory, name: str) -> IamIdentity:
-    user = directory.users.get(name.lower())
-    if user is None or user.name != name or user.stands_for:
-        raise missing("User", name)
-    return user
+    for key in (directory.iam_name(name).lower(), name.lower()):
+        user = directory.users.get(key)
+        if user is not None and directory.minio_name(user) == name and not user.stands_for:
+            return user
+    raise missing("User", name)
 
 
 def group_named(directory: IamDirectory, name: str) -> IamIdentity:
@@ -30,7 +33,7 @@ def group_named(directory: IamDirectory, name: str) -> IamIdentity:
 
 
 def members_of(directory: IamDirectory, group: IamIdentity) -> list[str]:
-    return sorted(user.name for user in directory.users.values() if group.name.lower() in user.groups)
+    return sorted(directory.minio_name(user) for user in directory.users.values() if group.name.lower() in user.groups)
 
 
 def policy_names(identity: IamIdentity) -> list[str]:

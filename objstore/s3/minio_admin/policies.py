@@ -193,10 +193,11 @@ def _entities(call: AdminCall) -> Response:
         return [{"group": each.name, "policies": policy_names(each)} for each in found if each.attached]
 
     of_users = []
-    for user in (users[name] for name in sorted(user_names & users.keys())):
+    for name in sorted(user_names & users.keys()):
+        user = users[name]
         inherited = of_groups({directory.groups[key].name for key in user.groups})
         if user.attached or inherited:
-            of_users.append({"user": user.name, "policies": policy_names(user), "memberOfMappings": inherited})
+            of_users.append({"user": name, "policies": policy_names(user), "memberOfMappings": inherited})
     holders: dict[str, dict[str, list[str]]] = {}
     for field, table in (("users", users), ("groups", groups)):
         for holder, identity in sorted(table.items()):

@@ -48,13 +48,15 @@ _LAST_S = 253402300799
 
 def _is_caller(call: AdminCall, directory: IamDirectory, name: str) -> bool:
     own = call.own_user(directory)
-    return name in ("", call.key.id, call.caller.user) or (own is not None and name == _parent_name(call, own))
+    return name in ("", call.key.id, call.caller.user) or (
+        own is not None and name == _parent_name(call, directory, own)
+    )
 
 
-def _parent_name(call: AdminCall, user: IamIdentity) -> str:
+def _parent_name(call: AdminCall, directory: IamDirectory, user: IamIdentity) -> str:
     """Returns the name by which the caller knows a user. MinIO's clients know the root user by its access key."""
     if not user.stands_for:
-        return user.name
+        return directory.minio_name(user)
     return call.key.id if user.stands_for == call.caller.user else user.stands_for
 
 
@@ -199,9 +201,11 @@ def _until(service: IamServiceAccount) -> str:
     return _NEVER if service.until_s is None else iso_time(service.until_s)
 
 
-def _described(call: AdminCall, user: IamIdentity, key_id: str, service: IamServiceAccount) -> dict[str, object]:
+def _described(
+    call: AdminCall, directory: IamDirectory, user: IamIdentity, key_id: str, service: IamServiceAccount
+) -> dict[str, object]:
     return {
-        "parentUser": _parent_name(call, user),
+        "parentUser": _parent_name(call, directory, user),
         "accountStatus": "on" if user.keys[key_id].is_active else "off",
         "impliedPolicy": not service.policy,
         "accessKey": key_id,
@@ -217,7 +221,7 @@ def _listed(call: AdminCall, directory: IamDirectory, user: IamIdentity | None) 
     if call.caller.is_administrator and (user is None or user.stands_for):
         holders = [each for each in directory.users.values() if each.stands_for]
     found = {key_id: (each, key.service) for each in holders for key_id, key in each.keys.items() if key.service}
-    return [_described(call, holder, key_id, service) for key_id, (holder, service) in sorted(found.items())]
+    return [_described(call, directory, holder, key_id, service) for key_id, (holder, service) in sorted(found.items())]
 
 
 def _implied_policy(directory: IamDirectory, user: IamIdentity) -> dict[str, object]:
@@ -233,7 +237,7 @@ def _info(call: AdminCall) -> Response:
     directory = call.directory()
     user, key_id, service = _named(call, directory, may_be_own=True)
     policy = minio_form(service.policy) if service.policy else _implied_policy(directory, user)
-    fields = _described(call, user, key_id, service) | {"policy": json.dumps(policy, indent=1)}
+    fields = _described(call, directory, user, key_id, service) | {"policy": json.dumps(policy, indent=1)}
     if service.until_s is None:
         del fields["expiration"]
     return call.encrypted(fields | {"userType": "Service Account", "userProvider": "builtin"})
@@ -248,20 +252,24 @@ def _list(call: AdminCall) -> Response:
 def _list_by_user(call: AdminCall) -> Response:
     """Lists the service accounts of several users. Temporary credentials are not stored, so none are listed."""
     directory, names = call.directory(), call.parameters("users")
+    users = users_of(directory)
     if call.parameter("all", "") == "true":
         if not (call.verdict("admin:ListUsers") and call.verdict()):
             raise denied("Access Denied.")  # After exactly this message, `mc` asks for the caller's own keys.
         call.authorize()
-        names = {*users_of(directory), *([""] if call.caller.is_administrator else [])}
+        names = {*users, *([""] if call.caller.is_administrator else [])}
     found = {}
     for name in sorted(names or {""}):
-        if name not in users_of(directory) and not _is_caller(call, directory, name):
+        if name not in users and not _is_caller(call, directory, name):
             call.authorize()
             continue
         user = _parent(call, directory, name)
         keys = _listed(call, directory, user) if call.parameter("listType", "") != "sts-only" else []
         if keys or call.parameter("listType", "") not in ("sts-only", "svcacc-only"):
-            found[call.key.id if user is None else _parent_name(call, user)] = {"serviceAccounts": keys, "stsKeys": []}
+            found[call.key.id if user is None else _parent_name(call, directory, user)] = {
+                "serviceAccounts": keys,
+                "stsKeys": [],
+            }
     return call.encrypted(found)
 
 

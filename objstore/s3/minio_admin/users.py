@@ -78,14 +78,15 @@ def _add_user(call: AdminCall) -> Response:
         if holder is not None and (holder is not user or holder.keys[name].service is not None):
             raise AccessKeyTaken(name)
         call.authorize(is_own=is_own and call.serves_itself(directory))
-        if user is None:
-            check_new(USER, directory.users, name)
-            user = IamIdentity(name=name, id=new_id(USER_ID_PREFIX), created_s=call.now_s)
+        iam_name = directory.iam_name(name)
+        if user is None or (holder is None and user.name != iam_name):  # That entry is the built-in user's.
+            check_new(USER, directory.users, iam_name)
+            user = IamIdentity(name=iam_name, id=new_id(USER_ID_PREFIX), created_s=call.now_s)
             user.make_standalone()
         check_may_issue(call, directory, user)
         user.keys[name] = IamAccessKey(secret, user.keys[name].created_s if name in user.keys else call.now_s)
         user.is_disabled = is_disabled
-        directory.users[name.lower()] = user
+        directory.users[user.name.lower()] = user
 
     call.change(apply)
     return Response(HTTPStatus.OK)

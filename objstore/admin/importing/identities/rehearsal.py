@@ -148,4 +148,7 @@ def _directory_of(identities: StoreIdentities, directory: IamDirectory, caller: 
         if account.parent == ROOT:
             directory.users.setdefault(ROOT, IamIdentity(name=ROOT, id=ROOT, created_s=0, stands_for=caller))
         directory.users[account.parent.lower()].keys[name] = IamAccessKey("", 0, service=IamServiceAccount())
+    for user_entry in directory.users.values():
+        user_entry.name = directory.iam_name(user_entry.name)
+    directory.users = {each.name.lower(): each for each in directory.users.values()}
     return directory
