@@ -259,6 +259,7 @@ ADMINISTRATION: Mapping[tuple[str, str], Callable[[AdminRequest], object]] = {
     ("PUT", "/api/v1/users/USER"): users.change_groups,
     ("POST", "/api/v1/users/USER"): users.change_key,
     ("DELETE", "/api/v1/users/USER"): users.remove,
+    ("GET", "/api/v1/iam-users"): users.list_iam_users,
     ("POST", "/api/v1/user-pushes"): users.push,
     ("POST", "/api/v1/token-keys"): users.rotate_tokens,
     ("POST", "/api/v1/access-keys"): users.create_access_key,

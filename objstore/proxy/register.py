@@ -19,6 +19,7 @@ from objstore.core.errors import DomainError
 from objstore.core.names import RESERVED, wsgi_of
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import CONDITION, RESOLVES_IN_DOUBT, Environ, WSGIApp
+from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
 
@@ -97,6 +98,14 @@ class SealedRegisters:
     def remove(self, name: str, etag: str) -> bool:
         """Deletes the register if it still has this ETag, and returns whether it certainly did."""
         return self._send_if(etag, "DELETE", name).status == HTTPStatus.NO_CONTENT
+
+    def names(self) -> list[str]:
+        """Returns the names of the registers that have been written."""
+        try:
+            pages = InternalClient(self._app, self._source).pages(self._container)
+            return [row["name"].removeprefix(RESERVED) for page in pages for row in page.rows]
+        except ListingFailed as error:
+            raise RegisterUnavailable(f"status {error.status}") from None
 
     def create_container(self) -> None:
         response = self.send("PUT", self._container, body=b"")

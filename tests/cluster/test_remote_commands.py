@@ -52,6 +52,20 @@ def test_a_user_is_made_changed_and_removed(cluster, run):
     assert f'author="{BOSS}" did="user remove photos:bob"' in log(cluster)
 
 
+def test_the_list_has_the_iam_users_of_all_accounts_and_explains_the_built_in_users(cluster, run):
+    root = cluster.directory.root
+    for login, words in (("admin:admin", "app --policy AmazonS3ReadOnlyAccess"), (BOSS, "idle --no-key")):
+        assert objstore("iam", "user", "add", *words.split(), "--cluster", root, "--user", login, "--secrets")[0] == 0
+    code, output, errors = run("user", "list", "DIR")
+    assert (code, output, errors) == objstore("user", "list", root)
+    assert "admin:admin  .admin\n" in output
+    assert "admin:app  IAM: policies AmazonS3ReadOnlyAccess; access keys OBI" in output
+    assert "cluster:idle  IAM: no policy of its own; no access key\n" in output
+    assert "  cluster:admin  administers the cluster" in errors and "warning" not in errors
+    listed = json.loads(run("user", "list", "DIR", "--json")[1])
+    assert [each["user"] for each in listed if each["source"] == "iam"] == ["app", "idle"]
+
+
 def test_event_targets_are_managed_and_are_listed_with_the_configuration(cluster, run, tmp_path):
     secret, root = "secret-of-the-webhook", cluster.directory.root
     (tmp_path / "token").write_text(secret)

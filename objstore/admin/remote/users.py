@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from objstore.admin.remote.client import ConsoleClient, texts
+from objstore.admin.users.iam_users import IamUser
 from objstore.admin.users.user_file import NewUser, UserError
 from objstore.cluster.strict_json import Fields
 from objstore.middleware.auth.tempauth.access_keys import KeyPair
@@ -36,6 +37,11 @@ class RemoteUsers:
         """Returns all users, without their keys."""
         return self.console.request(
             lambda response: list(map(_user, response.objects("users", _LIST_MAX))), "GET", "users"
+        )
+
+    def iam_users(self) -> list[IamUser]:
+        return self.console.request(
+            lambda response: list(map(_iam_user, response.objects("users", _LIST_MAX))), "GET", "iam-users"
         )
 
     def access_keys(self) -> list[KeyPair]:
@@ -97,6 +103,12 @@ class RemoteUsers:
 def _user(fields: Fields) -> User:
     account, _, name = fields.text("user").partition(":")
     return User(account, name, "", tuple(texts(fields, "groups")), None, "")
+
+
+def _iam_user(fields: Fields) -> IamUser:
+    groups, policies, keys = (texts(fields, name) for name in ("groups", "policies", "access_keys"))
+    account, user, minio_name, stands_for = map(fields.text, ("account", "user", "minio_name", "stands_for"))
+    return IamUser(account, user, minio_name, groups, policies, keys, fields.truth("is_disabled"), stands_for)
 
 
 def _pair(fields: Fields) -> KeyPair:

@@ -23,7 +23,6 @@ from objstore.authz.iam.directory import (
 )
 from objstore.authz.iam.service import DirectoryChangeRefused
 from objstore.cluster.configuration.record import read_record
-from objstore.core.names import RESERVED
 from objstore.core.rate_limits import is_limit_entry
 from objstore.runtime import green
 
@@ -83,9 +82,7 @@ class IamItems:
         self._store = store
 
     def names(self) -> list[str]:
-        path = f"/v1/{self._store.cluster.limits.auto_create_account_prefix}iam/{RESERVED}directories"
-        pages = green.in_hub(lambda: list(self._store.client.pages(path)))
-        return [f"iam/{row['name'].removeprefix(RESERVED)}" for page in pages for row in page.rows]
+        return [f"iam/{owner}" for owner in green.in_hub(self._store.proxy.access_keys.owners)]
 
     def read(self, name: str, known: FieldValues) -> FieldValues | None:
         directory = green.in_hub(lambda: self._store.proxy.access_keys.directory(name.partition("/")[2], fresh=True))

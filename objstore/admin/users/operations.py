@@ -16,6 +16,7 @@ from objstore.admin import journal
 from objstore.admin.configuration.node_files import NodeFiles
 from objstore.admin.users import token_keys
 from objstore.admin.users.access_key_file import AccessKeyFile
+from objstore.admin.users.iam_users import IamUser, read_iam_users
 from objstore.admin.users.propagation import send_access_keys, send_user
 from objstore.admin.users.shared_edit import EditOutcome, edit_everywhere
 from objstore.admin.users.user_file import TEMPAUTH, NewUser, UserError, UserFile
@@ -25,6 +26,7 @@ from objstore.cluster.state.members import ClusterMember
 from objstore.middleware.auth.tempauth.access_keys import KeyPair
 from objstore.middleware.auth.tempauth.users import User, option_for
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.process import lock
 from objstore.runtime.random_keys import random_key
 
 _KEY_BYTES = 18
@@ -114,6 +116,12 @@ class LocalUsers:
 
     def all(self) -> list[User]:
         return self._users().users()
+
+    def iam_users(self) -> list[IamUser]:
+        """Unlike the other users, these can be read only while the cluster runs. Also raises DomainError."""
+        if not lock.is_held(self.directory.run):
+            raise UserError("this node is stopped")
+        return read_iam_users(self.directory)
 
     def access_keys(self) -> list[KeyPair]:
         return self._keys().pairs()

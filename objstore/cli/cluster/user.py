@@ -12,7 +12,7 @@ from objstore.admin.remote.users import RemoteUsers
 from objstore.admin.users.operations import AnyUsers, LocalUsers, new_key
 from objstore.admin.users.user_file import NewUser, UserError, parse_name
 from objstore.authz.bucket_grants import READ, WRITE, granted_buckets
-from objstore.cli.cluster import access_keys, user_rights
+from objstore.cli.cluster import access_keys, user_list, user_rights
 from objstore.cli.cluster.access_keys import report_missed_nodes, require_visible_output
 from objstore.cli.cluster.arguments import add_cluster, existing_directory
 from objstore.cli.cluster.console_login import console_of
@@ -78,7 +78,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         return _run(arguments, terminal, users)
 
 
-def _run(arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers) -> int:
+def _run(arguments: argparse.Namespace, terminal: Terminal, users: LocalUsers | RemoteUsers) -> int:
     groups = user_rights.requested_groups(arguments)
     try:
         if arguments.user and ":" not in arguments.user and arguments.action not in ("revoke-key", "secret"):
@@ -88,7 +88,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers) -> 
         if arguments.action == "rotate-tokens":
             return _rotate_tokens(users, terminal, drop_old=arguments.drop_old)
         if arguments.action == "list":
-            _list(users, arguments.json, terminal)
+            user_list.show(users, terminal, as_json=arguments.json)
             return OK
         if not arguments.user:
             raise CommandError(f"objstore user {arguments.action} needs ACCOUNT:USER", code=USAGE)
@@ -201,16 +201,6 @@ def _change(arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers, 
     if arguments.key is None and not terminal.shows_secrets:
         _show_key(user, users, arguments, terminal)
     return missed
-
-
-def _list(users: AnyUsers, as_json: bool, terminal: Terminal) -> None:
-    found = users.all()
-    if as_json:
-        listed = [{"account": user.account, "user": user.name, "groups": list(user.groups)} for user in found]
-        terminal.say(json.dumps(listed, indent=2))
-        return
-    for user in found:
-        terminal.say(f"{user.identity}  {' '.join(user.groups)}".rstrip())
 
 
 def _new_key(arguments: argparse.Namespace, terminal: Terminal) -> str:

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from objstore.admin.section_file import SectionFile
+from objstore.admin.users.iam_users import read_iam_users
 from objstore.admin.users.operations import LocalUsers, access_key_to_json, new_key
 from objstore.admin.users.user_file import TEMPAUTH, NewUser, UserError, parse_name
 from objstore.cluster.strict_json import BadFields, Fields
@@ -35,6 +36,10 @@ def list_users(asked: AdminRequest) -> Mapping[str, Any]:
         "users": [{"user": name, "groups": groups} for name, groups in named],
         "access_keys": [access_key_to_json(pair) for pair in users.access_keys()],
     }
+
+
+def list_iam_users(asked: AdminRequest) -> Mapping[str, Any]:
+    return {"users": [user._asdict() for user in read_iam_users(asked.directory)]}
 
 
 def create_user(asked: AdminRequest) -> Mapping[str, Any]:

@@ -75,6 +75,10 @@ class StoredIdentities:
     def directory(self, owner: str, *, fresh: bool = False) -> IamDirectory | None:
         return (self._cache.current(owner, 0.0) if fresh else self._cache.current(owner)).stored.directory
 
+    def owners(self) -> list[str]:
+        """Returns the names of the accounts that have a directory. Raises IdentitiesUnavailable."""
+        return self._store.owners()
+
     def is_external(self, user: str) -> bool:
         return self.external_users.named(user) is not None
 

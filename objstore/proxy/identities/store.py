@@ -38,6 +38,13 @@ class DirectoryStore:
     def __init__(self, app: WSGIApp, key: bytes, system_prefix: str) -> None:
         self._registers = SealedRegisters(app, [key], f"{system_prefix}iam", "directories", "IAM")
 
+    def owners(self) -> list[str]:
+        """Returns the names of the accounts that have a directory."""
+        try:
+            return self._registers.names()
+        except RegisterUnavailable as error:
+            raise IdentitiesUnavailable(f"cannot list the IAM directories: {error}") from None
+
     def read(self, owner: str, known: StoredDirectory | None = None) -> StoredDirectory:
         """Returns the current directory. That is `known` itself if it has not changed."""
         try:

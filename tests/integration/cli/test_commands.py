@@ -183,12 +183,15 @@ def test_two_servers_of_one_port_are_a_problem(directory):
 
 def test_users_are_listed_without_keys(directory):
     assert objstore("user", "add", directory, "photos:bob", "--key", "geheim", "--no-groups")[0] == 0
-    code, output, _ = objstore("user", "list", directory, "--json")
-    assert json.loads(output) == [
-        {"account": "admin", "user": "admin", "groups": [".admin"]},
-        {"account": "cluster", "user": "admin", "groups": [".admin", ".reseller_admin"]},
-        {"account": "photos", "user": "bob", "groups": []},
+    code, output, error = objstore("user", "list", directory, "--json")
+    listed = json.loads(output)
+    assert [bool(each.pop("purpose", "")) for each in listed] == [True, True, False]
+    assert listed == [
+        {"account": "admin", "user": "admin", "groups": [".admin"], "source": "built-in"},
+        {"account": "cluster", "user": "admin", "groups": [".admin", ".reseller_admin"], "source": "built-in"},
+        {"account": "photos", "user": "bob", "groups": [], "source": "configuration"},
     ]
+    assert code == 0 and "the users of IAM and mc admin are not listed: this node is stopped" in error
     assert objstore("user", "key", directory, "photos:bob") == (0, "geheim\n", "")
 
 
