@@ -16,6 +16,7 @@ from objstore.admin.internal_proxy import internal_proxy
 from objstore.config.cluster import load_cluster
 from objstore.container.passes.notify.addresses import TargetAddress, seal, unseal
 from objstore.container.passes.notify.daemon import TAKEOVER_S
+from objstore.container.passes.notify.removal import remove_target
 from objstore.container.passes.notify.senders.interface import EventMessage
 from objstore.container.passes.notify.senders.table import sender_for
 from objstore.core.errors import DomainError
@@ -30,7 +31,6 @@ from objstore.wire.event_queue import DeliveryReport, TargetRegistry, target_row
 
 T = TypeVar("T")
 _TIMEOUT_S = 10.0
-_DISCARDED_AT_ONCE = 5000
 
 
 class TargetChangeRefused(DomainError):
@@ -71,12 +71,8 @@ class EventTargets:
 
     def remove(self, target: EventTarget) -> int:
         """Removes a target, discards its backlog, and returns the number of discarded events."""
-        self._store(EventTarget(target.name, target.kind, is_removed=True))
-        count, marker = 0, ""
-        while entries := self._queues.entries(self._environ, target.name, marker, _DISCARDED_AT_ONCE)[0]:
-            self._queues.store(self._environ, [entry.removal(self._clock.now()) for entry in entries])
-            count, marker = count + len(entries), entries[-1].name
-        return count
+        record = EventTarget(target.name, target.kind, is_removed=True)
+        return remove_target(self._queues, self._environ, record, self._clock)
 
     def probe(self, address: TargetAddress) -> str:
         """Sends a test message from this machine. Returns the reason of its failure, or "". Raises ValueError."""

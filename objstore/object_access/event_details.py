@@ -10,8 +10,8 @@ from objstore.authz.policy.document import ROLE_MARK
 from objstore.authz.s3_acl import owner_of
 from objstore.core.encryption import ENCRYPTION, SSE_C, ObjectEncryption
 from objstore.core.events import rules
-from objstore.core.events.record import EXPIRY_PRINCIPAL, ObjectEvent, event_time
-from objstore.core.http.headers import environ_key
+from objstore.core.events.record import EXPIRY_PRINCIPAL, ObjectEvent, event_time, with_metadata
+from objstore.core.http.headers import environ_key, header_name
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.core.version_names import VERSION_ID
 from objstore.http.status import HTTPStatus
@@ -21,6 +21,7 @@ from objstore.http.wsgi.events import EventService
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.request import ObjectRequest, is_enabled
 from objstore.runtime.clock import Clock
+from objstore.runtime.media_types import guess_media_type
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED
 
@@ -59,7 +60,11 @@ def of_change(
 
 
 def _protected(queues: EventService, event: ObjectEvent, stored: Mapping[str, str]) -> ObjectEvent:
-    """Hides the ETag of an encrypted object. It is a digest with which anyone can confirm a guess of the content."""
+    """Hides the ETag of an encrypted object. It is a digest with which anyone can confirm a guess of the content.
+
+    The metadata is always hidden, because it can be encrypted in an object whose body is not.
+    """
+    event = queues.with_sealed_metadata(event) if event.metadata else event
     encryption = ObjectEncryption.load(stored.get(ENCRYPTION))
     if encryption is not None and encryption.mode == SSE_C:
         return event._replace(etag=None)
@@ -71,7 +76,7 @@ def of_read(queues: EventService, event: ObjectEvent, response: SubResponse) -> 
     headers = response.headers
     etag = headers.get(_STORED_MULTIPART_ETAG) or headers.get(_SLO_ETAG) or headers.get("etag", "").strip('"')
     event = event._replace(size=size_in(response), etag=etag or None, version=headers.get(VERSION_ID.lower()))
-    return _protected(queues, event, headers)
+    return _protected(queues, with_metadata(event, headers), headers)
 
 
 def size_in(read: SubResponse) -> int | None:
@@ -116,7 +121,9 @@ def event_of(request: ObjectRequest, name: str, rule: str, now: Timestamp) -> Ob
         return event
     length = environ.get(environ_key(_SLO_SIZE)) or environ.get("CONTENT_LENGTH") or ""
     etag = environ.get(_MULTIPART_ETAG) or environ.get(environ_key(_SLO_ETAG))
-    return event._replace(size=int(length[:18]) if length.isdigit() else None, etag=etag)
+    headers = {header_name(key): value for key, value in environ.items() if key.startswith("HTTP_")}
+    headers["content-type"] = environ.get("CONTENT_TYPE") or guess_media_type(path.obj) or "application/octet-stream"
+    return with_metadata(event, headers)._replace(size=int(length[:18]) if length.isdigit() else None, etag=etag)
 
 
 def with_client(event: ObjectEvent, environ: Environ) -> ObjectEvent:

@@ -21,7 +21,7 @@ from contextlib import suppress
 from functools import partial
 
 from objstore.core.events import rules
-from objstore.core.events.record import ObjectEvent
+from objstore.core.events.record import ObjectEvent, with_metadata
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.events import EventQueueError
 from objstore.http.wsgi.response import Response, response_for_error
@@ -87,6 +87,8 @@ class _NotifiedChange:
         else:
             head = read(request.with_method("HEAD").authorized())
             head.discard()
+            if head.is_success:
+                self._event = with_metadata(self._event, head.headers)
             return self._confirmed(request, response, size_in(head), head.headers)
         return response
 
@@ -95,8 +97,8 @@ class _NotifiedChange:
         if self._is_announced:
             return None
         try:
-            # It is not known yet whether the object will be encrypted, and the daemon reads the ETag from the object.
-            entry = self._events.new_entry(self._target, self._event._replace(etag=None))
+            # The object may be encrypted. The daemon reads the ETag and the metadata from it.
+            entry = self._events.new_entry(self._target, self._event._replace(etag=None, metadata=None))
             if entry is not None:
                 self._events.check_space(self._target)
                 self._intent = entry._replace(is_intent=True)

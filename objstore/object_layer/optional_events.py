@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from objstore.core.events import rules
-from objstore.core.events.record import ObjectEvent, event_time
+from objstore.core.events.record import ObjectEvent, event_time, with_metadata
 from objstore.core.events.watchers import BUCKET_CREATED, BUCKET_REMOVED, marks_in
 from objstore.http.status import is_success
 from objstore.http.wsgi.environ import ExchangeOutcome
@@ -50,6 +50,7 @@ def watched(
             head = read(request.of_system("HEAD", event.version or ""))
             head.discard()
             size, stored = size_in(head), {**head.headers, **stored}
+            event = with_metadata(event, head.headers) if head.is_success else event
         queues = events.queues
         queues.watches.publish(marks, of_change(queues, event, response.headers, size, stored, clock), waits=True)
     return response

@@ -172,8 +172,7 @@ def test_minio_py_listens(store):
         record = json.loads(lines()[0])
     shown = record["s3"]["object"]
     assert (record["eventName"], shown["key"], shown["size"]) == ("s3:ObjectCreated:Put", "py/a b", 1)
-    # Queued events are not encrypted, so ours have no metadata.
-    assert ("userMetadata" in shown) == store.is_minio
+    assert shown["userMetadata"] == {"content-type": shown["contentType"]}
 
 
 def rules(store, path):

@@ -16,17 +16,22 @@ from tests.clients.machine import MC
 from tests.clients.test_first_pages import MINIO
 from tests.s3.minio import running_minio
 from tests.support.cluster import Cluster, until
+from tests.support.events import Webhook
 from tests.support.iam import allow, policy
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 ROOT = ("minioadmin", "minioadmin")
-KEYS = {"s": ROOT, **{name: (name, f"{name}-secret") for name in ("app", "ann", "bob", "eve", "ops", "key", "all")}}
+KEYS = {
+    "s": ROOT,
+    **{name: (name, f"{name}-secret") for name in ("app", "ann", "bob", "eve", "ops", "key", "all", "admin", "owner")},
+}
 """The access key and the secret key of each alias."""
 FILES = {
     "app.json": policy(allow(["s3:*"], ["arn:aws:s3:::data", "arn:aws:s3:::data/*"])),
     "get.json": policy(allow(["s3:GetObject", "s3:GetBucketLocation"], ["arn:aws:s3:::*"])),
     "users.json": policy({"Effect": "Allow", "Action": ["admin:ListUsers", "admin:GetUser"]}),
     "bad.json": policy({"Effect": "Allow", "Action": ["s3:GetObject"]}),
+    "home.json": policy(allow(["s3:*"], ["arn:aws:s3:::homes/${aws:username}/*"])),
     "file": "content",
 }
 START_SCRIPT = """
@@ -46,6 +51,22 @@ mc quota set new/data --size 1GiB
 mc cp file app/data/file
 mc admin user ls ops
 """
+WEBHOOK_SCRIPT = """
+mc admin config get s notify_webhook:app || mc admin config set s notify_webhook:app endpoint="$1" auth_token=a-token
+mc admin config set s notify_webhook:spare enable=off endpoint="$1/spare?a=b" queue_limit=5
+mc admin service restart s --json
+"""
+UPLOADS = """
+mc ready s
+mc mb s/events
+mc event add s/events arn:minio:sqs::app:webhook
+head -c 17000000 /dev/zero > large.bin
+mc cp --attr 'my_key=a b;Color=red;Cache-Control=no-cache;Content-Language=de' app.json s/events/put
+mc cp s/events/put s/events/copy
+mc cp --attr size=large large.bin s/events/parts
+mc cat s/events/put
+mc rm s/events/copy
+"""
 USERS = """
 mb s/people
 cp file s/people/file
@@ -54,7 +75,6 @@ admin user add s bob bob-secret
 admin user add s minioadmin 12345678
 admin user add s Ann 12345678
 admin user add s a:b 12345678
-admin user add s admin 12345678
 admin user info s absent
 admin user rm s absent
 admin user disable s absent
@@ -157,12 +177,39 @@ admin accesskey rm s key
 admin user rm s bob
 admin user svcacct info s all
 """
+BUILT_IN_NAMES = """
+mb s/homes
+admin user info s admin
+admin user add s admin 12345678
+admin user add s admin admin-secret
+admin user add s owner owner-secret
+admin user ls admin
+admin policy attach s consoleAdmin --user admin
+admin policy create admin home home.json
+admin policy attach admin home --user owner
+admin group add admin named admin owner
+admin group info s named
+admin user info s owner
+admin policy entities s --user admin --user owner --policy home
+cp file owner/homes/owner/file
+cp file owner/homes/admin/file
+admin user svcacct add owner owner --access-key of-owner --secret-key 12345678
+admin user svcacct ls s owner
+admin user svcacct info s of-owner
+admin user disable s owner
+admin user info  s owner
+admin user rm admin owner
+admin user rm s admin
+admin user info  s admin
+ls admin/homes
+admin group rm s named
+admin policy rm s home
+"""
 """Each line is a command of mc. A second space distinguishes the repetition of a command."""
 INVALID = "XMinioAdminInvalidArgument"
 DIFFERENCES = {
     "admin user add s Ann 12345678": ("", INVALID, "IAM's names are unique without regard to case."),
     "admin user add s a:b 12345678": ("", "XMinioAdminInvalidAccessKey", "account:user is a key of the ini file."),
-    "admin user add s admin 12345678": ("", "XMinioInvalidIAMCredentials", "The ini file has the user admin:admin."),
     "admin user info ann ann": ("AccessDenied", "", "A user needs no policy at all to serve itself."),
     "admin policy rm s readwrite": ("InternalError", INVALID, "The mistake is the client's."),
     "admin group info s staff": ("", "", "A disabled group shows the policies that it will have again."),
@@ -233,7 +280,9 @@ def test_a_start_script_runs_twice(stores, tmp_path):
             assert done.returncode == 0, done.stdout + done.stderr
 
 
-@pytest.mark.parametrize("script", [USERS, SERVICE_ACCOUNTS], ids=["users", "service accounts"])
+@pytest.mark.parametrize(
+    "script", [USERS, SERVICE_ACCOUNTS, BUILT_IN_NAMES], ids=["users", "service accounts", "built-in names"]
+)
 def test_mc_gets_the_same_results_from_both_stores(stores, tmp_path, script):
     unexpected = []
     for line in script.strip().splitlines():
@@ -245,6 +294,42 @@ def test_mc_gets_the_same_results_from_both_stores(stores, tmp_path, script):
     assert not unexpected, "\n".join(unexpected)
 
 
+def test_a_script_adds_a_webhook_that_gets_the_same_metadata_from_both_stores(stores, tmp_path):
+    def events_from(address):
+        def shell(*words):
+            done = run(address, tmp_path, ["sh", "-exc", words[0], "sh", *words[1:]])
+            assert done.returncode == 0, done.stdout + done.stderr
+
+        def mc(line):
+            return run(address, tmp_path, ["mc", *line.split()]).stdout.replace(hook.url, "URL")
+
+        def described():
+            objects = {(each["eventName"], each["s3"]["object"]["key"]): each["s3"]["object"] for each in hook.records}
+            return {name: (each.get("contentType"), each.get("userMetadata")) for name, each in objects.items()}
+
+        with Webhook() as hook:
+            shell(WEBHOOK_SCRIPT, hook.url)
+            until(lambda: "arn:minio:sqs::app:webhook" in mc("admin info s --json"), "the target is in effect")
+            shown = [mc(f"admin config get s notify_webhook{name}") for name in ("", ":app", ":spare --json")]
+            shell(UPLOADS)
+            until(lambda: expected <= described().keys(), "all events arrive")
+            assert hook.requests[-1][1]["Authorization"] == "Bearer a-token"
+            shell("mc event rm s/events --force; mc admin config reset s notify_webhook:app")
+            return shown, {name: described()[name] for name in expected}
+
+    expected = {
+        ("s3:ObjectCreated:Put", "put"),
+        ("s3:ObjectCreated:Copy", "copy"),
+        ("s3:ObjectCreated:CompleteMultipartUpload", "parts"),
+        ("s3:ObjectAccessed:Get", "put"),
+        ("s3:ObjectRemoved:Delete", "copy"),
+    }
+    theirs, ours = map(events_from, stores)
+    assert ours == theirs
+    assert ours[0][1].startswith("notify_webhook:app endpoint=URL queue_limit=0 ")
+    assert ours[1]["s3:ObjectCreated:Put", "put"][1]["X-Amz-Meta-My_key"] == "a b"
+
+
 def test_the_sdk_gets_the_same_results_from_both_stores(stores, tmp_path):
     program = [tools.python_with("s3"), Path(__file__).with_name("with_minio_admin.py")]
     results = []
@@ -254,6 +339,16 @@ def test_the_sdk_gets_the_same_results_from_both_stores(stores, tmp_path):
         results.append({step: comparable(result) for step, result in json.loads(done.stdout).items()})
     assert results[1] == results[0]
     assert results[1]["form upload"] == 204 and results[1]["placeholder role"] == len(b"content")
+
+
+def test_objstore_user_list_shows_the_users_of_mc(cluster, tmp_path):
+    address = "{}:{}".format(*cluster.address)
+    for line in ("admin user add s admin admin-secret", "admin policy attach s readonly --user admin"):
+        assert outcome(address, tmp_path, line)[0] == ""
+    listed = cluster.objstore("user", "list", cluster.directory.root)[1].splitlines()
+    assert outcome(address, tmp_path, "admin user rm s admin")[0] == ""
+    assert "admin:admin  .admin" in listed
+    assert "admin:admin+minio  IAM: admin in mc admin; policies readonly; access keys admin" in listed
 
 
 def test_users_are_added_and_removed_while_a_node_is_down(cluster, tmp_path):

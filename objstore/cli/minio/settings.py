@@ -17,7 +17,7 @@ from objstore.client.account import Account
 from objstore.client.s3 import S3Client
 from objstore.cluster.directory import ClusterDirectory
 from objstore.container.passes.notify.addresses import TargetAddress
-from objstore.core.events.targets import DROP, EventTarget, is_target_name
+from objstore.core.events.targets import DROP, MINIO_BACKLOG_LIMIT, EventTarget, is_target_name
 from objstore.s3.access.public_level import NO_POLICY
 
 _SETTINGS = {
@@ -27,8 +27,6 @@ _SETTINGS = {
     "console.public_endpoint": ("MINIO_SERVER_URL",),
 }
 """The variables for each setting. The first that is set applies."""
-_QUEUE_LIMIT = 100_000
-"""MinIO's default."""
 _DOWNLOAD = ("s3:GetBucketLocation", "s3:ListBucket", "s3:GetObject")
 _UPLOAD = (
     "s3:GetBucketLocation", "s3:ListBucketMultipartUploads", "s3:AbortMultipartUpload", "s3:DeleteObject",
@@ -90,13 +88,12 @@ def _webhooks(
         if not re.fullmatch("[0-9]{1,12}", count):
             raise CommandError(f"{limit}={count!r:.80}: expected a number of events", code=USAGE)
         try:
-            if address.kind != "webhook":
-                raise ValueError("expected an http:// or https:// URL")
-            address.check()
+            address.check_webhook()
         except ValueError as error:
             raise CommandError(f"{endpoint}: {error}".replace("--secret-file", token), code=USAGE) from None
-        # MinIO never refuses a write because of a target that is down.
-        yield EventTarget(name, address.kind, "", int(count) or _QUEUE_LIMIT, DROP, has_minio_format=True), address
+        # MinIO never refuses a write because of a target that is down. The audit log has one format.
+        limit_count = int(count) or MINIO_BACKLOG_LIMIT
+        yield EventTarget(name, address.kind, "", limit_count, DROP, has_minio_format=not prefix), address
 
 
 def default_buckets(variables: MinioVariables, declaration: Declaration) -> Iterator[InitialBucket]:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 KINDS = ("webhook", "kafka", "amqp", "redis")
 BACKLOG_LIMIT = 1_000_000
+MINIO_BACKLOG_LIMIT = 100_000
 REFUSE, DROP = "refuse", "drop"
 is_target_name = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_-]{0,63}").fullmatch
 _SERVICES = ("sqs", "sns", "lambda")
@@ -22,7 +23,7 @@ class EventTarget:
     when_full: REFUSE fails the writes that would add an event to a full backlog. DROP discards its oldest events.
     accounts: The accounts whose buckets may use the target. If it is empty, all may.
     is_removed: The operator has removed the target. Only this explicit record stops events from being queued.
-    has_minio_format: The target was defined by MinIO's variables, so its consumer expects MinIO's messages.
+    has_minio_format: The target is from MinIO's variables or `mc admin`, so its consumer expects MinIO's messages.
     """
 
     name: str

@@ -8,6 +8,7 @@ from typing import Protocol
 from objstore.core.errors import DomainError
 from objstore.core.events.record import ObjectEvent
 from objstore.core.events.watchers import EventWatcher
+from objstore.core.hashing import HashSecrets
 from objstore.http.wsgi.environ import Environ
 from objstore.wire.container_update import ContainerUpdate
 from objstore.wire.event_queue import QueuedEvent, TargetRegistry
@@ -61,6 +62,10 @@ class EventService(Protocol):
     @property
     def watches(self) -> WatchService: ...
 
+    @property
+    def secrets(self) -> HashSecrets:
+        """The secrets with which the addresses of targets are encrypted."""
+
     def offer(self, target: str, event: ObjectEvent) -> None:
         """Queues an event in the background. It is dropped if that fails, or if the backlog is half full."""
 
@@ -72,6 +77,9 @@ class EventService(Protocol):
 
     def with_sealed_etag(self, event: ObjectEvent) -> ObjectEvent:
         """Returns an event whose ETag is encrypted for the queue. entries() decrypts it."""
+
+    def with_sealed_metadata(self, event: ObjectEvent) -> ObjectEvent:
+        """Returns an event whose metadata is encrypted for the queue. entries() decrypts it."""
 
     def check_space(self, environ: Environ, target: str) -> None:
         """Raises EventQueueError if the target's backlog is full and the target refuses further events."""

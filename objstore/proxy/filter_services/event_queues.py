@@ -3,6 +3,7 @@ as any other container."""
 
 from __future__ import annotations
 
+import json
 import os
 from collections.abc import Sequence
 from contextlib import suppress
@@ -13,6 +14,7 @@ from urllib.parse import urlencode
 from objstore.core.events.record import ObjectEvent
 from objstore.core.events.targets import REFUSE, EventTarget
 from objstore.core.events.watchers import EventWatcher
+from objstore.core.hashing import HashSecrets
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, WSGIApp
 from objstore.http.wsgi.events import EventQueueError
@@ -57,6 +59,10 @@ class EventQueues:
         self.watches = EventWatches(self, self._client, services.clock)
         shutdown.register(self.flush)
 
+    @property
+    def secrets(self) -> HashSecrets:
+        return self._services.cluster.secrets
+
     def new_entry(self, environ: Environ, target: str, event: ObjectEvent) -> QueuedEvent | None:
         known = self._targets.get(target)
         # A cached refusal is never used, because it would lose the events of a target that has just been added.
@@ -76,8 +82,13 @@ class EventQueues:
         return QueuedEvent(target, f"{self._services.clock.now().normal}-{os.urandom(6).hex()}", event)
 
     def with_sealed_etag(self, event: ObjectEvent) -> ObjectEvent:
-        sealed = event.etag and sealed_text(self._services.cluster.secrets, _etag_purpose(event), event.etag)
+        sealed = event.etag and sealed_text(self.secrets, _purpose("etag", event), event.etag)
         return event._replace(etag=None, sealed_etag=sealed)
+
+    def with_sealed_metadata(self, event: ObjectEvent) -> ObjectEvent:
+        text = json.dumps(event.metadata, ensure_ascii=False)
+        sealed = sealed_text(self.secrets, _purpose("metadata", event), text)
+        return event._replace(metadata=None, sealed_metadata=sealed)
 
     def check_space(self, environ: Environ, target: str) -> None:
         known, now_s = self._targets.get(target), self._services.clock.monotonic()
@@ -148,15 +159,18 @@ class EventQueues:
     ) -> tuple[list[QueuedEvent], int]:
         limit = min(limit, self._services.cluster.limits.container_listing_limit)
         rows, count = self._listing(environ, queue_of(target), {"marker": marker, "limit": limit, "prefix": prefix})
-        return [self._with_opened_etag(queued_event(target, row)) for row in rows], count
+        return [self._opened(queued_event(target, row)) for row in rows], count
 
-    def _with_opened_etag(self, entry: QueuedEvent) -> QueuedEvent:
-        event = entry.event
-        if event is not None and event.sealed_etag:
-            with suppress(ValueError):  # An event without its ETag is better than one that is never delivered.
-                etag = opened_text(self._services.cluster.secrets, _etag_purpose(event), event.sealed_etag)
-                return entry._replace(event=event._replace(etag=etag, sealed_etag=None))
-        return entry
+    def _opened(self, entry: QueuedEvent) -> QueuedEvent:
+        event, secrets = entry.event, self.secrets
+        with suppress(ValueError):  # An event without these fields is better than one that is never delivered.
+            if event is not None and event.sealed_etag:
+                etag = opened_text(secrets, _purpose("etag", event), event.sealed_etag)
+                event = event._replace(etag=etag, sealed_etag=None)
+            if event is not None and event.sealed_metadata:
+                metadata = json.loads(opened_text(secrets, _purpose("metadata", event), event.sealed_metadata))
+                event = event._replace(metadata=metadata, sealed_metadata=None)
+        return entry._replace(event=event)
 
     def _listing(self, environ: Environ, container: str, query: dict[str, object]) -> tuple[list[dict[str, Any]], int]:
         """Returns one page of a container, and the number of all its rows."""
@@ -172,9 +186,9 @@ class EventQueues:
             raise _unavailable(container, response.status) from None
 
 
-def _etag_purpose(event: ObjectEvent) -> str:
+def _purpose(field: str, event: ObjectEvent) -> str:
     """Gives each change its own key, because one key is safe for only 2**32 random nonces."""
-    return f"objstore event etag {event.at}"
+    return f"objstore event {field} {event.at}"
 
 
 def _unavailable(container: str, status: int) -> EventQueueError:

@@ -154,11 +154,14 @@ class AdminCall:
         return {each.value for each in self.query.parameters if each.name == name}
 
     def encrypted_fields(self) -> AdminFields:
+        return self.fields(self.decrypted_body())
+
+    def decrypted_body(self) -> bytes:
         """Decrypts the body. That is expensive, so the caller must have been authorized."""
         assert self.is_authorized
         data = decrypted(self.key.user, self.key.secret, self.body)
         self.algorithm = algorithm_of(self.body)
-        return self.fields(data)
+        return data
 
     def fields(self, data: bytes) -> AdminFields:
         """Parses a JSON body, and notes the names in it for the request's record."""

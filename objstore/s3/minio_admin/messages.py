@@ -49,7 +49,9 @@ def json_response(value: object, status: int = HTTPStatus.OK) -> Response:
 
 
 def encrypted_response(user: str, secret: str, value: object, algorithm: BodyAlgorithm) -> Response:
-    body = _in_turn(user, lambda: encrypt_body(secret, json.dumps(value).encode(), algorithm))
+    """value: The bytes of the body, or a value for JSON."""
+    data = value if isinstance(value, bytes) else json.dumps(value).encode()
+    body = _in_turn(user, lambda: encrypt_body(secret, data, algorithm))
     return Response(HTTPStatus.OK, {"content-type": "application/json"}, body)
 
 

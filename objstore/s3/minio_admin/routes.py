@@ -14,6 +14,7 @@ from objstore.s3.minio_admin import (
     service_accounts,
     trace,
     users,
+    webhooks,
 )
 from objstore.s3.minio_admin.call import AdminRoute
 from objstore.s3.minio_admin.messages import AdminRefused, not_implemented
@@ -27,12 +28,13 @@ ROUTES: Mapping[tuple[str, str], AdminRoute] = {
     **server_info.ROUTES,
     **data_usage.ROUTES,
     **trace.ROUTES,
+    **webhooks.ROUTES,
 }
 """The route for each method and path below /minio/admin/v3/."""
 
 _EQUIVALENTS = {
     "(background-)?heal": "The replicators and auditors repair data continuously. See: objstore status",
-    ".*config": "Use: objstore config set. For notification targets, use: objstore events add",
+    ".*config": "Use: objstore config set. For a webhook: mc admin config set ALIAS notify_webhook:ID endpoint=URL",
     "service": "Use: objstore node, objstore down or objstore up",
     "update$": "Install the new release, and restart each node. See doc/operations/upgrade.md",
     "storageinfo|accountinfo|top/": "Use: objstore status, or objstore bucket list",

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 
 from objstore import __version__
 from objstore.http.wsgi.environ import INFO, InfoService
+from objstore.http.wsgi.events import EVENTS, EventQueueError, EventService
 from objstore.http.wsgi.readiness import READINESS, DriveState, Readiness, ReadinessQuestion
 from objstore.http.wsgi.response import Response
 from objstore.s3.minio_admin.call import AdminCall, AdminRoute
@@ -52,6 +53,16 @@ def _usage(call: AdminCall) -> dict[str, object]:
     }
 
 
+def _target_arns(call: AdminCall) -> list[str]:
+    """Returns the ARNs that the caller's buckets can use, in MinIO's form. There are none while they cannot be read."""
+    queues: EventService = call.environ[EVENTS]
+    try:
+        targets = queues.registry(call.environ).targets.values()
+    except EventQueueError:
+        return []
+    return [f"arn:minio:sqs::{each.name}:{each.kind}" for each in targets if each.serves(call.caller.account)]
+
+
 def _info(call: AdminCall) -> Response:
     readiness: Readiness = call.environ[READINESS]
     drives = readiness.drives() if call.is_cluster_administrator else []
@@ -63,6 +74,7 @@ def _info(call: AdminCall) -> Response:
         {
             "mode": "online" if readiness.is_ready(ReadinessQuestion.WRITE) else "offline",
             "region": call.settings.location,
+            "sqsARN": _target_arns(call),
             **_usage(call),
             "backend": _backend(readiness, drives),
             "servers": servers or [_server(call.environ.get("HTTP_HOST", ""), (), True)],

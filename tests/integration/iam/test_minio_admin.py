@@ -22,7 +22,7 @@ def test_no_admin_request_names_an_object_and_other_keys_of_the_bucket_minio_wor
     assert site.s3(OWNER, "PUT", "/minio?acl", x_amz_acl="public-read-write").status == 200
     for who in (OWNER, None):
         for path, status in (
-            ("/minio/admin/v3/set-config-kv", 501),
+            ("/minio/admin/v3/config", 501),
             ("/minio/admin/v3/", 501),
             ("/minio/admin/v3", 501),
             ("/minio/%61dmin/v3/info", 501),
@@ -40,7 +40,7 @@ def test_no_admin_request_names_an_object_and_other_keys_of_the_bucket_minio_wor
 
 @pytest.mark.parametrize(
     ("route", "equivalent"),
-    [("set-config-kv", "objstore config set"), ("heal/b", "objstore status"), ("x", "objstore --help")],
+    [("config", "objstore config set"), ("heal/b", "objstore status"), ("x", "objstore --help")],
 )
 def test_another_route_names_our_equivalent(admin, route, equivalent):
     error = json.loads(admin.attempt("PUT", route).body)

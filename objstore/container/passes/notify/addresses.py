@@ -94,6 +94,12 @@ class TargetAddress:
         else:
             self._check_broker()
 
+    def check_webhook(self) -> None:
+        """Like check(), but also refuses the address of a broker."""
+        if self.kind != "webhook":
+            raise ValueError("expected an http:// or https:// URL")
+        self.check()
+
     def _check_broker(self) -> None:
         kind, options = self.kind, self.options
         hosts = self.hosts.split(",") if kind == "kafka" else [self.hosts]

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from objstore.authz.operation import S3Request
 from objstore.core.encryption import ENCRYPTION, SSE_C, ObjectEncryption
-from objstore.core.events.record import ObjectEvent
+from objstore.core.events.record import ObjectEvent, with_metadata
 from objstore.core.events.rules import CREATED_EVENTS, EXPIRED_MARKER, MARKER
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import VERSION_ID
@@ -60,7 +60,7 @@ def recovered_event(client: InternalClient, intent: ObjectEvent) -> ObjectEvent 
     encryption = ObjectEncryption.load(headers.get(ENCRYPTION))
     if encryption is not None and encryption.mode == SSE_C:
         etag = None
-    return event._replace(size=int(headers.get("content-length", "0")), etag=etag)
+    return with_metadata(event, headers)._replace(size=int(headers.get("content-length", "0")), etag=etag)
 
 
 def _head(client: InternalClient, event: ObjectEvent, query: str) -> SubResponse:

@@ -81,6 +81,15 @@ def test_a_change_whose_process_dies_before_the_acknowledgement_is_recovered(wor
     assert world.queued() == []
 
 
+def test_an_intent_has_no_metadata_and_its_recovered_event_has_the_objects(nodes, monkeypatch):
+    world = EventWorld(nodes, has_minio_format=True)
+    bucket, headers = world.bucket(), {"content-type": "text/csv", "x-amz-meta-color": "planted"}
+    kill_at_confirmation(monkeypatch, lambda: world.s3("PUT", bucket, "k", headers=headers))
+    assert "planted" not in str(world.queued())
+    (record,) = world.deliver(recovery_delay=0)
+    assert record["s3"]["object"]["userMetadata"] == {"content-type": "text/csv", "X-Amz-Meta-Color": "planted"}
+
+
 def test_the_intent_of_a_change_that_failed_has_no_event(world):
     bucket = world.bucket()
     world.put(bucket, "k")

@@ -54,6 +54,22 @@ def test_a_put_has_the_record_of_amazon_s3(world):
     assert world.queued() == []
 
 
+def test_minios_format_has_the_metadata_and_the_queue_has_it_only_encrypted(nodes):
+    world = EventWorld(nodes, has_minio_format=True)
+    bucket = world.bucket(versioning="Enabled")
+    headers = {"content-type": "text/csv", "x-amz-meta-color": "planted", "cache-control": "no-cache"}
+    version = world.s3("PUT", bucket, "k", headers=headers).headers["x-amz-version-id"]
+    world.s3("PUT", bucket, "copy", headers={"x-amz-copy-source": f"{bucket}/k"})
+    world.s3.swift.put(f"{ACCOUNT}/{bucket}/k.png", body=b"x")
+    world.s3("DELETE", bucket, "k")
+    world.s3.swift.put(f"{ACCOUNT}/{bucket}/k", query=f"version-id={version}")
+    rows = [row for page in world.client.pages(f"/v1/.events/queue-{world.target.name}") for row in page.rows]
+    assert len(rows) == 5 and "planted" not in str(rows)
+    full = "text/csv", {"content-type": "text/csv", "X-Amz-Meta-Color": "planted", "cache-control": "no-cache"}
+    found = [(each.get("contentType"), each.get("userMetadata")) for each in objects(world.deliver())]
+    assert found == [full, full, ("image/png", {"content-type": "image/png"}), (None, None), full]
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("versioning", [None, pytest.param("Enabled", marks=long)])
 def test_every_change_of_a_key_has_an_event_with_a_greater_sequencer(world, versioning):
