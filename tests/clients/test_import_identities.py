@@ -271,7 +271,7 @@ def test_users_with_the_names_of_built_in_users_are_copied_and_updated(cluster, 
     ok(old.client().put("/named/key", b"1"))
     old.add_user("admin", "readonly")
     old.add_key("admin", "key-of-admin")
-    run.rehearsed()
+    run()
     assert new.reads("admin", "/named/key") and new.reads("key-of-admin", "/named/key")
     old.mc("admin user add @ admin another-secret")
     old.add_key("admin", "second-key-of-admin")

@@ -68,7 +68,8 @@ def test_health_checks_work_on_the_consoles_port(plain):
     console = replace(plain.client(), address=("127.0.0.1", plain.console_port))
     until(lambda: quietly(lambda: console.get("/minio/health/live").status == 200), "the console")
     for path in ("/minio/index.html", "/minio/health/ready", "/minio/health/cluster"):
-        assert [console.ask(method, path).status for method in ("GET", "HEAD")] == [200, 200], path
+        expected = 301 if (plain.store, path) == ("minio", "/minio/index.html") else 200  # curl --fail accepts both.
+        assert [console.ask(method, path).status for method in ("GET", "HEAD")] == [expected] * 2, path
     # MinIO's console sends its front page for every path.
     assert console.get("/minio/admin/v3/info").status == (200 if plain.store == "minio" else 404)
 
