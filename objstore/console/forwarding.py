@@ -77,7 +77,8 @@ class ProxyForwarder:
         """Responds as a WSGI application. Raises ConsoleRefused, or the error of reading the request's body."""
         if "HTTP_TRANSFER_ENCODING" in environ:
             raise ConsoleRefused(HTTPStatus.LENGTH_REQUIRED, "expected Content-Length; send streams to the proxy")
-        path = quote(_PROBES.get(environ["PATH_INFO"], environ["PATH_INFO"]), encoding="latin-1")
+        requested: str = environ["PATH_INFO"]
+        path = quote(_PROBES.get(requested, requested), encoding="latin-1")
         query = quote(environ.get("QUERY_STRING", ""), safe="%&=+/:,;@", encoding="latin-1")
         length = int(environ.get("CONTENT_LENGTH") or 0)
         body = iter(lambda: environ["wsgi.input"].read(_BLOCK_BYTES), b"") if length else b""

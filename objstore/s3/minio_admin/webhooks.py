@@ -121,7 +121,8 @@ def _name_in(key: str) -> str:
 
 
 def _values(text: str) -> dict[str, str]:
-    values, position = {}, 0
+    values: dict[str, str] = {}
+    position = 0
     while position < len(text) or not values:
         pair = _PAIR.match(text, position)
         if pair is None:
