@@ -16,9 +16,9 @@ from objstore.admin.internal_proxy import internal_proxy
 from objstore.config.cluster import load_cluster
 from objstore.container.passes.notify.addresses import TargetAddress, seal, unseal
 from objstore.container.passes.notify.daemon import TAKEOVER_S
-from objstore.container.passes.notify.removal import remove_target
 from objstore.container.passes.notify.senders.interface import EventMessage
 from objstore.container.passes.notify.senders.table import sender_for
+from objstore.container.passes.notify.target_changes import store_target
 from objstore.core.errors import DomainError
 from objstore.core.events.record import probe_message
 from objstore.core.events.targets import DROP, REFUSE, EventTarget, is_target_name
@@ -27,7 +27,7 @@ from objstore.http.wsgi.internal_client import InternalClient
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.process import shutdown
-from objstore.wire.event_queue import DeliveryReport, TargetRegistry, target_row
+from objstore.wire.event_queue import DeliveryReport, TargetRegistry
 
 T = TypeVar("T")
 _TIMEOUT_S = 10.0
@@ -71,8 +71,7 @@ class EventTargets:
 
     def remove(self, target: EventTarget) -> int:
         """Removes a target, discards its backlog, and returns the number of discarded events."""
-        record = EventTarget(target.name, target.kind, is_removed=True)
-        return remove_target(self._queues, self._environ, record, self._clock)
+        return self._store(EventTarget(target.name, target.kind, is_removed=True))
 
     def probe(self, address: TargetAddress) -> str:
         """Sends a test message from this machine. Returns the reason of its failure, or "". Raises ValueError."""
@@ -83,8 +82,8 @@ class EventTargets:
             sender.close()
         return "" if failure is None else failure.reason
 
-    def _store(self, target: EventTarget) -> None:
-        self._queues.store(self._environ, [target_row(target, self._clock.now())])
+    def _store(self, target: EventTarget) -> int:
+        return store_target(self._queues, self._environ, target, self._clock)
 
 
 class LocalTargets:

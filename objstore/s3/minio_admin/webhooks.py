@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 
 from objstore.container.passes.notify.addresses import TargetAddress, seal, unseal
-from objstore.container.passes.notify.removal import remove_target
+from objstore.container.passes.notify.target_changes import store_target
 from objstore.core.events.targets import DROP, MINIO_BACKLOG_LIMIT, EventTarget, is_target_name
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.events import EVENTS, EventQueueError, EventService
@@ -23,7 +23,6 @@ from objstore.http.wsgi.response import Response
 from objstore.runtime.clock import SystemClock
 from objstore.s3.minio_admin.call import AdminCall, AdminRoute
 from objstore.s3.minio_admin.messages import AdminRefused, denied, json_response, not_implemented
-from objstore.wire.event_queue import target_row
 
 _SUBSYSTEM, _DEFAULT_ID = "notify_webhook", "_"
 _KEYS = ("enable", "endpoint", "auth_token", "queue_limit", "queue_dir", "client_cert", "client_key", "comment")
@@ -43,10 +42,7 @@ def _set(call: AdminCall) -> Response:
         for name, rest in _lines(call):
             targets[name] = changed[name] = _changed(queues, name, _replaceable(targets, name), _values(rest))
         for target in changed.values():
-            if target.is_removed:
-                remove_target(queues, call.environ, target, SystemClock())
-            else:
-                queues.store(call.environ, [target_row(target, SystemClock().now())])
+            store_target(queues, call.environ, target, SystemClock())
     return Response(HTTPStatus.OK, {"x-minio-config-applied": "true"})
 
 
@@ -70,7 +66,7 @@ def _reset(call: AdminCall) -> Response:
             if _replaceable(targets, name) is None and name != _DEFAULT_ID:
                 raise _no_webhook(name)
         for name, _ in lines:
-            remove_target(queues, call.environ, EventTarget(name, "webhook", is_removed=True), SystemClock())
+            store_target(queues, call.environ, EventTarget(name, "webhook", is_removed=True), SystemClock())
     return Response(HTTPStatus.OK, {"x-minio-config-applied": "true"})
 
 

@@ -1,4 +1,4 @@
-"""The removal of a target, for `objstore events` and for MinIO's admin API."""
+"""Stores a new, changed or removed target, for `objstore events` and for MinIO's admin API."""
 
 from __future__ import annotations
 
@@ -11,15 +11,14 @@ from objstore.wire.event_queue import target_row
 _DISCARDED_AT_ONCE = 5000
 
 
-def remove_target(queues: EventService, environ: Environ, record: EventTarget, clock: Clock) -> int:
-    """Stores the record of a removed target, and discards its backlog. Raises EventQueueError.
+def store_target(queues: EventService, environ: Environ, target: EventTarget, clock: Clock) -> int:
+    """Stores a target's record, and discards the backlog of a removed one. Raises EventQueueError.
 
     Returns the number of discarded events.
     """
-    assert record.is_removed
-    queues.store(environ, [target_row(record, clock.now())])
+    queues.store(environ, [target_row(target, clock.now())])
     count, marker = 0, ""
-    while entries := queues.entries(environ, record.name, marker, _DISCARDED_AT_ONCE)[0]:
+    while target.is_removed and (entries := queues.entries(environ, target.name, marker, _DISCARDED_AT_ONCE)[0]):
         queues.store(environ, [entry.removal(clock.now()) for entry in entries])
         count, marker = count + len(entries), entries[-1].name
     return count
