@@ -1,5 +1,6 @@
 """The events of encrypted objects leave no digest of the plaintext on the drives."""
 
+import base64
 import hashlib
 import os
 
@@ -45,6 +46,15 @@ def write_in_every_way(site, bucket, mode):
     return etags | {f"{mode}-parts": completed.texts("ETag")[0].strip('"')}
 
 
+def stored_queues(site):
+    """Returns the queues' databases, and their rows that are not merged yet, which are stored in base64."""
+    paths = [path for path in site.cluster.directory.root.rglob("containers/*/*/*/*") if path.is_file()]
+    # The pending files are read first, so that a row that is merged meanwhile is found in its database.
+    records = [each for path in paths if path.suffix == ".pending" for each in path.read_bytes().split(b":")]
+    contents = [*map(base64.b64decode, records), *(path.read_bytes() for path in paths if path.exists())]
+    return b"".join(content for content in contents if b"application/x-event" in content)
+
+
 @pytest.mark.parametrize("encrypt", ["requested", "all"])
 def test_the_queue_has_no_etag_of_an_encrypted_object_and_targets_get_none_for_a_customers_key(tmp_path, encrypt):
     site = Site(tmp_path, nodes=1, replicas=1)
@@ -59,11 +69,8 @@ def test_the_queue_has_no_etag_of_an_encrypted_object_and_targets_get_none_for_a
                 put_setting(site.s3, f"/{bucket}?versioning", VERSIONING.format("Enabled"))
             for mode in MODES:
                 etags |= {(bucket, key): etag for key, etag in write_in_every_way(site, bucket, mode).items()}
-        until(lambda: sum(row["backlog"] for row in site.listed().values()) == 28, "the rows are merged", PATIENCE_S)
-        files = [
-            path.read_bytes() for path in site.cluster.directory.root.rglob("containers/*/*/*/*") if path.is_file()
-        ]
-        queues = b"".join(content for content in files if b"application/x-event" in content)
+        until(lambda: sum(row["backlog"] for row in site.listed().values()) == 28, "all are stored", PATIENCE_S)
+        queues = stored_queues(site)
         assert {name for name, etag in etags.items() if etag.encode() in queues} == {
             name for name in etags if name[1].startswith("plain") and encrypt == "requested"
         }
@@ -85,10 +92,7 @@ def test_reads_and_listeners_leave_no_etag_of_an_encrypted_object_either(tmp_pat
                 ok(site.s3.put(f"/box/{mode}", mode.encode(), headers))
                 ok(site.s3.get(f"/box/{mode}", headers if mode == "customer" else {}))
             until(lambda: keys == list(MODES) and site.listed()["box"]["backlog"] == 4, "all are stored", PATIENCE_S)
-        files = [
-            path.read_bytes() for path in site.cluster.directory.root.rglob("containers/*/*/*/*") if path.is_file()
-        ]
-        queues = b"".join(content for content in files if b"application/x-event" in content)
+        queues = stored_queues(site)
         etags = {mode: hashlib.md5(mode.encode()).hexdigest() for mode in MODES}
         assert [mode for mode, etag in etags.items() if etag.encode() in queues] == ["plain"]
         hook.status = 200
