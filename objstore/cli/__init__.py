@@ -1,7 +1,7 @@
 """The command-line interface, which is the top layer.
 
 Each command has a function main(argv, *, stdout, stderr, environ) that returns the exit code. The subcommands of
-`objstore` instead provide add_arguments() and run(), which cli/main.py calls.
+`objstore` instead provide add_arguments() and run(), which cli/main.py calls for the rows of cli/commands.py.
 
 Python imports this package before any command, so it checks the SQLite version and reports an old one in a single line.
 Otherwise the database modules would fail with a traceback on the constants that an old version lacks.

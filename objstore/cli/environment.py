@@ -61,7 +61,7 @@ def parse_with_variables(
     """
     arguments = parse_arguments(parser, argv)
     # argparse has no public way to list its options.
-    options = [action for action in parser._actions if action.option_strings and action.dest != "help"]
+    options = [action for action in parser._actions if action.option_strings and action.dest not in ("help", "cluster")]
     flags = _given_as_flags(parser, options, argv)
     arguments.given, arguments.in_environment = set(flags), set()
     for action in options:

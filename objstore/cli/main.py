@@ -1,4 +1,4 @@
-"""The `objstore` command. Each subcommand is a module that is imported only when it is run.
+"""The `objstore` command. Each subcommand is a row in commands.py, and its module is imported only when it is run.
 
 Exit codes: 0 success; 1 failure, or the cluster is not running; 2 usage error; 78 the configuration or the directory
 cannot be used; 130 interrupted by Ctrl-C.
@@ -11,89 +11,38 @@ import gc
 import importlib
 import os
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from types import ModuleType
-from typing import TextIO
+from typing import NoReturn, TextIO
 
 from objstore import __version__
+from objstore.cli.commands import BY_NAME, GROUPS, Command, command_in
+from objstore.cli.conventions import parser_of, suggestion, take_json_option
 from objstore.cli.default_cluster import use_default_cluster
 from objstore.cli.environment import parse_with_variables
 from objstore.cli.known_variables import unknown_variables
 from objstore.cli.parsing import parse_arguments
-from objstore.cli.terminal import INTERRUPTED, OK, USAGE, CommandError, Terminal, stop_writing
+from objstore.cli.terminal import INTERRUPTED, OK, USAGE, CommandError, JsonReport, Terminal, stop_writing
 from objstore.config.errors import EX_CONFIG, ConfigError
 from objstore.core.text_files import TextEncodingError
 
-COMMANDS = {
-    "up": "start the cluster in a directory, creating it if necessary, and run until Ctrl-C",
-    "server": "start a cluster from MinIO's command line and MINIO_* variables",
-    "init": "create a cluster's directory without starting it",
-    "join": "add this machine to a cluster as a node, using a join token",
-    "status": "show the health, the capacity, the nodes and the drives of a running cluster",
-    "ready": "exit with 0 if the local proxy can store data, for health checks and scripts",
-    "doctor": "check a node, its drives and its configuration, and suggest fixes",
-    "check": "verify that all data is there, and show what uses the space on the drives",
-    "trace": "follow the requests of all nodes live, or search the recent ones",
-    "metrics": "print the scrape configuration for Prometheus, with all servers and the token",
-    "usage": "show the requests, traffic and stored bytes of each bucket and user",
-    "limit": "limit the request rate and bandwidth of users and buckets",
-    "env": "print the settings for aws, rclone, s3cmd, mc and swift",
-    "down": "stop a running cluster",
-    "recovery-key": "show or replace the key with which a lost directory is restored from its drives",
-    "rescue": "copy the unencrypted objects from drives into a folder, without a secret or a cluster",
-    "user": "list, add and remove users; change and show their keys",
-    "iam": "manage an account's users, groups, roles and policies, as aws iam does",
-    "node": "stop, start, drain or remove a node; issue join tokens",
-    "drive": "add, drain, replace and remove drives, after showing which data will move",
-    "ring": "show the rings, continue or pause a change, or distribute manual edits",
-    "traffic": "show or change the authentication and encryption of the traffic between servers",
-    "policy": "list, recommend and add storage policies, with replicas or erasure coding",
-    "engine": "show the storage engine of each policy, or convert a running cluster to another",
-    "site": "pair the cluster with a second site, and fail over or back",
-    "events": "add, list, test and remove the targets of bucket notifications",
-    "config": "check every configuration file of a cluster, or locate the samples",
-    "service": "write a systemd unit that runs the node",
-    "bucket": "create, list and remove buckets; set their quota, versioning and public access",
-    "ls": "list containers, or the objects in a container",
-    "cp": "copy files and directories into a cluster, out of it, or within it",
-    "import": "copy buckets with their versions and settings from another S3 or Swift store",
-    "replicate": "copy a bucket continuously to another store; show and verify its state",
-    "rm": "delete objects, or containers with all their contents",
-    "stat": "show the metadata of an account, a container or an object",
-    "versions": "list the versions of an object, or restore one",
-    "restore": "return a versioned bucket to an earlier state",
-    "trash": "list, restore or purge deleted and overwritten objects",
-    "snapshot": "create, list, delete and schedule the snapshots of a bucket",
-    "expire": "set or clear the expiry time of an object",
-    "tag": "show, add, change and remove the tags of an object or a container",
-    "lock": "show or change the retention and the legal hold of an object",
-    "temp-url": "create a signed URL that allows reading or writing an object until it expires",
-    "access": "show a user's permissions on a container or an object, and the rule behind each",
-    "share": "grant, list and revoke access to a container for other users or the public",
-}
-_OBJECT_COMMANDS = frozenset(
-    {"bucket", "ls", "cp", "rm", "stat", "versions", "expire", "tag", "lock", "temp-url", "access", "share"}
-    | {"snapshot", "restore", "trash"}
-)
-_UNRECORDED = _OBJECT_COMMANDS | {"status", "ready", "iam", "import", "replicate"}
-"""The commands without an audit record: health checks, and clients whose requests the proxy records."""
+COMMANDS = {name: command.summary for name, command in BY_NAME.items() if " " not in name}
 _WITH_VARIABLES = frozenset({"up", "init"})
 """Commands that also take each option from the variable OBJSTORE_<OPTION>."""
-_SUBCOMMANDS = {
-    "bucket convert": "convert the versions of a bucket to the native format, or back, while clients use it",
-    "bucket events": "show, set and remove the notification rules of a bucket",
-    "bucket lifecycle": "show, set, remove and preview the lifecycle rules of a bucket",
-    "bucket move": "move a bucket to another storage policy while clients use it",
-    "replicate target": "add, list, change and remove the stores to which buckets may be replicated",
-}
-"""Actions of a command that have options of their own. The modules of `bucket` are in cli/objects/."""
-_OWN_HELP = frozenset({"ls"})
-"""Commands in which -h has another meaning. They offer only --help."""
+_OF_OTHER_PROGRAMS = {"start": "up", "stop": "down", "list": "ls", "copy": "cp", "remove": "rm", "delete": "rm"}
+_OF_OTHER_PROGRAMS |= {"mb": "bucket create", "rb": "bucket remove", "presign": "temp-url", "help": "--help"}
+"""The suggestions for words that are no typos."""
 _EPILOG = """\
 example:
-  objstore up ~/cluster            run a cluster of four nodes with three replicas in the foreground
-  objstore up ~/cluster --detach   run it in the background; check it with: objstore status ~/cluster
+  objstore up ~/cluster --detach          run a cluster of four nodes with three replicas in the background
+  export OBJSTORE_CLUSTER=~/cluster       name it for all commands, instead of giving each --cluster ~/cluster
+  objstore cp cat.jpg s3://photos/
+  objstore status
+
+Every command has --help and --json.
 """
 
 
@@ -107,44 +56,64 @@ def main(
     """Runs one subcommand and returns the exit code."""
     terminal = Terminal(stdout or sys.stdout, stderr or sys.stderr, os.environ if environ is None else environ)
     load = _import_permanently if argv is None else importlib.import_module
-    argv = list(sys.argv[1:] if argv is None else argv)
-    if not argv or argv[0] not in COMMANDS:
-        return _usage(argv, terminal)
-    if " ".join(argv[:2]) in _SUBCOMMANDS:
-        argv[:2] = [" ".join(argv[:2])]
+    words = list(sys.argv[1:] if argv is None else argv)
+    command = command_in(words)
+    if command is None:
+        _usage(words)
     try:
-        command = load(_module_of(argv[0]))
+        module = load(f"objstore.cli.{command.module}")
     except KeyboardInterrupt:
         return INTERRUPTED
-    parser = argparse.ArgumentParser(
-        prog=f"objstore {argv[0]}",
-        description=(COMMANDS | _SUBCOMMANDS)[argv[0]],
-        epilog=command.EXAMPLE,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-        add_help=argv[0] not in _OWN_HELP,
-    )
-    command.add_arguments(parser)
-    parse = partial(parse_with_variables, environ=terminal.environ) if argv[0] in _WITH_VARIABLES else parse_arguments
     for warning in unknown_variables(terminal.environ):
         terminal.report_problem(warning)
+    return run_command(partial(_parse_and_run, command, module, words[len(command.name.split()) :], terminal), terminal)
 
-    def run() -> int:
-        use_default_cluster(parser, argv[1:], terminal.environ)
-        arguments = parse(parser, argv[1:])
-        if hasattr(command, "settle_directory"):
+
+def _parse_and_run(command: Command, module: ModuleType, words: Sequence[str], terminal: Terminal) -> int:
+    parser = parser_of(command, module)
+    with _advising(use_default_cluster(parser, words, terminal.environ), terminal):
+        if command.name in _WITH_VARIABLES:
+            arguments = parse_with_variables(parser, words, terminal.environ)
+        else:
+            arguments = parse_arguments(parser, words)
+        if hasattr(module, "settle_directory"):
             # The parser alone cannot tell which cluster this command works on, and the audit record needs to know.
-            command.settle_directory(arguments, terminal.environ)
-        if argv[0].partition(" ")[0] in _UNRECORDED:
-            return int(command.run(arguments, terminal))
+            module.settle_directory(arguments, terminal.environ)
+        if take_json_option(command, arguments):
+            terminal = replace(terminal, report=JsonReport())
+        run = partial(_run, module, arguments, terminal)
+        if not command.is_recorded:
+            return run()
         from objstore.cli import recording  # The import is deferred, so that health checks start quickly.
 
-        action, detail = f"{argv[0]} {vars(arguments).get('action', '')}", recording.shown_arguments(parser, arguments)
+        action = f"{command.name} {vars(arguments).get('action', '')}".strip()
         swift_dir = recording.swift_dir_of_command(arguments, terminal.environ)
-        return recording.recorded(
-            partial(command.run, arguments, terminal), swift_dir, action.strip(), detail, terminal
-        )
+        return recording.recorded(run, swift_dir, action, recording.shown_arguments(parser, arguments), terminal)
 
-    return run_command(run, terminal)
+
+def _run(module: ModuleType, arguments: argparse.Namespace, terminal: Terminal) -> int:
+    code = None
+    try:
+        code = int(module.run(arguments, terminal))
+        return code
+    finally:
+        # A command that fails may have printed something that cannot be shown again, such as a new key.
+        if terminal.report is not None and (code is not None or terminal.report.lines):
+            terminal.print_report()
+
+
+@contextmanager
+def _advising(advice: str, terminal: Terminal) -> Iterator[None]:
+    """Adds a line, unless it is empty, to the message of a command that fails."""
+    try:
+        yield
+    except CommandError as error:
+        error.lines += (advice,) if advice else ()
+        raise
+    except SystemExit:
+        if advice:
+            terminal.report_problem(advice)
+        raise
 
 
 def run_command(run: Callable[[], int], terminal: Terminal) -> int:
@@ -179,33 +148,27 @@ def _import_permanently(name: str) -> ModuleType:
         gc.enable()
 
 
-def _module_of(command: str) -> str:
-    if command == "replicate target":
-        return "objstore.cli.replicate.target"
-    if command in _SUBCOMMANDS:
-        return f"objstore.cli.objects.{command.replace(' ', '_')}"
-    if command == "import":
-        return "objstore.cli.importing.command"
-    if command == "server":
-        return "objstore.cli.minio.command"
-    if command in ("doctor", "iam", "replicate", "rescue"):
-        return f"objstore.cli.{command}.command"
-    return f"objstore.cli.{'objects' if command in _OBJECT_COMMANDS else 'cluster'}.{command.replace('-', '_')}"
-
-
-def _usage(argv: Sequence[str], terminal: Terminal) -> int:
+def _usage(words: Sequence[str]) -> NoReturn:
+    """Handles a command line without a command: prints the help or the version, or exits with a usage error."""
+    width = max(map(len, BY_NAME))
+    groups = (
+        "\n".join([f"{title}:", *(f"  {command.name:{width}}  {command.summary}" for command in commands)])
+        for title, commands in GROUPS.items()
+    )
     parser = argparse.ArgumentParser(
         prog="objstore",
-        description="A replicated object store with the S3 and OpenStack Swift APIs.",
+        usage="objstore COMMAND [ARGUMENT ...]",
+        description="\n\n".join(["A replicated object store with the S3 and OpenStack Swift APIs.", *groups]),
         epilog=_EPILOG,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("--version", action="version", version=f"objstore {__version__}")
-    commands = parser.add_subparsers(title="commands", metavar="COMMAND", dest="command", required=True)
-    for name, text in COMMANDS.items():
-        commands.add_parser(name, help=text)
-    parser.parse_args(argv)
-    return OK
+    parser.add_argument("command", nargs="?", help=argparse.SUPPRESS)
+    word = parser.parse_args(words[:1]).command
+    if word is None:
+        parser.error("the command is missing; objstore --help lists the commands")
+    hint = f"; did you mean {_OF_OTHER_PROGRAMS[word]}?" if word in _OF_OTHER_PROGRAMS else suggestion(word, COMMANDS)
+    parser.error(f"invalid choice: {word!r}{hint or '; objstore --help lists the commands'}")
 
 
 if __name__ == "__main__":

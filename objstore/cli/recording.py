@@ -31,7 +31,7 @@ _SHOWN_ARGUMENTS = frozenset(
     node path policy read replicas status user weight when_full write zone
     """.split()
 )
-_OMITTED_ARGUMENTS = frozenset({"action", "directory", "conf", "given", "in_environment"})
+_OMITTED_ARGUMENTS = frozenset({"action", "directory", "cluster", "conf", "given", "in_environment"})
 _DETAIL_MAX = 4096
 _RULE = "has access to the node's files"
 

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import json
 import os
 import sys
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TextIO
 
 from objstore.config.errors import EX_CONFIG
@@ -22,6 +23,7 @@ __all__ = [
     "OK",
     "USAGE",
     "CommandError",
+    "JsonReport",
     "Terminal",
     "read_confirmation",
     "stop_writing",
@@ -65,11 +67,21 @@ def read_confirmation(stdin: TextIO) -> bool:
     return decode_input(stdin.readline).strip().lower() in ("y", "yes")
 
 
+@dataclass(slots=True)
+class JsonReport:
+    """The output of a command that has --json but prints text. It becomes one object, with the text as `message`."""
+
+    fields: dict[str, object] = field(default_factory=dict)
+    lines: list[str] = field(default_factory=list)
+    is_printed: bool = False
+
+
 @dataclass(frozen=True, slots=True)
 class Terminal:
     """The streams and the environment of a command. If stdin is None, prompts read the process's standard input.
 
     problem_line: Returns the line that reports a warning or an error.
+    report: Collects the text instead of standard output, if it is to be printed as JSON.
     """
 
     stdout: TextIO
@@ -77,9 +89,27 @@ class Terminal:
     environ: Mapping[str, str]
     stdin: TextIO | None = None
     problem_line: Callable[[str], str] = "objstore: {}".format
+    report: JsonReport | None = None
 
     def say(self, text: str = "") -> None:
-        print(text, file=self.stdout, flush=True)
+        if self.report is None:
+            print(text, file=self.stdout, flush=True)
+        elif self.report.is_printed:
+            print(json.dumps({"message": text}), file=self.stdout, flush=True)
+        else:
+            self.report.lines.append(text)
+
+    def note(self, **fields: object) -> None:
+        """Adds fields to the report, so that a program need not parse its message."""
+        if self.report is not None:
+            self.report.fields |= fields
+
+    def print_report(self) -> None:
+        """Prints the report, once. A command that keeps running calls this early, and then prints an object per line."""
+        if self.report is not None and not self.report.is_printed:
+            self.report.is_printed = True
+            whole = {**self.report.fields, "message": "\n".join(self.report.lines)}
+            print(json.dumps(whole), file=self.stdout, flush=True)
 
     def say_if_open(self, text: str) -> None:
         """Prints like say(), but ignores a closed pipe or terminal. This is for processes that outlive their reader."""

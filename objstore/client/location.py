@@ -1,14 +1,16 @@
-"""Locations on the command line: objstore:container/object, or a local path. Pure.
+"""Locations on the command line: s3://bucket/key, or a local path. Pure.
 
-The first slash ends the container name. The rest is the literal object name, including any slashes, dots and spaces.
-`objstore:` alone is the account. See decision 15 in doc/decisions/.
+The first slash ends the name of the bucket. The rest is the literal object name, including any slashes, dots and spaces.
+`s3://` alone is the account. See decision 15 in doc/decisions/.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
+S3_SCHEME = "s3://"
 SCHEME = "objstore:"
+"""The prefix of earlier releases. It is still accepted, and JSON output keeps it for the programs that read it."""
 _NAME_CHARACTERS = 256
 _SEGMENTS = "_segments"
 
@@ -58,12 +60,12 @@ def segments_container(container: str) -> str:
 
 
 def is_remote(text: str) -> bool:
-    return text.startswith(SCHEME)
+    return text.startswith((S3_SCHEME, SCHEME))
 
 
 def parse(text: str) -> RemoteLocation:
-    """Parses a location, with or without `objstore:`. Raises ValueError."""
-    path = text.removeprefix(SCHEME)
+    """Parses a location, with or without a scheme. Raises ValueError."""
+    path = text.removeprefix(S3_SCHEME if text.startswith(S3_SCHEME) else SCHEME)
     container, slash, name = path.partition("/")
     if slash and not container:
         raise ValueError(f"{text}: expected {SCHEME}container/object, without a slash before the container")

@@ -1,6 +1,6 @@
 """Generates the reference of commands and settings in doc/reference/: python -m tests.support.reference
 
-The commands come from the parsers of the scripts in pyproject.toml, and the settings from their typed classes.
+The commands come from objstore/cli/commands.py and the parsers of the scripts in pyproject.toml, and the settings from their typed classes.
 tests/unit/test_documentation.py fails if the pages differ from this module's output.
 """
 
@@ -12,6 +12,8 @@ from collections import Counter
 from unittest import mock
 
 from objstore.cli import main as cli
+from objstore.cli.commands import BY_NAME, GROUPS
+from objstore.cli.conventions import shown_actions
 from objstore.cli.services import SERVICES
 from objstore.config.cluster import HashSettings, LimitSettings, OwnSettings, PolicySettings
 from objstore.config.factories import APP_GROUP, DAEMON_GROUP, FILTER_GROUP, installed
@@ -45,21 +47,27 @@ def _page(paragraphs):
 def _commands():
     yield "# Commands"
     yield f"`{COMMAND}` generates this page. The `--help` of each command adds details, examples and exit codes."
-    parsers = [_parser(cli.main, *name.split()) for name in [*cli.COMMANDS, *cli._SUBCOMMANDS]]
-    uses = Counter(line for parser in parsers for line in _described(parser))
+    yield "\n".join(
+        f"- **{title}:** " + ", ".join(f"[{each.name}](#objstore-{each.name.replace(' ', '-')})" for each in commands)
+        for title, commands in GROUPS.items()
+    )
+    parsers = {name: _parser(cli.main, *name.split()) for name in BY_NAME}
+    uses = Counter(line for parser in parsers.values() for line in _described(parser))
     shared = [line for line, count in uses.items() if count >= _SHARED_BY_MIN]
     yield "## Shared options"
     yield "\n".join(shared)
     yield " ".join(f"`{word}` stands for `{options}`." for word, options in _GROUPS.items())
     described = set(shared)
-    for parser in parsers:
-        options = _described(parser)
-        yield f"## {parser.prog}"
-        yield _sentence(parser.description)
-        yield _usage(parser, [action for line, action in options.items() if line in described])
-        yield "\n".join(line for line in options if line not in described)
-        if parser.prog == "objstore up":
-            described.update(options)  # `init` and `join` repeat many of them.
+    for title, commands in GROUPS.items():
+        yield f"## {title}"
+        for parser in (parsers[command.name] for command in commands):
+            options = _described(parser)
+            yield f"### {parser.prog}"
+            yield _sentence(parser.description)
+            yield _usage(parser, [action for line, action in options.items() if line in described])
+            yield "\n".join(line for line in options if line not in described)
+            if parser.prog == "objstore up":
+                described.update(options)  # `init` and `join` repeat many of them.
     yield from _services()
     yield from _tools()
 
@@ -103,8 +111,8 @@ def _parser(main, *argv):
 
 def _described(parser):
     """Returns the options of a command, by the list item that describes each."""
-    options = [action for action in parser._actions if action.option_strings and action.dest != "help"]
-    return {f"- `{_flag(action)}`: {_help(action)}": action for action in options if action.help != argparse.SUPPRESS}
+    options = [action for action in shown_actions(parser) if action.option_strings and action.dest != "help"]
+    return {f"- `{_flag(action)}`: {_help(action)}": action for action in options}
 
 
 def _help(action):
@@ -114,7 +122,7 @@ def _help(action):
 
 def _usage(parser, options):
     """Returns the command with its operands, and the names of the options that are described elsewhere."""
-    operands = [_operand(action) for action in parser._actions if not action.option_strings]
+    operands = [_operand(action) for action in shown_actions(parser) if not action.option_strings]
     lines = [f"    {parser.prog}"]
     names = " ".join(f"[{_name(action)}]" for action in options)
     for word, group in _GROUPS.items():

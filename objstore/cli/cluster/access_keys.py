@@ -24,7 +24,9 @@ def run(arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers) -> i
         what = "ACCOUNT:USER" if arguments.action == "add-key" else "the ID of an access key"
         raise CommandError(f"objstore user {arguments.action} needs {what}", code=USAGE)
     if arguments.action == "secret":
-        terminal.say(users.secret(arguments.user))
+        secret = users.secret(arguments.user)
+        terminal.note(secret=secret)
+        terminal.say(secret)
         return OK
     if arguments.action == "revoke-key":
         return report_missed_nodes(users.revoke_access_key(arguments.user), terminal)

@@ -83,6 +83,21 @@ def banner(
     yield f"Show the settings for aws, rclone, s3cmd, mc and swift: {command} env {where}"
 
 
+def banner_fields(directory: ClusterDirectory, *, shows_key: bool, has_console: bool) -> dict[str, str]:
+    """Returns the addresses and keys of the banner for --json. Without shows_key they contain no secrets."""
+    fields = {"directory": str(directory.root)}
+    if not directory.has_proxy:
+        return fields
+    fields["endpoint"] = endpoint(scan_server(directory.proxy_conf, "proxy-server", PROXY_NODE))
+    if has_console and directory.console_conf.exists():
+        fields["console"] = endpoint(scan_server(directory.console_conf, "console", PROXY_NODE))
+    user = main_user(directory)
+    pairs = pairs_of(directory, user) if user and s3_settings(directory.proxy_conf).enabled else []
+    if pairs:
+        fields |= {"access_key": pairs[0].id} | ({"secret_key": pairs[0].secret} if shows_key else {})
+    return fields
+
+
 def first_user(directory: ClusterDirectory) -> User | None:
     """Returns the first user in the proxy's configuration, or None if there is no tempauth user."""
     return next(iter(all_users(directory)), None)

@@ -224,6 +224,7 @@ def _samples(arguments: argparse.Namespace, terminal: Terminal) -> int:
     samples = shipped_directory()
     if samples is None:
         raise CommandError("the sample files are missing from this installation; install objstore again")
+    terminal.note(directory=str(samples))
     terminal.say(str(samples))
     return OK
 
@@ -232,6 +233,7 @@ def _check(path: Path, terminal: Terminal) -> int:
     directory = ClusterDirectory.named(path)
     if path.is_dir() and directory.exists:
         lines, notes = all_problems(directory)
+        terminal.note(problems=list(lines))
         for line in lines:
             terminal.report_problem(line)
         for note in notes:

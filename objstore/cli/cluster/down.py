@@ -32,5 +32,6 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         if time.monotonic() > end:
             raise CommandError(f"{directory.root}: supervisor {pid} did not exit within {timeout_s:.0f} s", code=FAILED)
         time.sleep(_POLL_S)
+    terminal.note(directory=str(directory.root))
     terminal.say(f"{directory.root}: stopped")
     return OK

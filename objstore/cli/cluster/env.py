@@ -63,6 +63,9 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         if arguments.client:
             return FAILED
         clients = ["swift"]
+    terminal.note(endpoint=access.url, region=access.region, user=access.user.identity)
+    if access.pairs:
+        terminal.note(access_key=access.pairs[0].id, secret_key=access.pairs[0].secret)
     terminal.say("\n\n".join("\n".join(renderers[client](access)) for client in clients))
     return OK
 

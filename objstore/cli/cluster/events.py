@@ -47,7 +47,6 @@ _FILE_BYTES_MAX = 64 << 10
 _ACTION_OF_OPTION = {
     **dict.fromkeys("url url_file secret_file ca_file account backlog_limit when_full replace".split(), "add"),
     "discard": "remove",
-    "json": "list",
 }
 
 
@@ -65,7 +64,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add("--when-full", choices=(REFUSE, DROP), help="refuse further writes (default), or drop the oldest events")
     add("--replace", action="store_true", help="replace all settings of an existing target, and keep its backlog")
     parser.add_argument("--discard", action="store_true", help="remove: also if undelivered events are lost")
-    parser.add_argument("--json", action="store_true", help="list: print the result as JSON")
+    parser.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
@@ -118,7 +117,9 @@ def _add(targets: _Targets, arguments: argparse.Namespace, terminal: Terminal) -
         check_target(target)
     except ValueError as error:
         raise CommandError(str(error), code=USAGE) from None
-    terminal.say(targets.add(target, address, replaces=arguments.replace))
+    arn = targets.add(target, address, replaces=arguments.replace)
+    terminal.note(arn=arn)
+    terminal.say(arn)
     return OK
 
 

@@ -146,4 +146,4 @@ def _start(directory: ClusterDirectory, is_detached: bool, terminal: Terminal) -
     threads."""
     command = [sys.executable, "-P", "-m", "objstore.cli.main", "up", str(directory.root)]
     terminal.stdout.flush()
-    os.execv(sys.executable, command + (["--detach"] if is_detached else []))
+    os.execv(sys.executable, command + ["--detach"] * is_detached + ["--json"] * (terminal.report is not None))

@@ -29,7 +29,7 @@ example:
 
 Each node applies a limit separately, to the requests that its proxy receives. A request above a limit gets 503
 SlowDown. Transfers in progress are slowed down instead. A user's access keys, sessions and presigned URLs count as the
-user. A rate of 0 is not limited.
+user.
 """
 _Result = Mapping[str, Any]
 
@@ -39,10 +39,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_cluster(parser)
     subject = parser.add_mutually_exclusive_group()
     subject.add_argument("--user", metavar="ACCOUNT:USER", help="a user of any kind, or ACCOUNT:role/NAME")
-    subject.add_argument("--account", help="all its users and temporary URLs together")
+    subject.add_argument("--account", help="all users of an account together, and its temporary URLs")
     subject.add_argument("--bucket", help="all users of a bucket together")
-    parser.add_argument("--requests", metavar="N", type=int, help="requests per second, or 0")
-    parser.add_argument("--bandwidth", metavar="SIZE", type=_size, help="bytes per second, in and out together, or 0")
+    parser.add_argument("--requests", metavar="N", type=int, help="set: requests per second; 0 means no limit")
+    parser.add_argument("--bandwidth", metavar="SIZE", type=_size, help="set: bytes per second, in and out together; 0 means no limit")
     parser.add_argument("--json", action="store_true", help="print one JSON object")
 
 

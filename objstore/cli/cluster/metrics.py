@@ -54,6 +54,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     token = metrics_token(load_cluster(etc).secrets)
     proxies = [endpoint(read_server(proxy_conf, "proxy-server", PROXY_NODE))] if proxy_conf.exists() else []
     jobs = [*_proxy_jobs([*proxies, *arguments.proxy], token), *_storage_jobs(etc, token)]
+    terminal.note(token=token)
     terminal.say("scrape_configs:")
     for line in jobs:
         terminal.say(f"  {line}")

@@ -78,6 +78,7 @@ def _do(nodes: AnyNodes, arguments: argparse.Namespace, terminal: Terminal) -> i
 
 def _print_token(token: JoinToken, terminal: Terminal) -> None:
     """Prints the token. Instructions follow only on a terminal, so that a script can capture the token alone."""
+    terminal.note(token=token.token, address=token.holder)
     terminal.say(token.token)
     if terminal.shows_secrets:
         terminal.say("the token is valid for one use within an hour; on the new machine, run:")

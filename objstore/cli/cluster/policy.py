@@ -67,7 +67,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="CLASS",
         help="add, classes: a storage class that it stores (may be repeated)",
     )
-    parser.add_argument("--plan", action="store_true", help="add: show what the policy would tolerate, and stop")
+    parser.add_argument("--dry-run", dest="plan", action="store_true", help="add: show what the policy would tolerate, and stop")
     parser.add_argument("--yes", action="store_true", help="add: do not prompt for confirmation")
     parser.add_argument("--json", action="store_true", help="print the result as JSON")
     future = parser.add_argument_group("recommend, instead of DIR")
@@ -92,7 +92,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if len(arguments.classes) > (CLASSES_MAX if action in ("add", "classes") else 0):
         raise CommandError(f"--class applies only to policy add and classes, up to {CLASSES_MAX} times", code=USAGE)
     if action != "add" and (arguments.default or arguments.plan or arguments.own_drives):
-        raise CommandError("--own-drives, --default and --plan apply only to policy add", code=USAGE)
+        raise CommandError("--own-drives, --default and --dry-run apply only to policy add", code=USAGE)
     with as_command_errors():
         return _ACTIONS[action](arguments, terminal)
 
@@ -140,7 +140,7 @@ def _advice(found: list[PolicyGuarantees], arguments: argparse.Namespace) -> Ite
 
 def _add(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if arguments.json and not (arguments.yes or arguments.plan):
-        raise CommandError("--json cannot prompt for confirmation: add --yes, or --plan for a preview", code=USAGE)
+        raise CommandError("--json cannot prompt for confirmation: add --yes, or --dry-run for a preview", code=USAGE)
     directory = existing_directory(arguments)
     with own_drives(RingAdmin(directory), arguments.own_drives) as own:
         return _add_on(directory, own, arguments, terminal)

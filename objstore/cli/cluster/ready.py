@@ -57,6 +57,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         if time.monotonic() >= deadline:
             raise CommandError(f"not ready: {problem}", code=FAILED)
         time.sleep(_RETRY_S)
+    terminal.note(is_ready=True)
     terminal.say("ready")
     return OK
 

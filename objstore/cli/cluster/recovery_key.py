@@ -30,12 +30,13 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     directory = existing_directory(arguments)
     try:
         key = "" if arguments.new else read_recovery_key(directory.etc)
-        if key:
-            terminal.say(key)
-            return OK
-        terminal.say(create_recovery_key(directory.etc, Fs()))
+        is_new, key = not key, key or create_recovery_key(directory.etc, Fs())
     except OSError as error:
         raise CommandError(f"{error.filename}: {error.strerror}", code=FAILED) from None
+    terminal.note(recovery_key=key)
+    terminal.say(key)
+    if not is_new:
+        return OK
     journal.note(directory, journal.current_author(terminal.environ), "recovery-key", "--new")
     for problem in keep_now(directory):
         terminal.report_problem(problem)

@@ -262,7 +262,7 @@ def _push_to_nodes(
     if replaced and not arguments.plan:
         if arguments.json and not arguments.yes:
             raise CommandError(
-                "--json cannot prompt for confirmation: add --yes to apply the change, or --plan to preview it",
+                "--json cannot prompt for confirmation: add --yes to apply the change, or --dry-run to preview it",
                 code=USAGE,
             )
         if not confirm_change(arguments, terminal):

@@ -35,8 +35,8 @@ DEFAULT_RATE_MB = 50.0
 
 def add_change_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--yes", action="store_true", help="do not prompt for confirmation")
-    parser.add_argument("--plan", action="store_true", help="show the plan without applying it")
-    parser.add_argument("--json", action="store_true", help="print one JSON object; requires --yes or --plan")
+    parser.add_argument("--dry-run", dest="plan", action="store_true", help="show the plan without applying it")
+    parser.add_argument("--json", action="store_true", help="print one JSON object; requires --yes or --dry-run")
     parser.add_argument(
         "--rate",
         type=_rate,
@@ -105,7 +105,7 @@ def execute_change(change: AnyChange, arguments: argparse.Namespace, terminal: T
     """Does the same as request_change() for a change that is already resolved."""
     if arguments.json and not (arguments.yes or arguments.plan):
         raise CommandError(
-            "--json cannot prompt for confirmation: add --yes to apply the change, or --plan to preview it", code=USAGE
+            "--json cannot prompt for confirmation: add --yes to apply the change, or --dry-run to preview it", code=USAGE
         )
     for left in reversed(range(_ATTEMPTS if arguments.yes else 1)):
         try:

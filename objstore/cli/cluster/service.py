@@ -44,6 +44,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     directory = existing_directory(arguments)
     service = _describe(arguments.name, directory, terminal.environ)
     text = node_unit(service)
+    terminal.note(name=service.name, unit=text)
     if arguments.print:
         terminal.say(text.rstrip("\n"))
         return OK
@@ -57,6 +58,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         path.chmod(0o644)
     except OSError as error:
         raise CommandError(f"{path}: cannot be written ({error.strerror})") from None
+    terminal.note(path=str(path))
     _say_next_steps(service, path, lock.is_held(directory.run), terminal)
     return OK
 

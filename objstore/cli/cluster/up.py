@@ -15,7 +15,7 @@ from functools import partial
 from objstore.admin.node_removal import mark_earlier_removals
 from objstore.cli.cluster import init, recovery, traffic
 from objstore.cli.cluster.arguments import add_optional_directory, directory_or_default
-from objstore.cli.cluster.banner import banner
+from objstore.cli.cluster.banner import banner, banner_fields
 from objstore.cli.cluster.options import initial_buckets, log_options, owner_key, peers, tls_options, website_options
 from objstore.cli.cluster.options.declared import Declaration
 from objstore.cli.cluster.options.initial_buckets import BucketCreation, InitialBucket, StartStep
@@ -161,7 +161,11 @@ def _run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declara
     recovery.announce_recovery_key(directory, terminal, shows_key=shows_key)
 
     def greet() -> None:
-        if arguments.quiet:
+        if terminal.report is not None:
+            terminal.note(**banner_fields(directory, shows_key=shows_key, has_console=has_console))
+            with contextlib.suppress(OSError):
+                terminal.print_report()
+        if arguments.quiet or terminal.report is not None:
             return
         for line in banner(
             directory,

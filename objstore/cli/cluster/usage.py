@@ -34,7 +34,7 @@ _COLUMNS = ("stored", "objects", "requests", "throttled", "received", "sent")
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_cluster(parser)
-    parser.add_argument("--by", choices=_KINDS, help="show only these")
+    parser.add_argument("--by", choices=_KINDS, help="show only buckets, only users, or only storage classes")
     parser.add_argument(
         "--period",
         choices=PERIODS,

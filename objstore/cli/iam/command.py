@@ -7,6 +7,7 @@ import json
 from collections.abc import Mapping
 
 from objstore.admin.users.iam_client import IamClient
+from objstore.cli.conventions import action_named, suggestion
 from objstore.cli.iam import identities, policies
 from objstore.cli.iam.action import IamCommand, Outcome
 from objstore.cli.login import add_arguments as add_login
@@ -68,11 +69,13 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 def _command_of(arguments: argparse.Namespace) -> IamCommand:
     """Returns the action's row, after checking its operands and options. Raises CommandError."""
-    kind, action = arguments.kind, arguments.action
+    kind = arguments.kind
+    known = [name for each, name in _COMMANDS if each == kind]
+    action = arguments.action = action_named(arguments.action, known)
     command = _COMMANDS.get((kind, action))
     if command is None:
-        known = ", ".join(name for each, name in _COMMANDS if each == kind)
-        raise CommandError(printable(f"iam {kind} has no action {action!r}; choose one of {known}"), code=USAGE)
+        advice = f"choose one of {', '.join(known)}{suggestion(action, known)}"
+        raise CommandError(printable(f"iam {kind} has no action {action!r}; {advice}"), code=USAGE)
     if sum(each is not None for each in (arguments.name, arguments.value)) != len(command.operands.split()):
         raise CommandError(f"usage: objstore iam {kind} {action} {command.operands}".rstrip(), code=USAGE)
     for option in _OPTIONS:

@@ -51,5 +51,6 @@ def _expire(account: Account, where: RemoteLocation, at_s: int | None, terminal:
     kept = {name: value for name, value in user_headers(headers).items() if name != _DELETE_AT}
     account.post(where.path, kept if at_s is None else {**kept, _DELETE_AT: str(at_s)})
     when = "does not expire" if at_s is None else f"expires at {datetime.fromtimestamp(at_s, UTC):%Y-%m-%d %H:%M} UTC"
+    terminal.note(expires=at_s)
     terminal.say(printable(f"{where} {when}"))
     return OK

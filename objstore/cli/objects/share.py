@@ -47,7 +47,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--all", action="store_true", help="revoke: revoke all grants")
     parser.add_argument("-y", "--yes", action="store_true", help="do not prompt for confirmation")
-    parser.add_argument("--json", action="store_true", help="list: print one JSON object")
+    parser.add_argument("--json", action="store_true", help="print one JSON object")
     add_login(parser)
 
 

@@ -34,7 +34,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--keep", type=int, default=0, metavar="N", help="how many scheduled snapshots to keep")
     parser.add_argument("--keep-for", type=_seconds, default=0, metavar="DURATION", help="how long to keep them")
     parser.add_argument("--off", action="store_true", help="remove the schedule")
-    parser.add_argument("--json", action="store_true", help="list as one JSON object")
+    parser.add_argument("--json", action="store_true", help="print the result as JSON")
     add_login(parser)
 
 
@@ -55,6 +55,7 @@ def _create(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> 
     name = arguments.name or time.strftime("at-%Y%m%d-%H%M%S", time.gmtime())
     snapshots.create_snapshot(s3, arguments.bucket, name)
     alias = alias_of(arguments.bucket, name)
+    terminal.note(name=name, bucket=alias)
     terminal.say(printable(f"created the snapshot {name}; S3 clients read it as the bucket {alias}"))
     if len(alias) > _ALIAS_LENGTH_MAX:
         terminal.say(f"some clients refuse bucket names of more than {_ALIAS_LENGTH_MAX} characters")

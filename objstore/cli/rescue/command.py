@@ -148,6 +148,7 @@ class _Rescue:
 
     def summarize(self, root: Path, buckets: Sequence[str]) -> int:
         counts, say = self._counts, self._terminal.say
+        self._terminal.note(**{kind: counts[kind] for kind in ("copied", "bytes", "kept", "skipped", "unreadable")})
         say(f"{self._progress()} to {root}" + (f"; {counts['kept']} were there already" if counts["kept"] else ""))
         texts = {
             "renamed": "objects whose names cannot be files, and which are in .renamed",
