@@ -34,6 +34,7 @@ GROUPS = {
         Command("join", "cluster.join", "add this machine to a cluster as a node, using a join token"),
         Command("service", "cluster.service", "write a systemd unit that runs the node"),
         Command("env", "cluster.env", "print the settings for aws, rclone, s3cmd, mc and swift"),
+        _client("completion", "completion", "print the script that completes these commands in bash, zsh or fish"),
     ),
     "Watch": (
         _client("status", "cluster.status", "show the health, the capacity, the nodes and the drives of a cluster"),

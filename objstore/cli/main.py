@@ -56,6 +56,8 @@ def main(
     """Runs one subcommand and returns the exit code."""
     terminal = Terminal(stdout or sys.stdout, stderr or sys.stderr, os.environ if environ is None else environ)
     load = _import_permanently if argv is None else importlib.import_module
+    if "_ARGCOMPLETE" in terminal.environ:
+        load("objstore.cli.completion").complete(terminal.environ)
     words = list(sys.argv[1:] if argv is None else argv)
     command = command_in(words)
     if command is None:

@@ -49,6 +49,7 @@ FENCED = {
     "jwt": "s3/iam/openid.py",
     "dns": "runtime/net/dns_query.py",
     "mimetypes": "runtime/media_types.py",
+    "argcomplete": "cli/completion.py",
     "prometheus_client": "runtime/telemetry/exposition.py",
 }
 PURE = ("core", "wire", "authz/policy")
