@@ -17,6 +17,7 @@ from objstore.cluster.configuration.document import ClusterConfig
 from objstore.cluster.configuration.record import read_record
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config.errors import ConfigError
+from objstore.core.account_names import full_account, short_account
 from objstore.core.errors import DomainError
 from objstore.core.rate_limits import (
     ACCOUNT,
@@ -113,7 +114,7 @@ def _full_name(directory: ClusterDirectory, bucket: str) -> str:
     """Returns storage account/bucket. A name alone would let another account use up the allowance."""
 
     def matching(names: Iterable[str]) -> list[str]:
-        return sorted(name for name in names if bucket in (name, name.partition("/")[2]))
+        return sorted(name for name in names if bucket in (name, short_account(name), name.partition("/")[2]))
 
     limited = [each.name for each in _limits_of(read_record(directory).config) if each.kind == BUCKET]
     if bucket in limited:
@@ -121,10 +122,13 @@ def _full_name(directory: ClusterDirectory, bucket: str) -> str:
     stored = cluster_buckets(directory)
     found = matching(stored.creators) or matching(limited)
     if len(found) > 1:
-        raise SettingRefused(f"several accounts have such a bucket; name one of {', '.join(found[:10])}")
+        raise SettingRefused(
+            f"several accounts have such a bucket; name one of {', '.join(map(short_account, found[:10]))}"
+        )
     if found:
         return found[0]
     if stored.notes and bucket.count("/") == 1:
-        return bucket
-    hint = "; not all drives were read, so name it as AUTH_account/bucket" if stored.notes else ""
+        account, _, name = bucket.partition("/")
+        return f"{full_account(account)}/{name}"
+    hint = "; not all drives were read, so name it as ACCOUNT/BUCKET" if stored.notes else ""
     raise SettingRefused(f"{bucket}: there is no such bucket{hint}")

@@ -37,7 +37,7 @@ _TEXTS = {
     ACCOUNT_ADMIN: "the account's ACL, admin: {}",
     ACCOUNT_READ_WRITE: "the account's ACL, read-write: {}",
     ACCOUNT_READ_ONLY: "the account's ACL, read-only: {}",
-    CONTAINER_LIST: "the container's ACL: {}",
+    CONTAINER_LIST: "the bucket is shared with {}",
     USER_GRANT: "the user's own rights: {}",
     POLICY: "the bucket's policy: {}",
     IDENTITY_POLICY: "the identity policy {}",

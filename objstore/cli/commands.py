@@ -38,12 +38,16 @@ GROUPS = {
     ),
     "Watch": (
         _client("status", "cluster.status", "show the health, the capacity, the nodes and the drives of a cluster"),
-        _client("ready", "cluster.ready", "exit with 0 if the local proxy can store data, for health checks and scripts"),
+        _client(
+            "ready", "cluster.ready", "exit with 0 if the local proxy can store data, for health checks and scripts"
+        ),
         Command("doctor", "doctor.command", "check a node, its drives and its configuration, and suggest fixes"),
         Command("check", "cluster.check", "verify that all data is there, and show what uses the space on the drives"),
         Command("trace", "cluster.trace", "follow the requests of all nodes live, or search the recent ones"),
         Command("metrics", "cluster.metrics", "print the scrape configuration for Prometheus, with its token"),
-        Command("usage", "cluster.usage", "show the requests, the traffic and the stored bytes of each bucket and user"),
+        Command(
+            "usage", "cluster.usage", "show the requests, the traffic and the stored bytes of each bucket and user"
+        ),
         Command(
             "events",
             "cluster.events",
@@ -63,10 +67,14 @@ GROUPS = {
     ),
     "Buckets and undo": (
         _client("bucket", "objects.bucket", "create, list and remove buckets; set their quota, versioning and access"),
-        _client("bucket lifecycle", "objects.bucket_lifecycle", "show, set, remove and preview a bucket's lifecycle rules"),
+        _client(
+            "bucket lifecycle", "objects.bucket_lifecycle", "show, set, remove and preview a bucket's lifecycle rules"
+        ),
         _client("bucket events", "objects.bucket_events", "show, set and remove the notification rules of a bucket"),
         _client("bucket move", "objects.bucket_move", "move a bucket to another storage policy while clients use it"),
-        _client("bucket convert", "objects.bucket_convert", "convert a bucket's versions to the native format, or back"),
+        _client(
+            "bucket convert", "objects.bucket_convert", "convert a bucket's versions to the native format, or back"
+        ),
         _client("versions", "objects.versions", "list the versions of an object, or restore one"),
         _client("trash", "objects.trash", "list, restore or purge deleted and overwritten objects"),
         _client(
@@ -85,7 +93,9 @@ GROUPS = {
             text_actions=("groups", "passwd", "remove", "key", "push", "rotate-tokens", "revoke-key", "secret"),
         ),
         _client("iam", "iam.command", "manage an account's users, groups, roles and policies, as aws iam does"),
-        _client("access", "objects.access", "show a user's permissions on a bucket or an object, and the rule for each"),
+        _client(
+            "access", "objects.access", "show a user's permissions on a bucket or an object, and the rule for each"
+        ),
         _client(
             "share",
             "objects.share",
@@ -114,8 +124,12 @@ GROUPS = {
             "show the rings, continue or pause a change, or distribute manual edits",
             text_actions=("pause", "resume"),
         ),
-        Command("policy", "cluster.policy", "list, recommend and add storage policies, with replicas or erasure coding"),
-        Command("engine", "cluster.engine", "show the storage engine of each policy, or convert the cluster to another"),
+        Command(
+            "policy", "cluster.policy", "list, recommend and add storage policies, with replicas or erasure coding"
+        ),
+        Command(
+            "engine", "cluster.engine", "show the storage engine of each policy, or convert the cluster to another"
+        ),
         Command("traffic", "cluster.traffic", "show or change the authentication and encryption between servers"),
     ),
     "Copies and recovery": (
@@ -134,3 +148,8 @@ BY_NAME = {command.name: command for commands in GROUPS.values() for command in 
 def command_in(words: list[str]) -> Command | None:
     """Returns the command with which a command line begins, or None."""
     return BY_NAME.get(" ".join(words[:2])) or BY_NAME.get(" ".join(words[:1]))
+
+
+def separate_actions(name: str) -> list[str]:
+    """Returns the actions of a command that have their own row, such as move for bucket."""
+    return [each.removeprefix(f"{name} ") for each in BY_NAME if each.startswith(f"{name} ")]

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 
 import argcomplete
 
-from objstore.cli.commands import BY_NAME, Command, command_in
+from objstore.cli.commands import BY_NAME, Command, command_in, separate_actions
 from objstore.cli.conventions import parser_of, shown_actions
 from objstore.cli.default_cluster import remove_argument
 from objstore.cli.terminal import OK, Terminal
@@ -58,8 +58,7 @@ def _parser_for(command: Command | None) -> argparse.ArgumentParser:
         if action not in shown_actions(parser):
             remove_argument(parser, action)
         elif action.dest == "action" and action.choices:
-            longer = [name.split()[1] for name in BY_NAME if name.startswith(f"{command.name} ")]
-            action.choices = [*action.choices, *longer]
+            action.choices = [*action.choices, *separate_actions(command.name)]
     for word in reversed(command.name.split()):
         inner, parser = parser, argparse.ArgumentParser(add_help=False)
         parser.add_subparsers().add_parser(word, parents=[inner], add_help=False)

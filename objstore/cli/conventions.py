@@ -19,7 +19,7 @@ from functools import partial, update_wrapper
 from types import ModuleType
 from typing import Any, NoReturn
 
-from objstore.cli.commands import Command
+from objstore.cli.commands import Command, separate_actions
 from objstore.cli.default_cluster import add_cluster_option
 from objstore.client.location import S3_SCHEME
 
@@ -52,7 +52,8 @@ class CommandParser(argparse.ArgumentParser):
         try:
             super()._check_value(action, value)
         except argparse.ArgumentError as error:
-            hint = suggestion(str(value), map(str, action.choices or ()))
+            more = separate_actions(self.prog.partition(" ")[2]) if action.dest == "action" else []
+            hint = suggestion(str(value), [*map(str, action.choices or ()), *more])
             raise argparse.ArgumentError(action, error.message + hint) from None
 
 

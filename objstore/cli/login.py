@@ -50,9 +50,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     group.add_argument(
         "--key", help="the user's key; prefer $ST_KEY, because other users can see a process's arguments"
     )
-    group.add_argument(
-        "--account", metavar="NAME", help="use this account instead of the user's own, such as AUTH_photos"
-    )
+    group.add_argument("--account", metavar="NAME", help="use this account instead of the user's own, such as photos")
     group.add_argument("--cacert", metavar="FILE", help="trust the certificates in this PEM file (default: $OS_CACERT)")
     group.add_argument("--insecure", action="store_true", help="do not verify the cluster's certificate")
 

@@ -105,7 +105,7 @@ class Terminal:
             self.report.fields |= fields
 
     def print_report(self) -> None:
-        """Prints the report, once. A command that keeps running calls this early, and then prints an object per line."""
+        """Prints the report, once. A command that keeps running calls this early, and then prints JSON lines."""
         if self.report is not None and not self.report.is_printed:
             self.report.is_printed = True
             whole = {**self.report.fields, "message": "\n".join(self.report.lines)}

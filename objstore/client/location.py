@@ -1,6 +1,6 @@
 """Locations on the command line: s3://bucket/key, or a local path. Pure.
 
-The first slash ends the name of the bucket. The rest is the literal object name, including any slashes, dots and spaces.
+The first slash ends the name of the bucket. The rest is the literal key, including any slashes, dots and spaces.
 `s3://` alone is the account. See decision 15 in doc/decisions/.
 """
 
@@ -23,7 +23,7 @@ class RemoteLocation:
     name: str = ""
 
     def __str__(self) -> str:
-        return SCHEME + self.path[1:]
+        return S3_SCHEME + self.path[1:]
 
     @property
     def path(self) -> str:
@@ -63,14 +63,19 @@ def is_remote(text: str) -> bool:
     return text.startswith((S3_SCHEME, SCHEME))
 
 
+def for_programs(text: str) -> str:
+    """Returns a location or a local path as JSON output has it."""
+    return SCHEME + text.removeprefix(S3_SCHEME) if text.startswith(S3_SCHEME) else text
+
+
 def parse(text: str) -> RemoteLocation:
     """Parses a location, with or without a scheme. Raises ValueError."""
     path = text.removeprefix(S3_SCHEME if text.startswith(S3_SCHEME) else SCHEME)
     container, slash, name = path.partition("/")
     if slash and not container:
-        raise ValueError(f"{text}: expected {SCHEME}container/object, without a slash before the container")
+        raise ValueError(f"{text}: expected {S3_SCHEME}BUCKET/KEY, without a slash before the bucket")
     if len(container) > _NAME_CHARACTERS:
-        raise ValueError(f"{text}: the container's name is longer than {_NAME_CHARACTERS} characters")
+        raise ValueError(f"{text}: the bucket's name is longer than {_NAME_CHARACTERS} characters")
     if any(0xD800 <= ord(character) <= 0xDFFF for character in path) or "\0" in path:
         raise ValueError(f"{text!r}: names must be valid UTF-8 and must not contain NUL")
     return RemoteLocation(container, name)

@@ -18,6 +18,7 @@ from objstore.client.connections import Connections, TlsTrust
 from objstore.client.errors import ClientError, RequestRefused, Stopped
 from objstore.client.exchange import BytesBody, ReplayableBody, StreamingResponse, Transport, exchange, reason
 from objstore.client.login import ApiRequest, ApiResponse, ExistingToken, Login, StorageEndpoint
+from objstore.core.account_names import full_account
 from objstore.core.names import quoted
 from objstore.http.status import RATE_LIMITED, HTTPStatus, is_success
 
@@ -206,8 +207,8 @@ class Session:
             if self._storage is None:
                 storage = self._log_in()
                 if self._account:
-                    base = storage.url.rpartition("/")[0]
-                    storage = StorageEndpoint(f"{base}/{quoted(self._account)}", storage.token)
+                    base, _, own = storage.url.rpartition("/")
+                    storage = StorageEndpoint(f"{base}/{quoted(full_account(self._account, own))}", storage.token)
                 self._storage = storage
             return self._storage
 

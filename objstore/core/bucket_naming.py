@@ -21,15 +21,15 @@ class Naming(Enum):
 
 _PROBLEMS = {
     Naming.TAKEN: (
-        "Another account has the S3 bucket name {name!r}, so other accounts cannot reach this container through S3. "
-        "Copy the objects to a container with an unused name and share that one."
+        "Another account has the S3 bucket name {name!r}, so other accounts cannot reach this bucket through S3. "
+        "Copy the objects to a bucket with an unused name and share that one."
     ),
     Naming.INVALID: (
-        "{name!r} is not a valid S3 bucket name, so other accounts cannot reach this container through S3. "
+        "{name!r} is not a valid S3 bucket name, so other accounts cannot reach this bucket through S3. "
         "A bucket name has 3 to 63 lower-case letters, digits, hyphens and dots."
     ),
     Naming.UNAVAILABLE: (
         "The S3 bucket name {name!r} could not be claimed, because too few servers responded. "
-        "Share the container again to make it reachable through S3."
+        "Share the bucket again to make it reachable through S3."
     ),
 }

@@ -160,7 +160,7 @@ def test_who_may_do_what_is_told_with_the_rule(owner, opens, ask):
     owner.presses("Access")
     owner.sees("Anonymous users may:")
     owner.types("User, as account:user", "family:bob")
-    owner.sees("the container's ACL: family:bob")
+    owner.sees("the bucket is shared with family:bob")
     owner.sees("objstore access c/o family:bob")
 
 

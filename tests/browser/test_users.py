@@ -128,7 +128,7 @@ def test_what_a_user_may_do_in_another_account(operator, cluster):
     operator.types("Account", "AUTH_admin")
     operator.types("Bucket or object", "shared")
     operator.hits("TAB")
-    operator.sees(f"the container's ACL: {name}")
+    operator.sees(f"the bucket is shared with {name}")
     operator.sees(f"objstore access shared {name} --account AUTH_admin")
 
 

@@ -79,7 +79,9 @@ def test_each_use_has_its_bytes_and_the_total_is_that_of_the_drives(cluster):
     until(is_total, "the uses add up to the space of all files", poll_s=1)
 
 
-@pytest.mark.parametrize("name", ["photos", pytest.param("AUTH_admin/photos", marks=pytest.mark.long)])
+@pytest.mark.parametrize(
+    "name", ["photos", *(pytest.param(f"{each}/photos", marks=pytest.mark.long) for each in ("AUTH_admin", "admin"))]
+)
 def test_the_check_of_a_bucket_covers_its_versions_and_nothing_else(cluster, name):
     code, output, _ = check(cluster, "--bucket", name, "--read-data")
     assert code == 0 and "in 1 bucket on 4 drives" in output and "trash" not in output
@@ -192,7 +194,7 @@ def test_the_text_names_a_damaged_key_safely(tmp_path):
         bucket.put("é\x1b[2J")
         drives.lose(bucket.path("é\x1b[2J"))
         code, output, _ = check(cluster, "--repair")
-        assert code == 1 and "lost: AUTH_admin/photos/é\\x1b[2J: it is listed, but no drive has it" in output
+        assert code == 1 and "lost: admin/photos/é\\x1b[2J: it is listed, but no drive has it" in output
         assert "(repaired)" in output and output.splitlines()[-1].startswith("DAMAGED: ")
 
 

@@ -41,7 +41,7 @@ def test_the_verdict_follows_the_nodes_that_answer(cluster):
 
     def lacks_one_replica():
         code, found = status(cluster)
-        is_counted = "object ring: 64 partitions with 2 of 3 replicas available" in copies(found)
+        is_counted = "all of the objects have 2 of 3 replicas available" in copies(found)
         return (code, found["verdict"]) == (3, "DEGRADED") and is_counted
 
     until(lacks_one_replica, "only the replicas of n2 are unavailable")

@@ -251,7 +251,7 @@ def test_only_a_cluster_administrator_sees_usage_and_changes_limits(cluster):
     assert changed == "the user other:eve is limited to 500 requests/s and 2 MiB/s on each node\n"
     for words in (["limit", "remove", "--user", "other:eve"], ["limit", "list"], ["usage"]):
         assert "only a cluster administrator" in remotely("other:eve", "key", *words)[2]
-    assert "AUTH_team/photos" in remotely(*admin, "usage", "--by", "bucket")[1]
+    assert "\nteam/photos" in remotely(*admin, "usage", "--by", "bucket")[1]
     assert remotely(*admin, "limit", "remove", "--user", "other:eve")[:2] == (0, "the user other:eve has no limit\n")
 
 

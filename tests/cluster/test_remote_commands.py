@@ -79,7 +79,7 @@ def test_event_targets_are_managed_and_are_listed_with_the_configuration(cluster
         code, _, error = run("events", "test", "DIR", "hook")
         assert code == 1 and "status 403" in error
     settings = run("config", "get", "DIR")[1]
-    assert f"event target hook: {hook.url}; accounts: AUTH_a;" in settings
+    assert f"event target hook: {hook.url}; accounts: a;" in settings
     assert settings == objstore("config", "get", root)[1]
     listed = run("events", "list", "DIR", "--json")[1] + run("config", "get", "DIR", "--json")[1]
     assert listed.count('"arn:objstore:sqs::hook:webhook"') == 2 and secret not in listed + error + log(cluster)

@@ -304,7 +304,7 @@ def test_a_user_who_may_not_create_the_segments_container_is_told_so(commands, e
     file = random_file(tmp_path / "big", 2 * SEGMENT)
     with user_of_a_folder(commands, endpoint[0], bucket, tmp_path, may_list=True) as user:
         code, _, errors = user("cp", file, f"objstore:{bucket}/home/big", "--segment-size", SEGMENT)
-    assert code == 1 and f"the container {bucket}_segments does not exist, and you may not create it" in errors
+    assert code == 1 and f"the bucket {bucket}_segments does not exist, and you may not create it" in errors
 
 
 def test_a_symlink_is_deleted_although_its_target_cannot_be_read(commands, owner, bucket):
@@ -482,21 +482,21 @@ def test_names_cannot_move_the_cursor(commands, owner, bucket):
         (("cp", "/", "objstore:c"), "with -r"),
         (("cp", "/nowhere/at/all", "objstore:c"), "no such file"),
         (("cp", "objstore:c", "/tmp"), "with -r"),
-        (("cp", "objstore:c/o", "objstore:"), "must include a container"),
+        (("cp", "objstore:c/o", "objstore:"), "must include a bucket"),
         (("cp", "-r", "objstore:c", "objstore:c/backup"), "into itself"),
         (("cp", "objstore:/c/o", "/tmp"), "without a slash"),
         (("cp", "objstore:no-such-container/o", "/tmp/x"), "no such object"),
         (("rm", "c"), "use -r"),
-        (("rm", "no-such-container/o"), "no such container"),
-        (("stat", "no-such-container"), "there is no such container"),
-        (("ls", "no-such-container"), "there is no such container"),
-        (("temp-url", "c"), "needs CONTAINER/OBJECT"),
+        (("rm", "no-such-container/o"), "no such bucket"),
+        (("stat", "no-such-container"), "there is no such bucket"),
+        (("ls", "no-such-container"), "there is no such bucket"),
+        (("temp-url", "c"), "needs s3://BUCKET/KEY"),
         (("temp-url", "c/o", "--expires", "tomorrow"), "expected 30m"),
-        (("tag", "objstore:"), "specify a container"),
-        (("expire", "c", "7d"), "CONTAINER/OBJECT"),
+        (("tag", "objstore:"), "specify a bucket"),
+        (("expire", "c", "7d"), "s3://BUCKET/KEY"),
         (("expire", "c/o", "tomorrow"), "or never"),
         (("expire", "no-such-container/o", "7d"), "no such object"),
-        (("versions", "c"), "CONTAINER/OBJECT"),
+        (("versions", "c"), "s3://BUCKET/KEY"),
         (("versions", "no-such-container/o"), "404"),
         (("tag", "no-such-container/o"), "404"),
         (("share", "add", "c"), "needs --to"),
@@ -565,7 +565,7 @@ def test_the_response_to_the_prompt_decides(commands, owner, bucket, answer, is_
     out, words = Terminal(), parser.parse_args(["-r", f"{bucket}/dir"])
     terminal = cli.Terminal(out, io.StringIO(), commands.environ, Terminal(answer))
     code = run_command(lambda: rm.run(words, terminal), terminal)
-    assert f"delete everything below objstore:{bucket}/dir?" in out.getvalue()
+    assert f"delete everything below s3://{bucket}/dir?" in out.getvalue()
     assert (owner.head(bucket, "dir/o").status == 200, code) == (is_there, 1 if is_there else 0)
 
 
@@ -629,7 +629,7 @@ def test_the_examples_of_the_manual(commands, owner, tmp_path, monkeypatch):
     finally:
         owner.post(headers={"X-Remove-Account-Meta-Temp-URL-Key": "x"})
         owner.delete("archive_segments")
-    assert outputs["objstore ls photos"] == "2026/\n"
+    assert outputs["objstore ls s3://photos"] == "2026/\n"
     assert content(tmp_path / "restored") == {"cat.jpg": b"cat", "dog.jpg": b"dog"}
     assert [owner.head(name).status for name in ("photos", "archive")] == [404, 404]
 
@@ -652,7 +652,7 @@ def test_access_names_the_rule(commands, owner, bucket, endpoint):
     assert commands.ok("access", bucket).splitlines()[0] == "read    no   no rule allows it"
     commands.ok("share", "add", bucket, "--to", whom)
     lines = commands.ok("access", f"{bucket}/o", whom).splitlines()
-    assert lines[0] == f"read    yes  the container's ACL: {whom}" and lines[1].startswith("write   no ")
+    assert lines[0] == f"read    yes  the bucket is shared with {whom}" and lines[1].startswith("write   no ")
     rights = json.loads(commands.ok("access", bucket, endpoint[1]["owner"][0], "--json"))["rights"]
     assert [each["rule"] for each in rights] == ["account_owner"] * 4
     stranger = Commands(endpoint[0], *endpoint[1]["stranger"])

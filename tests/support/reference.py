@@ -1,6 +1,6 @@
 """Generates the reference of commands and settings in doc/reference/: python -m tests.support.reference
 
-The commands come from objstore/cli/commands.py and the parsers of the scripts in pyproject.toml, and the settings from their typed classes.
+The commands come from objstore/cli/commands.py and the scripts in pyproject.toml, and the settings from their classes.
 tests/unit/test_documentation.py fails if the pages differ from this module's output.
 """
 

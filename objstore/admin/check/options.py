@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from objstore.core.account_names import short_account
+
 
 @dataclass(frozen=True, slots=True)
 class CheckOptions:
@@ -25,4 +27,4 @@ class CheckOptions:
     removal_age_s: float = 86_400.0
 
     def covers(self, account: str, bucket: str) -> bool:
-        return not self.bucket or self.bucket in (bucket, f"{account}/{bucket}")
+        return not self.bucket or self.bucket in (bucket, f"{account}/{bucket}", f"{short_account(account)}/{bucket}")

@@ -148,7 +148,7 @@ def _upload(command: str, where: str, aws_url: str, buckets: Sequence[InitialBuc
     """Returns a command that uploads a file: with aws if aws_url is given, and otherwise with the built-in client."""
     bucket = next((each.name for each in buckets if not each.is_public), _BUCKET)
     if not aws_url:
-        return f"{command} cp --cluster {where} /etc/os-release objstore:{bucket}/"
+        return f"{command} cp --cluster {where} /etc/os-release s3://{bucket}/"
     # Older versions of aws ignore AWS_ENDPOINT_URL.
     aws = f"aws --endpoint-url {shlex.quote(aws_url)} s3"
     create = f"{aws} mb s3://{bucket} && " if bucket == _BUCKET else ""

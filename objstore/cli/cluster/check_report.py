@@ -8,6 +8,7 @@ from typing import Any
 
 from objstore.admin.check.findings import CheckVerdict, FindingSeverity
 from objstore.admin.check.run import STEPS, CheckProgress
+from objstore.core.account_names import short_account
 from objstore.core.sizes import describe_size
 
 _FINDINGS_SHOWN = 10
@@ -65,7 +66,10 @@ def _space_lines(summary: Json) -> Iterator[str]:
     if len(summary["buckets"]) > 1:
         yield from ("", "Largest buckets:")
         yield from _sizes(
-            [(f"{each['account']}/{each['bucket']}", each["bytes"]) for each in summary["buckets"][:_BUCKETS_SHOWN]]
+            [
+                (f"{short_account(each['account'])}/{each['bucket']}", each["bytes"])
+                for each in summary["buckets"][:_BUCKETS_SHOWN]
+            ]
         )
 
 
@@ -88,7 +92,7 @@ def _finding_lines(summary: Json, findings: Iterable[Json], is_verbose: bool) ->
 
 
 def _finding_line(finding: Json) -> str:
-    name = "/".join(filter(None, (finding["account"], finding["bucket"], finding["key"])))
+    name = "/".join(filter(None, (short_account(finding["account"] or ""), finding["bucket"], finding["key"])))
     version = f"version {finding['version_id']}" if finding["version_id"] else ""
     text = f"{finding['kind'].replace('_', ' ')}: {', '.join(filter(None, (name, version, finding['item'])))}"
     text += f": {finding['detail']}" + (f"; see {', '.join(finding['drives'])}" if finding["drives"] else "")

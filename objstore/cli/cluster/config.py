@@ -30,6 +30,7 @@ from objstore.cluster.local.servers import read_server
 from objstore.cluster.strict_json import Fields
 from objstore.config.server import ROLE_PORTS
 from objstore.config.shipped_files import shipped_directory
+from objstore.core.account_names import short_account
 from objstore.core.errors import DomainError
 from objstore.node.checks import all_problems
 from objstore.runtime.process import lock
@@ -182,7 +183,8 @@ def _print_settings(result: _Result, arguments: argparse.Namespace) -> Iterator[
         yield f"named encryption keys: {', '.join(result['keys'])}"
     for row in result.get("event_targets") or ():
         limits = f"backlog limit: {row['backlog_limit']}; when full: {row['when_full']}"
-        yield f"event target {row['name']}: {row['address']}; accounts: {', '.join(row['accounts']) or 'all'}; {limits}"
+        accounts = ", ".join(map(short_account, row["accounts"])) or "all"
+        yield f"event target {row['name']}: {row['address']}; accounts: {accounts}; {limits}"
     if "event_targets_problem" in result:
         yield f"the event targets cannot be read: {result['event_targets_problem']}"
 

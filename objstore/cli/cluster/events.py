@@ -23,6 +23,7 @@ from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal, decode_input
 from objstore.cluster.health.rules import duration
 from objstore.container.passes.notify.addresses import TargetAddress
+from objstore.core.account_names import full_account, short_account
 from objstore.core.events.targets import BACKLOG_LIMIT, DROP, REFUSE, EventTarget, is_target_name
 from objstore.core.text_files import TextEncodingError, decoded
 from objstore.http.wsgi.events import EventQueueError
@@ -59,7 +60,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add("--url-file", metavar="FILE", help="read the URL from this file, if it is a secret itself; - is standard input")
     add("--secret-file", metavar="FILE", help="the webhook's token or the broker's password; - is standard input")
     add("--ca-file", metavar="FILE", help="trust the certificates in this PEM file instead of the system's")
-    add("--account", action="append", help="allow only this account, such as AUTH_test (may be repeated)")
+    add("--account", action="append", help="allow only this account, such as photos (may be repeated)")
     add("--backlog-limit", type=_limit, metavar="N", help=f"the most undelivered events (default: {BACKLOG_LIMIT})")
     add("--when-full", choices=(REFUSE, DROP), help="refuse further writes (default), or drop the oldest events")
     add("--replace", action="store_true", help="replace all settings of an existing target, and keep its backlog")
@@ -110,7 +111,7 @@ def _limit(text: str) -> int:
 
 def _add(targets: _Targets, arguments: argparse.Namespace, terminal: Terminal) -> int:
     address = _address(arguments, terminal)
-    accounts = tuple(account.strip() for account in arguments.account or ())
+    accounts = tuple(full_account(account.strip()) for account in arguments.account or ())
     limits = arguments.backlog_limit or BACKLOG_LIMIT, arguments.when_full or REFUSE
     target = EventTarget(arguments.name, address.kind, "", *limits, accounts)
     try:
@@ -178,10 +179,10 @@ def _lines(row: Mapping[str, Any]) -> Iterator[str]:
     waited = "" if row["oldest"] is None else f", the oldest for {duration(time.time() - row['oldest'])}"
     yield row["arn"]
     yield f"  address   {row['address']}"
-    yield f"  accounts  {', '.join(row['accounts']) or 'all'}"
+    yield f"  accounts  {', '.join(map(short_account, row['accounts'])) or 'all'}"
     yield f"  backlog   {row['backlog']} of {row['backlog_limit']}{waited}; when full: {row['when_full']}"
     if row["node"] is None:
-        yield "  delivery  no container-notifier daemon has reported recently"
+        yield "  delivery  no node has reported on it recently"
     else:
         yield f"  delivery  by {row['node']}" + (f", failing: {row['error']}" if row["error"] else "")
 

@@ -15,6 +15,7 @@ from objstore.cli.cluster.status import table
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.strict_json import Fields
+from objstore.core.account_names import short_account
 from objstore.core.errors import DomainError
 from objstore.core.rate_limits import KINDS, RateLimit
 from objstore.core.sizes import describe_size, parse_size
@@ -42,7 +43,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     subject.add_argument("--account", help="all users of an account together, and its temporary URLs")
     subject.add_argument("--bucket", help="all users of a bucket together")
     parser.add_argument("--requests", metavar="N", type=int, help="set: requests per second; 0 means no limit")
-    parser.add_argument("--bandwidth", metavar="SIZE", type=_size, help="set: bytes per second, in and out together; 0 means no limit")
+    parser.add_argument(
+        "--bandwidth", metavar="SIZE", type=_size, help="set: bytes per second, in and out together; 0 means no limit"
+    )
     parser.add_argument("--json", action="store_true", help="print one JSON object")
 
 
@@ -104,6 +107,7 @@ def _lines(result: _Result) -> Iterator[str]:
 
 
 def _shown(limit: _Result) -> _Result:
+    name = short_account(limit["name"]) if limit["kind"] == "bucket" else limit["name"]
     requests = f"{limit['requests']} requests/s" if limit["requests"] else ""
     bandwidth = f"{describe_size(limit['bandwidth'])}/s" if limit["bandwidth"] else ""
-    return {**limit, "requests": requests, "bandwidth": bandwidth}
+    return {**limit, "name": name, "requests": requests, "bandwidth": bandwidth}

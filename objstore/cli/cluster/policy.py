@@ -67,7 +67,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="CLASS",
         help="add, classes: a storage class that it stores (may be repeated)",
     )
-    parser.add_argument("--dry-run", dest="plan", action="store_true", help="add: show what the policy would tolerate, and stop")
+    parser.add_argument(
+        "--dry-run", dest="plan", action="store_true", help="add: show what the policy would tolerate, and stop"
+    )
     parser.add_argument("--yes", action="store_true", help="add: do not prompt for confirmation")
     parser.add_argument("--json", action="store_true", help="print the result as JSON")
     future = parser.add_argument_group("recommend, instead of DIR")

@@ -26,11 +26,11 @@ def listing_lines(listing: PolicyListing, *, is_default: bool, is_planned: bool 
         yield "  Clients cannot choose it yet. Repeat `objstore policy add` to finish."
     if policy.erasure is not None and not listing.database_replicas:
         if guarantees.drives.writes < 1:
-            yield "  Warning: a write needs every drive of its partition. See: objstore policy recommend"
+            yield "  Warning: a write needs every drive that holds the object. See: objstore policy recommend"
         elif guarantees.layout.node_count > 1 and guarantees.nodes.writes < 1:
             yield "  Warning: writes stop while any node is down, also for an upgrade. See: objstore policy recommend"
     if listing.database_replicas is not None:
         present, needed = listing.database_replicas
         until = "These figures apply" if is_planned else "The policy will tolerate more"
-        yield f"  {until} once accounts and containers have {needed} replicas instead of {present}."
+        yield f"  {until} once the listings have {needed} replicas instead of {present}."
         yield "  The replicas are added automatically, one at a time. See: objstore ring status"

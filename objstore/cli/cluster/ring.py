@@ -66,7 +66,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--policy",
         default="",
         metavar="NAME",
-        help="replicas, power: raise only this policy, with accounts and containers (default: all)",
+        help="replicas, power: raise only this policy, with the listings (default: all)",
     )
     parser.add_argument(
         "--min-part-hours",

@@ -105,7 +105,8 @@ def execute_change(change: AnyChange, arguments: argparse.Namespace, terminal: T
     """Does the same as request_change() for a change that is already resolved."""
     if arguments.json and not (arguments.yes or arguments.plan):
         raise CommandError(
-            "--json cannot prompt for confirmation: add --yes to apply the change, or --dry-run to preview it", code=USAGE
+            "--json cannot prompt for confirmation: add --yes to apply the change, or --dry-run to preview it",
+            code=USAGE,
         )
     for left in reversed(range(_ATTEMPTS if arguments.yes else 1)):
         try:

@@ -24,6 +24,7 @@ from objstore.cluster.status.policies import policy_lines
 from objstore.cluster.status.progress import progress_lines
 from objstore.cluster.status.report import status_json
 from objstore.cluster.status.verification import verification_lines
+from objstore.core.account_names import short_account
 from objstore.core.names import RESERVED
 from objstore.core.sizes import describe_size
 from objstore.daemon.pass_ import FAILURES
@@ -244,9 +245,8 @@ def _exit_code(report: Mapping[str, Any]) -> int:
 
 def _move_line(move: Mapping[str, Any]) -> str:
     kind, _, bucket = move["container"].lstrip(RESERVED).rpartition(RESERVED)
-    text = (
-        f"Moving:   {move['account']}/{bucket}{f' ({kind})' if kind else ''} from {move['source']} to {move['target']}"
-    )
+    name = f"{short_account(move['account'])}/{bucket}" + (f" ({kind})" if kind else "")
+    text = f"Moving:   {name} from {move['source']} to {move['target']}"
     text += f", {move['objects_left']} objects and {describe_size(move['bytes_left'])} left"
     text += f"; retrying {move['problem']}" if move["problem"] else ""
     return text if text.isprintable() else repr(text)[1:-1]

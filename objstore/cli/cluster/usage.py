@@ -14,6 +14,7 @@ from objstore.cli.cluster.status import table
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.cluster.strict_json import Fields
+from objstore.core.account_names import short_account
 from objstore.core.errors import DomainError
 from objstore.core.sizes import describe_size
 from objstore.core.usage import DEFAULT_PERIOD, PERIODS
@@ -66,7 +67,9 @@ def _lines(report: Mapping[str, Any]) -> Iterator[str]:
     for kind, more in (("bucket", ("creator",)), ("user", ())):
         if f"{kind}s" in report:
             rows = [
-                row | {kind: row["name"]} | {name: describe_size(row[key]) for name, key in _SIZES.items()}
+                row
+                | {kind: short_account(row["name"])}
+                | {name: describe_size(row[key]) for name, key in _SIZES.items()}
                 for row in report[f"{kind}s"]
             ]
             yield ""

@@ -26,7 +26,7 @@ EXAMPLE = """\
 example:
   objstore user add ~/cluster app --read logs --write photos  add a user for these buckets, and show the S3 key pair
   objstore user groups ~/cluster app --read photos            replace the user's rights
-  objstore user add ~/cluster photos:alice                    add an administrator of the account AUTH_photos
+  objstore user add ~/cluster photos:alice                    add an administrator of the account photos
   objstore user add ~/cluster photos:bob --no-groups          add a user who has access only through ACLs
   objstore user groups ~/cluster photos:bob --group .admin    make the user an owner of the account
   objstore user passwd ~/cluster photos:bob                   prompt for a new key

@@ -1,4 +1,4 @@
-"""objstore access: shows a user's permissions on a container or an object, and the rule that decides each one."""
+"""objstore access: shows a user's permissions on a bucket or an object, and the rule that decides each one."""
 
 from __future__ import annotations
 
@@ -13,19 +13,19 @@ from objstore.client.location import RemoteLocation
 
 EXAMPLE = """\
 example:
-  objstore access photos                               show what anonymous clients may do
-  objstore access photos family:bob                    show what this user may do
-  objstore access photos/2026/cat.jpg family:bob       check one object, which a policy or an ACL may single out
-  objstore access photos family:role/backup            show what the sessions of a role may do
-  objstore access photos family:bob --account AUTH_x   check another account (cluster administrators only)
+  objstore access s3://photos                               show what anonymous clients may do
+  objstore access s3://photos family:bob                    show what this user may do
+  objstore access s3://photos/2026/cat.jpg family:bob       check one object, which a policy or an ACL may single out
+  objstore access s3://photos family:role/backup            show what the sessions of a role may do
+  objstore access s3://photos family:bob --account work     check another account (cluster administrators only)
 
-For a container, read, write and delete refer to objects that no rule names individually.
+For a bucket, read, write and delete refer to objects that no rule names individually.
 Exit codes: 0 success; 1 the permissions could not be determined, or you are not allowed to see them.
 """
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("place", type=place, metavar="[objstore:]CONTAINER[/OBJECT]")
+    parser.add_argument("place", type=place, metavar="s3://BUCKET[/KEY]")
     parser.add_argument(
         "whom", nargs="?", default="", metavar="ACCOUNT:USER", help="the user to check (default: an anonymous client)"
     )
@@ -35,7 +35,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if not arguments.place.container:
-        raise CommandError("specify a container or an object", code=USAGE)
+        raise CommandError("specify a bucket or an object", code=USAGE)
     return with_account(arguments, terminal, lambda account: _show(account, arguments, terminal))
 
 

@@ -32,7 +32,7 @@ example:
   objstore bucket set photos --public read         let anyone download objects; --public no ends this
   objstore bucket set photos --quota none
   objstore bucket set photos --encryption          encrypt new objects at rest
-  objstore bucket set photos --lock governance:30d protect new versions from deletion; see also: objstore lock
+  objstore bucket set photos --lock governance:30d  protect new versions from deletion; see also: objstore lock
   objstore bucket set blog --public --website      serve it as a website; show prints the address
   objstore bucket show photos
   objstore bucket list

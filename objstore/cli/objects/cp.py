@@ -12,6 +12,7 @@ from objstore.cli.objects.progress import ProgressLines
 from objstore.cli.objects.remote import as_of, format_size, printable, with_account
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.client.account import Account
+from objstore.client.location import for_programs
 from objstore.client.transfer.planner import CopyOptions, CopyPlanner
 from objstore.client.transfer.segments import SEGMENT_BYTES
 from objstore.client.transfer.upload import UploadOptions
@@ -19,10 +20,10 @@ from objstore.client.transfer.workers import JobResult, JobStatus, TransferProgr
 
 EXAMPLE = """\
 example:
-  objstore cp cat.jpg objstore:photos/2026/          upload a file; a missing container is created
-  objstore cp -r ~/Pictures objstore:photos          upload the contents of a directory
-  objstore cp -r objstore:photos/2026 ~/restored     download them again
-  objstore cp objstore:photos/a objstore:archive/b   copy within the cluster, on the server side
+  objstore cp cat.jpg s3://photos/2026/          upload a file; a missing bucket is created
+  objstore cp -r ~/Pictures s3://photos          upload the contents of a directory
+  objstore cp -r s3://photos/2026 ~/restored     download them again
+  objstore cp s3://photos/a s3://archive/b       copy within the cluster, on the server side
 
 Run the same command again to resume an interrupted copy. Files that exist with the same size and checksum are skipped,
 and large files continue with the missing segments or bytes.
@@ -35,8 +36,8 @@ _UNITS = {"": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30}
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("sources", nargs="+", metavar="SOURCE", help="a path, or objstore:CONTAINER[/NAME]")
-    parser.add_argument("destination", metavar="DESTINATION", help="a path, or objstore:CONTAINER[/NAME]")
+    parser.add_argument("sources", nargs="+", metavar="SOURCE", help="a path, or s3://BUCKET[/KEY]")
+    parser.add_argument("destination", metavar="DESTINATION", help="a path, or s3://BUCKET[/KEY]")
     parser.add_argument("-r", "--recursive", action="store_true", help="copy directories and their contents")
     parser.add_argument("-L", "--follow", action="store_true", help="follow symbolic links below a directory")
     parser.add_argument("-f", "--force", action="store_true", help="copy even if the destination has the same content")
@@ -147,8 +148,8 @@ class CopySummary:
 
 def _to_json(done: JobResult) -> dict[str, object]:
     facts: dict[str, object] = {
-        "source": done.source,
-        "destination": done.destination,
+        "source": for_programs(done.source),
+        "destination": for_programs(done.destination),
         "result": done.kind.value,
         "bytes": done.size_bytes,
     }

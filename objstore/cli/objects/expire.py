@@ -16,9 +16,9 @@ from objstore.client.transfer.object_info import user_headers
 
 EXAMPLE = """\
 example:
-  objstore expire photos/draft.jpg 7d             delete the object in seven days
-  objstore expire photos/draft.jpg 2027-01-31     delete it on this date (UTC)
-  objstore expire photos/draft.jpg never
+  objstore expire s3://photos/draft.jpg 7d             delete the object in seven days
+  objstore expire s3://photos/draft.jpg 2027-01-31     delete it on this date (UTC)
+  objstore expire s3://photos/draft.jpg never
 
 The object's other metadata is preserved.
 Exit codes: 0 success; 1 failure.
@@ -28,14 +28,14 @@ _DELETE_AT = "x-delete-at"
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("place", type=place, metavar="[objstore:]CONTAINER/OBJECT")
+    parser.add_argument("place", type=place, metavar="s3://BUCKET/KEY")
     parser.add_argument("when", metavar="WHEN", help="30m, 12h, 7d, 2027-01-31, Unix seconds; or never")
     add_login(parser)
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if not arguments.place.name:
-        raise CommandError("expire needs CONTAINER/OBJECT", code=USAGE)
+        raise CommandError("expire needs s3://BUCKET/KEY", code=USAGE)
     try:
         at_s = None if arguments.when == _NEVER else expiry(arguments.when, time.time())
     except ValueError as error:

@@ -16,11 +16,11 @@ from objstore.core.object_lock import COMPLIANCE, GOVERNANCE, OFF, ON, Retention
 
 EXAMPLE = """\
 example:
-  objstore lock backups/db.dump                             show the retention and the legal hold
-  objstore lock backups/db.dump --governance 30d            keep it for 30 days, unless an administrator overrides that
-  objstore lock backups/db.dump --compliance 2031-01-31     keep it until then, without any override
-  objstore lock backups/db.dump --hold on                   keep it until --hold off
-  objstore lock backups/db.dump --clear --bypass            remove a retention in governance mode
+  objstore lock s3://backups/db.dump                             show the retention and the legal hold
+  objstore lock s3://backups/db.dump --governance 30d            keep it for 30 days; administrators can override
+  objstore lock s3://backups/db.dump --compliance 2031-01-31     keep it until then, without any override
+  objstore lock s3://backups/db.dump --hold on                   keep it until --hold off
+  objstore lock s3://backups/db.dump --clear --bypass            remove a retention in governance mode
 
 The bucket must have object lock: objstore bucket create backups --lock
 WHEN is a duration (12h, 30d, 2w) or a date in UTC. A retention can always be extended.
@@ -29,7 +29,7 @@ Exit codes: 0 success; 1 failure.
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("place", type=place, metavar="[objstore:]BUCKET/OBJECT")
+    parser.add_argument("place", type=place, metavar="s3://BUCKET/KEY")
     parser.add_argument("--version-id", type=str.strip, metavar="ID", help="a version other than the current one")
     group = parser.add_mutually_exclusive_group()
     group.add_argument("--governance", type=_end_ms, metavar="WHEN", help="retain in governance mode until then")

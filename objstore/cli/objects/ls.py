@@ -1,4 +1,4 @@
-"""objstore ls: lists containers, or the objects in one container, like a directory."""
+"""objstore ls: lists buckets, or the objects in one bucket, like a directory."""
 
 from __future__ import annotations
 
@@ -17,24 +17,24 @@ from objstore.http.status import HTTPStatus
 
 EXAMPLE = """\
 example:
-  objstore ls                                    list the containers
-  objstore ls photos                             list a container, grouping names at the first slash
-  objstore ls -l objstore:photos/2026/           show sizes and times; the objstore: prefix is optional
-  objstore ls -R photos --json                   list all objects, one JSON object per line
-  objstore ls photos --prefix 2026-              list only the names with this prefix
+  objstore ls                                list the buckets
+  objstore ls s3://photos                    list a bucket, grouping names at the first slash
+  objstore ls -l photos/2026/                show sizes and times; s3:// is optional
+  objstore ls -R s3://photos --json          list all objects, one JSON object per line
+  objstore ls s3://photos --prefix 2026-     list only the names with this prefix
 
-Exit codes: 0 success, even if the listing is empty; 1 no such container or object, or the request was refused.
+Exit codes: 0 success, even if the listing is empty; 1 no such bucket or object, or the request was refused.
 """
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("place", type=place, nargs="?", default=RemoteLocation(), metavar="[objstore:]CONTAINER[/NAME]")
+    parser.add_argument("place", type=place, nargs="?", default=RemoteLocation(), metavar="s3://BUCKET[/KEY]")
     parser.add_argument("-l", "--long", action="store_true", help="show size, time and content type before each name")
     parser.add_argument("-h", "--human", action="store_true", help="show sizes with units, such as 1.5K or 20M")
     parser.add_argument(
         "-R", "--recursive", action="store_true", help="list all objects instead of grouping them by the delimiter"
     )
-    parser.add_argument("--prefix", help="only names below NAME that start with this prefix")
+    parser.add_argument("--prefix", help="only names below KEY that start with this prefix")
     parser.add_argument("--delimiter", default="/", help="character at which names are grouped (default: %(default)s)")
     add_at_option(parser)
     parser.add_argument("--json", action="store_true", help="print one JSON object per line")

@@ -85,8 +85,8 @@ def as_operator(arguments: argparse.Namespace, terminal: Terminal) -> argparse.N
 
 
 def bucket_name(text: str) -> str:
-    """Parses the name of a bucket, as an argparse type. It may be written as s3://NAME/ or objstore:NAME."""
-    where = place(text.strip().removeprefix("s3://"))
+    """Parses the name of a bucket, as an argparse type. It may be written as s3://NAME/."""
+    where = place(text.strip())
     if not where.container or where.name:
         raise argparse.ArgumentTypeError(f"{text!r}: expected the name of a bucket, without an object or a folder")
     return where.container
@@ -94,14 +94,14 @@ def bucket_name(text: str) -> str:
 
 def bucket_place(text: str) -> RemoteLocation:
     """Parses a bucket, optionally with an object or a folder, as an argparse type."""
-    where = place(text.removeprefix("s3://"))
+    where = place(text)
     if not where.container:
         raise argparse.ArgumentTypeError(f"{text!r}: expected the name of a bucket")
     return where
 
 
 def place(text: str) -> RemoteLocation:
-    """Parses a container or object location, as an argparse type."""
+    """Parses the location of a bucket or an object, as an argparse type."""
     try:
         return parse(text)
     except ValueError as error:
@@ -110,7 +110,7 @@ def place(text: str) -> RemoteLocation:
 
 def not_found_message(where: RemoteLocation) -> str:
     """Returns the message for a location that does not exist or is hidden from this user."""
-    kind = "object" if where.name else "container" if where.container else "account"
+    kind = "object" if where.name else "bucket" if where.container else "account"
     return f"{printable(str(where))}: there is no such {kind}"
 
 

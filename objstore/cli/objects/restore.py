@@ -23,8 +23,8 @@ from objstore.core.undo import ALL
 
 EXAMPLE = """\
 example:
-  objstore restore photos --to '2h ago'
-  objstore restore photos/2026/ --to '2026-12-24 18:00' --into rescued
+  objstore restore s3://photos --to '2h ago'
+  objstore restore s3://photos/2026/ --to '2026-12-24 18:00' --into rescued
 
 To resume, run the command again with the same time.
 Exit codes: 0 success; 1 some objects failed, or were left out because a client has changed them.
@@ -32,9 +32,11 @@ Exit codes: 0 success; 1 some objects failed, or were left out because a client 
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("place", type=bucket_place, metavar="BUCKET[/PREFIX]")
+    parser.add_argument("place", type=bucket_place, metavar="s3://BUCKET[/PREFIX]")
     parser.add_argument("--to", required=True, metavar="TIME|SNAPSHOT", help="the wanted state")
-    parser.add_argument("--into", type=bucket_place, metavar="BUCKET[/PREFIX]", help="copy that state there instead")
+    parser.add_argument(
+        "--into", type=bucket_place, metavar="s3://BUCKET[/PREFIX]", help="copy that state there instead"
+    )
     parser.add_argument("--keep-new", action="store_true", help="keep objects that did not exist then")
     add_plan_arguments(parser)
     add_login(parser)

@@ -1,4 +1,4 @@
-"""objstore rm: deletes objects, everything below a prefix, or a whole container."""
+"""objstore rm: deletes objects, everything below a prefix, or a whole bucket."""
 
 from __future__ import annotations
 
@@ -15,18 +15,18 @@ from objstore.cli.objects.remote import place, printable, with_account
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account, ListingEntry
 from objstore.client.errors import RequestRefused
-from objstore.client.location import RemoteLocation
+from objstore.client.location import RemoteLocation, for_programs
 from objstore.client.transfer.object_info import container_headers
 from objstore.client.transfer.removal import Removed, Remover, remove_container
 from objstore.client.transfer.workers import JobStatus, TransferJob, TransferProgress, Workers
 
 EXAMPLE = """\
 example:
-  objstore rm photos/2026/cat.jpg            delete one object, including the segments of a large object
-  objstore rm -r photos/2026                 delete everything below photos/2026/, after confirmation
-  objstore rm -r --yes photos                delete a container and its contents
+  objstore rm s3://photos/2026/cat.jpg            delete one object, including the segments of a large object
+  objstore rm -r s3://photos/2026                 delete everything below photos/2026/, after confirmation
+  objstore rm -r --yes s3://photos                delete a bucket and its contents
 
-Segments are kept with --keep-segments, and in a versioned container, because old versions may still be read.
+Segments are kept with --keep-segments, and in a versioned bucket, because old versions may still be read.
 Exit codes: 0 everything was deleted; 1 some objects could not be deleted, or nothing was found.
 """
 _CONCURRENCY = 4
@@ -34,10 +34,8 @@ _ERRORS_SHOWN = 100
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("places", type=place, nargs="+", metavar="[objstore:]CONTAINER[/NAME]")
-    parser.add_argument(
-        "-r", "--recursive", action="store_true", help="delete everything below NAME, or a whole container"
-    )
+    parser.add_argument("places", type=place, nargs="+", metavar="s3://BUCKET[/KEY]")
+    parser.add_argument("-r", "--recursive", action="store_true", help="delete everything below KEY, or a whole bucket")
     parser.add_argument("-y", "--yes", action="store_true", help="do not prompt for confirmation")
     parser.add_argument("--keep-segments", action="store_true", help="delete only the manifests of large objects")
     parser.add_argument("--json", action="store_true", help="print the result as one JSON object")
@@ -47,7 +45,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     for where in arguments.places:
         if not where.container:
-            raise CommandError("rm needs a container, or an object in one", code=USAGE)
+            raise CommandError("rm needs a bucket, or an object in one", code=USAGE)
         if where.is_directory and not arguments.recursive:
             raise CommandError(f"{where}: use -r to delete it with all its contents", code=USAGE)
     return with_account(arguments, terminal, lambda account: _remove_all(account, arguments, terminal))
@@ -84,7 +82,11 @@ def _remove_all(account: Account, arguments: argparse.Namespace, terminal: Termi
 def _report(tally: _Tally, arguments: argparse.Namespace, terminal: Terminal) -> None:
     deleted, errors = tally.deleted, tally.errors
     if arguments.json:
-        terminal.say(json.dumps({"deleted": deleted, "errors": [{"place": name, "why": why} for name, why in errors]}))
+        terminal.say(
+            json.dumps(
+                {"deleted": deleted, "errors": [{"place": for_programs(name), "why": why} for name, why in errors]}
+            )
+        )
     else:
         terminal.say(f"{deleted} deleted" + (f", {len(errors)} failed" if errors else ""))
     for name, why in errors[:_ERRORS_SHOWN]:
@@ -98,7 +100,7 @@ def _remove(
 ) -> None:
     container = container_headers(account, where.container, where.name)
     if container is None:
-        tally.add(0, [(str(where), "no such container")])
+        tally.add(0, [(str(where), "no such bucket")])
         return
     remover = Remover(account, container, keeps_segments=arguments.keep_segments)
     if arguments.recursive:
@@ -161,8 +163,6 @@ def _confirm(where: RemoteLocation, terminal: Terminal) -> None:
     what = printable(str(where))
     if not terminal.is_interactive:
         raise CommandError(f"{what}: cannot prompt without a terminal; add --yes to delete all of it", code=USAGE)
-    question = (
-        f"delete everything in {what}, and the container" if not where.name else f"delete everything below {what}"
-    )
+    question = f"delete everything in {what}, and the bucket" if not where.name else f"delete everything below {what}"
     if not terminal.confirm(f"{question}?"):
         raise CommandError("nothing was deleted", code=FAILED)

@@ -17,12 +17,13 @@ from objstore.cli.objects.remote import place, printable, with_account
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.location import RemoteLocation, segments_container
+from objstore.core.account_names import short_account
 from objstore.core.bucket_naming import HEADER as NAMING_HEADER
 from objstore.core.bucket_naming import Naming
 
 EXAMPLE = """\
 example:
-  objstore share add photos --to family:bob            let one user read the container
+  objstore share add photos --to family:bob            let one user read the bucket
   objstore share add photos --to family --write        let all users of the account family read and write
   objstore share add photos --public                   let anyone read without logging in
   objstore share list photos
@@ -37,7 +38,7 @@ _TRIES = 3
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("action", choices=("add", "list", "revoke"))
-    parser.add_argument("place", type=place, metavar="[objstore:]CONTAINER")
+    parser.add_argument("place", type=place, metavar="s3://BUCKET")
     parser.add_argument(
         "--to", action="append", default=[], metavar="ACCOUNT[:USER]", help="the account or user (may be repeated)"
     )
@@ -55,7 +56,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     where: RemoteLocation = arguments.place
     if not where.container or where.name:
         raise CommandError(
-            f"{where}: only containers can be shared; for a single object, use: objstore temp-url", code=USAGE
+            f"{where}: only buckets can be shared; for a single object, use: objstore temp-url", code=USAGE
         )
     wrong = [name for name in arguments.to if not name or "," in name or name.startswith(".") or name != name.strip()]
     if wrong:
@@ -120,7 +121,8 @@ def _change(account: Account, arguments: argparse.Namespace, terminal: Terminal)
         _apply(account, segments, lambda rights: change(rights, arguments))
     if is_add:
         for name in arguments.to:
-            terminal.say(printable(f"{name} can read it with: objstore ls --account {account.name} {arguments.place}"))
+            command = f"objstore ls --account {short_account(account.name)} {arguments.place}"
+            terminal.say(printable(f"{name} can read it with: {command}"))
         if arguments.public:
             terminal.say(f"{account.session.storage_url}/{container}")
         for known in Naming:
@@ -185,5 +187,5 @@ def _apply(
 def _headers(account: Account, container: str) -> Mapping[str, str]:
     headers = account.head(f"/{container}")
     if headers is None:
-        raise CommandError(f"{printable(container)}: no such container", code=FAILED)
+        raise CommandError(f"{printable(container)}: no such bucket", code=FAILED)
     return headers

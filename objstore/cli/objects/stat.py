@@ -1,4 +1,4 @@
-"""objstore stat: shows the metadata of an account, a container or an object."""
+"""objstore stat: shows the metadata of an account, a bucket or an object."""
 
 from __future__ import annotations
 
@@ -10,14 +10,15 @@ from objstore.cli.moments import add_at_option
 from objstore.cli.objects.remote import as_of, format_size, not_found_message, place, printable, with_account
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
-from objstore.client.location import RemoteLocation
+from objstore.client.location import RemoteLocation, for_programs
 from objstore.client.session import Headers
+from objstore.core.account_names import short_account
 
 EXAMPLE = """\
 example:
-  objstore stat                          show the account's container, object and byte counts
-  objstore stat photos/2026/cat.jpg      show an object's size, type, ETag and metadata
-  objstore stat photos --json            show all response headers
+  objstore stat                               show the account's bucket, object and byte counts
+  objstore stat s3://photos/2026/cat.jpg      show an object's size, type, ETag and metadata
+  objstore stat s3://photos --json            show all response headers
 
 Exit codes: 0 success; 1 not found, or the request was refused.
 """
@@ -27,9 +28,7 @@ _HIDDEN = frozenset({"date", "connection", "x-trans-id", "x-openstack-request-id
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "place", type=place, nargs="?", default=RemoteLocation(), metavar="[objstore:]CONTAINER[/OBJECT]"
-    )
+    parser.add_argument("place", type=place, nargs="?", default=RemoteLocation(), metavar="s3://BUCKET[/KEY]")
     add_at_option(parser)
     parser.add_argument("--json", action="store_true", help="print all headers as one JSON object")
     parser.add_argument("--secrets", action="store_true", help="also show keys, which are hidden by default")
@@ -50,17 +49,27 @@ def _stat(account: Account, arguments: argparse.Namespace, terminal: Terminal) -
     if not arguments.secrets:
         headers = {name: value for name, value in headers.items() if not any(secret in name for secret in _SECRET)}
     if arguments.json:
-        terminal.say(json.dumps({"account": account.name, "place": str(where), "headers": headers}, indent=2))
+        terminal.say(
+            json.dumps({"account": account.name, "place": for_programs(str(where)), "headers": headers}, indent=2)
+        )
         return OK
     for line in _lines(account.name, where, headers):
         terminal.say(line)
     return OK
 
 
+def _label(header: str) -> str:
+    """Returns the name of a header without the terms of the Swift API, such as bucket-count."""
+    if not header.startswith(("x-account-", "x-container-")):
+        return header
+    name = header.split("-", 2)[2]
+    return name if name.startswith("meta-") else name.replace("container-count", "bucket-count")
+
+
 def _lines(account: str, where: RemoteLocation, headers: Headers) -> list[str]:
-    rows = [("account", account)]
+    rows = [("account", short_account(account))]
     if where.container:
-        rows.append(("container", where.container))
+        rows.append(("bucket", where.container))
     if where.name:
         rows.append(("object", where.name))
     for name in sorted(set(headers) - _HIDDEN):
@@ -69,6 +78,6 @@ def _lines(account: str, where: RemoteLocation, headers: Headers) -> list[str]:
         value = headers[name]
         if name in _SIZES and value.isdigit() and int(value) >= 1024:
             value = f"{value} ({format_size(int(value), True)})"
-        rows.append((name, value))
+        rows.append((_label(name), value))
     width = max(len(name) for name, _ in rows)
     return [printable(f"{name:>{width}}  {value}") for name, value in rows]

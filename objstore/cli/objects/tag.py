@@ -1,4 +1,4 @@
-"""objstore tag: shows and changes the tags of an object or a container. S3 clients see the same tags."""
+"""objstore tag: shows and changes the tags of an object or a bucket. S3 clients see the same tags."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ from objstore.client.location import RemoteLocation
 
 EXAMPLE = """\
 example:
-  objstore tag photos/2026/cat.jpg                              show the object's tags
-  objstore tag photos/2026/cat.jpg project=moon owner=ann       set these tags and keep the others
-  objstore tag photos/2026/cat.jpg --remove owner
-  objstore tag photos project=moon                              tag the container
+  objstore tag s3://photos/2026/cat.jpg                              show the object's tags
+  objstore tag s3://photos/2026/cat.jpg project=moon owner=ann       set these tags and keep the others
+  objstore tag s3://photos/2026/cat.jpg --remove owner
+  objstore tag s3://photos project=moon                              tag the bucket
 
-An object can have 10 tags and a container 50. A key can have 128 characters and a value 256.
+An object can have 10 tags and a bucket 50. A key can have 128 characters and a value 256.
 Exit codes: 0 success; 1 failure.
 """
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("place", type=place, metavar="[objstore:]CONTAINER[/OBJECT]")
+    parser.add_argument("place", type=place, metavar="s3://BUCKET[/KEY]")
     parser.add_argument("tags", type=_pair, nargs="*", metavar="KEY=VALUE", help="tags to add or change")
     parser.add_argument(
         "--remove", action="append", default=[], metavar="KEY", help="remove this tag (may be repeated)"
@@ -43,7 +43,7 @@ def _pair(text: str) -> tuple[str, str]:
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if not arguments.place.container:
-        raise CommandError("an account has no tags; specify a container or an object", code=USAGE)
+        raise CommandError("an account has no tags; specify a bucket or an object", code=USAGE)
     return with_account(arguments, terminal, lambda account: _tag(account, arguments, terminal))
 
 

@@ -26,10 +26,10 @@ from objstore.runtime.random_keys import random_key
 
 EXAMPLE = """\
 example:
-  objstore temp-url photos/2026/cat.jpg                          allow reading for one day
-  objstore temp-url photos/inbox/new.jpg --method PUT --expires 1h
-  objstore temp-url photos/2026/ --prefix --expires 7d           cover all names that start with 2026/
-  objstore temp-url photos/cat.jpg --ip-range 192.0.2.0/24       allow only clients in this network
+  objstore temp-url s3://photos/2026/cat.jpg                          allow reading for one day
+  objstore temp-url s3://photos/inbox/new.jpg --method PUT --expires 1h
+  objstore temp-url s3://photos/2026/ --prefix --expires 7d           cover all names that start with 2026/
+  objstore temp-url s3://photos/cat.jpg --ip-range 192.0.2.0/24       allow only clients in this network
 
 Anyone who has the link can use it until it expires. Changing the key invalidates all links that were signed with it.
 Exit codes: 0 the link was printed on standard output; 1 it could not be created.
@@ -41,14 +41,14 @@ _KEY_BYTES = 24
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("place", type=place, metavar="[objstore:]CONTAINER/OBJECT")
+    parser.add_argument("place", type=place, metavar="s3://BUCKET/KEY")
     parser.add_argument(
         "--method", choices=_METHODS, default="GET", help="HTTP method that the link allows (default: %(default)s)"
     )
     parser.add_argument(
         "--expires", default="1d", metavar="WHEN", help="30m, 7d, 2027-01-31, Unix seconds (default: 1d)"
     )
-    parser.add_argument("--prefix", action="store_true", help="cover every object whose name starts with OBJECT")
+    parser.add_argument("--prefix", action="store_true", help="cover every object whose name starts with KEY")
     parser.add_argument("--ip-range", metavar="CIDR", type=_network, help="allow only clients in this network")
     parser.add_argument(
         "--digest", choices=sorted(DIGEST_BYTES), default="sha256", help="signature algorithm (default: %(default)s)"
@@ -61,7 +61,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     where: RemoteLocation = arguments.place
     if not where.container or (not where.name and not arguments.prefix):
-        raise CommandError("temp-url needs CONTAINER/OBJECT; for a whole container add --prefix", code=USAGE)
+        raise CommandError("temp-url needs s3://BUCKET/KEY; for a whole bucket add --prefix", code=USAGE)
     try:
         expires = expiry(arguments.expires, time.time())
     except ValueError as error:
@@ -113,7 +113,7 @@ def _key(account: Account, where: RemoteLocation, terminal: Terminal, *, makes: 
             raise CommandError(
                 "the account has no temporary URL key (or you may not read it); create one with --make-key", code=FAILED
             )
-        if not terminal.confirm(f"{account.name} has no temporary URL key; create one?"):
+        if not terminal.confirm("the account has no temporary URL key; create one?"):
             raise CommandError("a link cannot be signed without a key", code=FAILED)
     key = random_key(_KEY_BYTES)
     account.post("", {_KEY: key})

@@ -25,10 +25,10 @@ from objstore.core.undo import TRASH
 
 EXAMPLE = """\
 example:
-  objstore trash list photos
-  objstore trash restore photos/2026/cat.jpg     bring back a deleted or overwritten object
-  objstore trash restore photos/2026/            bring back the deleted objects of a folder
-  objstore trash empty photos                    permanently delete all earlier versions
+  objstore trash list s3://photos
+  objstore trash restore s3://photos/2026/cat.jpg     bring back a deleted or overwritten object
+  objstore trash restore s3://photos/2026/            bring back the deleted objects of a folder
+  objstore trash empty s3://photos                    permanently delete all earlier versions
 
 Turn the trash on with: objstore bucket set photos --trash 7d
 Exit codes: 0 success; 1 failure.
@@ -37,7 +37,7 @@ Exit codes: 0 success; 1 failure.
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("action", choices=("list", "restore", "empty"))
-    parser.add_argument("place", type=bucket_place, metavar="BUCKET[/PREFIX]")
+    parser.add_argument("place", type=bucket_place, metavar="s3://BUCKET[/PREFIX]")
     parser.add_argument("--overwritten", action="store_true", help="restore: also a folder's overwritten objects")
     add_plan_arguments(parser)
     add_login(parser)

@@ -16,16 +16,16 @@ from objstore.core.undo import MADE_PRIVATE, RESTORE
 
 EXAMPLE = """\
 example:
-  objstore versions photos/2026/cat.jpg                            list the versions and their IDs, newest first
-  objstore versions photos/2026/cat.jpg --restore 1797881844.87842
-  swift post photos -H 'X-Versions-Enabled: true'                  enable versioning on a container
+  objstore versions s3://photos/2026/cat.jpg                            list the versions and their IDs, newest first
+  objstore versions s3://photos/2026/cat.jpg --restore 1797881844.87842
+  objstore bucket set photos --versioning                               enable versioning on a bucket
 
 Exit codes: 0 success; 1 no such object or version, or the request was refused.
 """
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("place", type=place, metavar="[objstore:]CONTAINER/OBJECT")
+    parser.add_argument("place", type=place, metavar="s3://BUCKET/KEY")
     parser.add_argument("--restore", metavar="ID", help="add this version again as the current one")
     parser.add_argument("--json", action="store_true", help="print one JSON list")
     add_login(parser)
@@ -33,7 +33,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if not arguments.place.name:
-        raise CommandError("versions needs CONTAINER/OBJECT", code=USAGE)
+        raise CommandError("versions needs s3://BUCKET/KEY", code=USAGE)
     return with_account(arguments, terminal, lambda account: _versions(account, arguments, terminal))
 
 

@@ -37,7 +37,7 @@ def status_lines(status: JsonObject) -> list[str]:
     if status["error"]:
         lines.append(f"stopped: {status['error']}")
     if not status["has_daemon"]:
-        lines.append("no container-copier daemon has reported recently")
+        lines.append("no node has reported on it recently")
     if status["copying"]:
         lines.append(f"the {status['copying']} is running")
     if status["pending_count"]:

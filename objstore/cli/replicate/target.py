@@ -16,13 +16,14 @@ from objstore.cli.objects.remote import as_operator, printable, with_account
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.login import ExistingToken, KeystoneV3, PasswordV1
+from objstore.core.account_names import full_account, short_account
 from objstore.core.bucket_replication.targets import S3, SWIFT
 from objstore.core.sizes import describe_size, parse_size
 
 EXAMPLE = """\
 example:
   objstore replicate target add backup https://backup.example.com:9000 --bandwidth 50M
-  objstore replicate target add cloud aws:archive --allow AUTH_photos
+  objstore replicate target add cloud aws:archive --allow photos
   objstore replicate target set backup mc:backup       renew the credentials
   objstore replicate target list
 
@@ -60,10 +61,10 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if (arguments.name is None) != (action == "list") or not is_complete:
         raise CommandError(f"expected: objstore replicate target {action} {usage}".strip(), code=USAGE)
     fields = {"name": arguments.name, **target_fields(arguments.store, arguments, terminal)}
-    if arguments.allow:
-        fields["accounts"] = arguments.allow
 
     def send(account: Account) -> int:
+        if arguments.allow:
+            fields["accounts"] = [full_account(name, account.name) for name in arguments.allow]
         targets = target_request(account, "" if action == "list" else action, fields)
         if arguments.json:
             terminal.say(json.dumps(targets))
@@ -126,7 +127,7 @@ def _rate(text: str) -> int:
 def _lines(target: JsonObject) -> Iterator[str]:
     yield f"{target['name']}: {target['endpoint']} ({target['kind']}), as {target['access_key']}"
     only = f", only from {target['source_bucket']} to {target['bucket']}" if target["bucket"] else ""
-    yield f"  for {', '.join(target['accounts'])}{only}"
+    yield f"  for {', '.join(map(short_account, target['accounts']))}{only}"
     if target["bytes_per_s"]:
         yield f"  at most {describe_size(target['bytes_per_s'])}/s"
     if target["options"].get("plaintext"):

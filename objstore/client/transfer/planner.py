@@ -14,7 +14,7 @@ from functools import partial
 
 from objstore.client.account import Account, ListingEntry
 from objstore.client.errors import ClientError, RequestRefused
-from objstore.client.location import SCHEME, RemoteLocation, is_remote, parse
+from objstore.client.location import S3_SCHEME, RemoteLocation, is_remote, parse
 from objstore.client.transfer.download import Downloader
 from objstore.client.transfer.download_directory import DownloadDirectory
 from objstore.client.transfer.file_names import InvalidFileName, parts_of
@@ -61,9 +61,9 @@ class CopyPlanner:
         except ValueError as error:
             raise ClientError(str(error)) from None
         if to is not None and not to.container:
-            raise ClientError(f"{destination}: the destination must include a container")
+            raise ClientError(f"{destination}: the destination must include a bucket")
         if to is None and not all(places):
-            raise ClientError(f"neither side is in the cluster; write a remote location as {SCHEME}container/object")
+            raise ClientError(f"neither side is in the cluster; write a remote location as {S3_SCHEME}BUCKET/KEY")
         for source, place in zip(sources, places, strict=True):
             self._check(source, place, to)
         is_one = len(sources) == 1
@@ -82,7 +82,7 @@ class CopyPlanner:
             raise ClientError(f"{source}: no such file or directory")
         if place is not None and to is not None and self._options.is_recursive:
             if not place.container:
-                raise ClientError("an account can be copied only to a local directory; copy each container separately")
+                raise ClientError("an account can be copied only to a local directory; copy each bucket separately")
             if place.container == to.container and to.below.startswith(place.below):
                 raise ClientError(f"{to} is inside {place}: cannot copy a directory into itself")
 

@@ -12,7 +12,7 @@ from urllib.parse import unquote
 
 from objstore.client.account import Account, ListingEntry
 from objstore.client.errors import ClientError, RequestRefused
-from objstore.client.location import SCHEME, RemoteLocation
+from objstore.client.location import S3_SCHEME, RemoteLocation
 from objstore.client.transfer.object_info import info_of_headers, keeps_versions
 from objstore.client.transfer.workers import JobResult, JobStatus, TransferJob
 from objstore.http.status import HTTPStatus
@@ -109,7 +109,7 @@ def remove_container(account: Account, container: str, tries: int = 5) -> bool:
             if error.status != HTTPStatus.CONFLICT or attempt == tries - 1:
                 raise
         pause(1.0)
-    raise ClientError(f"/{container}: the container is not empty")
+    raise ClientError(f"{S3_SCHEME}{container}: the bucket is not empty")
 
 
 def _job(paths: Sequence[str], do: Callable[[], Removed]) -> TransferJob:
@@ -132,4 +132,4 @@ def _failures(paths: Iterable[str], why: str) -> tuple[tuple[str, str], ...]:
 
 
 def _shown(path: str) -> str:
-    return SCHEME + path.removeprefix("/")
+    return S3_SCHEME + path.removeprefix("/")

@@ -94,7 +94,7 @@ class DestinationContainers:
         except RequestRefused as error:
             if error.status != HTTPStatus.FORBIDDEN:
                 raise
-            why = f"the container {name} does not exist, and you may not create it; ask an owner of the account to"
+            why = f"the bucket {name} does not exist, and you may not create it; ask an owner of the account to"
             raise RequestRefused(f"{why} create it: {error}", error.status) from None
         self.made.append(name)
         return self._account.head(f"/{name}") or {}

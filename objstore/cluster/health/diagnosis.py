@@ -21,7 +21,7 @@ STEPS = {
     "unreachable": "Start the node, or repair the network between the nodes.",
     "unusable": "Check these drives on their nodes. To list them: objstore status {directory} --all",
     "copies": "Restore or replace the unavailable nodes and drives. To list them: objstore status {directory} --all",
-    "fragments": "Keep all nodes running until the reconstructor has restored them.",
+    "fragments": "Keep all nodes running until the fragments are restored.",
     "lost-objects": "Reconnect any drive that was removed or replaced, or restore the objects from a backup.",
     "node": "objstore node start {directory} {node}",
     "process": "Check the logs in {directory}/log to see why the process exits.",
@@ -31,11 +31,11 @@ STEPS = {
     "near-full": "Add a drive: objstore drive add {directory} {node} NEW_DRIVE",
     "full": "Free space on its file system, or add a drive: objstore drive add {directory} {node} NEW_DRIVE",
     "quarantined": "Replication replaces the items. To clear this, move the drive's quarantined directory elsewhere.",
-    "unverified": "The auditors catch up by themselves, unless a limit of yours or a read error prevents it. "
+    "unverified": "The verification catches up by itself, unless a limit of yours or a read error prevents it. "
     "Check {directory}/log/daemons-{node}.log for data that was not audited.",
-    "async-pending": "Check that all container servers are running and that their drives are not overloaded.",
+    "async-pending": "Check that all nodes are running and that their drives are not overloaded.",
     "events": "Check that the target is running and reachable: objstore events list {directory}",
-    "sharding": "Start the nodes that are down, and finish any upgrade. The container-sharder then continues.",
+    "sharding": "Start the nodes that are down, and finish any upgrade. The sharding then continues.",
     "replicated-bucket": "Check that the target is reachable. `objstore replicate status BUCKET` lists the failures.",
     "pass-failed": "Check {directory}/log/daemons-{node}.log for each failure.",
     "overdue": "Check {directory}/log/daemons-{node}.log to see what delays the pass.",
@@ -75,7 +75,7 @@ PHRASE_STEPS = {
         "drives did not respond within": _DOCTOR,
         "drive {node}/": _DOCTOR,
         "the configuration cannot be read": _DOCTOR,
-        ".recon cannot be read": "Repair the permissions of the file, or delete it. The daemons write it again.",
+        ".recon cannot be read": "Repair the permissions of the file, or delete it. It is written again automatically.",
         "; to ": "",
     },
 }

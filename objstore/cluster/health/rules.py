@@ -19,8 +19,10 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from objstore.cluster.health.availability import DrivePlace, ProbeFailure
+from objstore.cluster.health.wording import daemon_work, process_title, ring_content
 from objstore.cluster.state.config_summary import UNCONFIRMED, ConfigSummary
 from objstore.consistency.quorum import required_replicas
+from objstore.core.account_names import short_account
 from objstore.core.names import quoted
 from objstore.core.policy import ErasureScheme
 from objstore.daemon.audit_record import Verification
@@ -185,6 +187,7 @@ class MissingReplicas:
     fewest_in_sync: With strong consistency, the fewest replicas that count towards the quorum of any partition. Stale
     and moving replicas can make it lower than the keys of `short`.
     usable_drives: The number of available drives in the ring that can be handoffs, or None if it is unknown.
+    partition_count: The number of all partitions of the ring, or 0 if it is unknown.
     """
 
     ring: str
@@ -195,6 +198,7 @@ class MissingReplicas:
     accepts_half: bool = False
     fewest_in_sync: int | None = None
     usable_drives: int | None = None
+    partition_count: int = 0
 
     @property
     def fewest(self) -> int:
@@ -303,7 +307,7 @@ def health_problems(facts: ClusterSnapshot, now_s: float) -> list[HealthProblem]
         *_empty_drive_problems(facts.disks),
         *(reason for daemon in facts.daemons if (reason := _daemon_problem(daemon, now_s, labelled_s)) is not None),
         *(reason for last in facts.replication if (reason := _replication_problem(last, now_s)) is not None),
-        *(_backfill_problem(node, f"node {node}", count) for node, count in facts.stale_partitions.items() if count),
+        *(_backfill_problem(node, f"node {node}") for node, count in facts.stale_partitions.items() if count),
         *_reclaim_problems(facts, now_s),
         *_ring_problems(facts.digests or {}),
         *(HealthProblem(ClusterHealth.DEGRADED, "unknown", node, text) for node, text in facts.unknown),
@@ -336,7 +340,7 @@ def lag_problem(node: str, lag: ReplicationLag) -> HealthProblem | None:
     """Returns the problem with a destination of a replicated bucket, about which this node reports."""
     found = [f"is {duration(lag.behind_s)} behind"] if lag.behind_s > BUCKET_LAG_MAX_S else []
     found += [f"has failed for {lag.failed_count} of its changes"] if lag.failed_count else []
-    text = f"the replication of {quoted(lag.bucket)} to {quoted(lag.destination)} {' and '.join(found)}"
+    text = f"the replication of {quoted(short_account(lag.bucket))} to {quoted(lag.destination)} {' and '.join(found)}"
     return _degraded("replicated-bucket", node, text + (f" ({lag.error})" if lag.error else "")) if found else None
 
 
@@ -344,7 +348,7 @@ def sharding_problem(node: str, report: ShardingReport) -> HealthProblem | None:
     """Returns the problem with the split or merge of a bucket, on which this node works."""
     if report.stalled_s <= SHARDING_STALL_MAX_S:
         return None
-    text = f"the sharding of {quoted(report.bucket)} has not advanced for {duration(report.stalled_s)}"
+    text = f"the sharding of {quoted(short_account(report.bucket))} has not advanced for {duration(report.stalled_s)}"
     return _degraded("sharding", node, text + (f" ({report.problem})" if report.problem else ""))
 
 
@@ -380,9 +384,17 @@ def _replica_problems(copies: Iterable[MissingReplicas]) -> Iterator[HealthProbl
             severity = ClusterHealth.DATA_AT_RISK if at_risk else ClusterHealth.DEGRADED
             noun = "replica" if fact.scheme is None else "fragment"
             available = f"no available {noun}" if not left else f"{left} of {fact.expected} {noun}s available"
-            yield HealthProblem(
-                severity, "copies", "", f"{fact.ring} ring: {_count(count, 'partition')} with {available}"
-            )
+            text = f"{_share(count, fact.partition_count)} the {ring_content(fact.ring)} have {available}"
+            yield HealthProblem(severity, "copies", "", text)
+
+
+def _share(count: int, total: int) -> str:
+    """Formats the share of the data that is in some of the partitions. Names are spread evenly over them."""
+    if not total:
+        return "some of"
+    if count >= total:
+        return "all of"
+    return "less than 1% of" if 100 * count < total else f"about {100 * count // total}% of"
 
 
 def _process_problems(processes: Iterable[ProcessSnapshot]) -> Iterator[HealthProblem]:
@@ -402,7 +414,9 @@ def _process_problems(processes: Iterable[ProcessSnapshot]) -> Iterator[HealthPr
             if down and not (is_starting and role in ("daemons", "steps")):
                 part = "" if len(down) == len(each) else f" in {len(down)} of {len(each)} processes"
                 how = "starting" if is_starting else "not ready"
-                yield _degraded("process", node, f"{role}{_at(node)} is {how}{part}; see its log in DIR/log")
+                yield _degraded(
+                    "process", node, f"{process_title(role)}{_at(node)} is {how}{part}; see its log in DIR/log"
+                )
 
 
 def _drive_problems(disk: DriveSnapshot, now_s: float) -> Iterator[HealthProblem]:
@@ -423,7 +437,7 @@ def _drive_problems(disk: DriveSnapshot, now_s: float) -> Iterator[HealthProblem
             f"{where} has {_count(disk.quarantined, 'item')} in quarantine; see the node's log for details",
         )
     if disk.stale_partitions:
-        yield _backfill_problem(disk.node, where, disk.stale_partitions)
+        yield _backfill_problem(disk.node, where)
     if disk.verification is not None and (left_s := disk.verification.left_s) is not None and left_s < 0:
         age = disk.verification.age_s
         how = "has never been verified completely" if age is None else f"was last verified {duration(age)} ago"
@@ -435,14 +449,13 @@ def _drive_problems(disk: DriveSnapshot, now_s: float) -> Iterator[HealthProblem
         yield _degraded(
             "async-pending",
             disk.node,
-            f"{where} has {least}{_count(disk.pending, 'pending container update')}; the oldest has waited "
+            f"{where} has {least}{_count(disk.pending, 'pending listing update')}; the oldest has waited "
             f"{duration(age_s)}",
         )
 
 
-def _backfill_problem(node: str, where: str, partitions: int) -> HealthProblem:
-    count = _count(partitions, "partition")
-    text = f"{where} is backfilling; until it finishes, strongly consistent requests to {count} need all other replicas"
+def _backfill_problem(node: str, where: str) -> HealthProblem:
+    text = f"{where} is backfilling; until it ends, strongly consistent requests to its data need all other replicas"
     return _degraded("votes", node, text)  # The kind has this name in the released output of `status --json`.
 
 
@@ -462,7 +475,7 @@ def _empty_drive_problems(disks: Iterable[DriveSnapshot]) -> Iterator[HealthProb
 
 def _daemon_problem(daemon: DaemonSnapshot, now_s: float, labelled_s: float) -> HealthProblem | None:
     """`labelled_s` is the time at which a drive was last taken into use, for example in place of a failed one."""
-    where = f"{daemon.name} of {daemon.node}"
+    where = f"{daemon_work(daemon.name)} on {daemon.node}"
     if not daemon.is_current or daemon.started_s is None or daemon.elapsed_s is None:
         return None  # There has been no pass yet, or the process is down, which is reported separately.
     late_s = now_s - (daemon.started_s + max(daemon.elapsed_s, daemon.interval_s))
@@ -473,14 +486,13 @@ def _daemon_problem(daemon: DaemonSnapshot, now_s: float, labelled_s: float) -> 
         cause = _count(daemon.failures, "failure") if daemon.failures else "it was interrupted"
         return _degraded("pass-failed", daemon.node, f"{where}: the last pass did not complete ({cause})")
     if daemon.handoffs:
-        left = _count(daemon.handoffs, "partition")
-        return _degraded("handoffs", daemon.node, f"{where}: the last pass left {left} on handoff drives")
+        return _degraded("handoffs", daemon.node, f"{where}: the last pass left some data on temporary drives")
     return None
 
 
 def _replication_problem(fact: ReplicationSnapshot, now_s: float) -> HealthProblem | None:
     age_s = now_s - fact.last_s
-    text = f"{fact.kind} replication of {fact.node} finished its last pass {duration(age_s)} ago"
+    text = f"the replication of {ring_content(fact.kind)} on {fact.node} finished its last pass {duration(age_s)} ago"
     if age_s > RECLAIM_AGE_S:
         text += "; no node reclaims deletions until it succeeds"
         return HealthProblem(ClusterHealth.DATA_AT_RISK, "replication", fact.node, text)
@@ -538,4 +550,4 @@ def _count(number: int, noun: str) -> str:
 
 
 def _at(node: str) -> str:
-    return "" if node == "-" else f" of {node}"
+    return "" if node == "-" else f" on {node}"

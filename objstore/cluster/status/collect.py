@@ -398,6 +398,7 @@ def available_replica_counts(
                 usable_drives=sum(
                     each is not None and each.weight > 0 and each.id not in gone for each in ring.devices
                 ),
+                partition_count=ring.partition_count,
             )
 
 

@@ -70,5 +70,5 @@ def progress_text(drives: Sequence[Mapping[str, Any]]) -> str:
     busy = {(each["node"], each["drive"]) for each in drives if not each["is_finished"]}
     return (
         f"{sum(each['moved'] for each in drives):,} replicas converted, {int(100 * sum(shares) / len(shares))} % of "
-        f"the partitions visited, {len(places - busy)} of {len(places)} drives finished"
+        f"the data visited, {len(places - busy)} of {len(places)} drives finished"
     )

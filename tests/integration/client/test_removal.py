@@ -33,4 +33,4 @@ def test_the_result_accounts_for_every_name(proxy, account, script, deleted, fai
     proxy.script = [Answer(200, b'{"bulk_delete": {}}'), *script]
     (job,) = Remover(account, {}).jobs("c", [ListingEntry(name) for name in NAMES])
     result = job.do()
-    assert (result.size_bytes, [name for name, _ in result.failures]) == (deleted, [f"objstore:c/{x}" for x in failed])
+    assert (result.size_bytes, [name for name, _ in result.failures]) == (deleted, [f"s3://c/{x}" for x in failed])

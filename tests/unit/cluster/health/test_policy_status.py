@@ -49,7 +49,7 @@ def test_the_health_follows_the_quorums_of_the_scheme(failed, health, impact):
     copies = tuple(available_replica_counts(rings, down(failed), RINGS.keys(), POLICIES))
     problems = health_problems(ClusterSnapshot(copies=copies), 0)
     assert overall_health(problems) == health and impact in request_impact(problems, copies).text
-    assert f"object-1 ring: 32 partitions with {6 - failed} of 6 fragments available" in [
+    assert f"all of the objects of storage policy 1 have {6 - failed} of 6 fragments available" in [
         each.text for each in problems
     ]
 
