@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import socket
+from typing import TYPE_CHECKING
 
-from objstore.cluster.local.servers import ServerFile
-from objstore.runtime.net.listen import format_address, local_host
+from objstore.runtime.net.listen import Address, format_address, local_host
 from objstore.runtime.net.server_certificate import UnusableCertificate, read_certificate
+
+if TYPE_CHECKING:
+    from objstore.cluster.local.servers import ServerFile
 
 
 def endpoint(server: ServerFile) -> str:
@@ -14,10 +17,15 @@ def endpoint(server: ServerFile) -> str:
 
     If the server's certificate is not valid for that address, the URL has a name for which it is valid.
     """
-    host, port = local_host(server.address[0]), server.address[1]
-    if not server.settings.cert_file:
+    return local_url(server.address, server.settings.cert_file)
+
+
+def local_url(address: Address, cert_file: str) -> str:
+    """Does the same as endpoint() for a server that listens on this address."""
+    host, port = local_host(address[0]), address[1]
+    if not cert_file:
         return f"http://{format_address((host, port))}"
-    return f"https://{format_address((_certified_host(server.settings.cert_file, host), port))}"
+    return f"https://{format_address((_certified_host(cert_file, host), port))}"
 
 
 def _certified_host(cert_file: str, address: str) -> str:

@@ -18,7 +18,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from objstore.admin.users.user_file import UserFile
-from objstore.cli.endpoint import endpoint
+from objstore.cli.endpoint import local_url
 from objstore.cli.environment import value_of
 from objstore.cli.terminal import FAILED, USAGE, CommandError, Terminal
 from objstore.client.account import Account
@@ -26,7 +26,9 @@ from objstore.client.connections import TlsTrust
 from objstore.client.login import ExistingToken, KeystoneV3, Login, PasswordV1
 from objstore.client.session import Session
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.local.servers import read_server
+from objstore.config.errors import ConfigError, with_location
+from objstore.config.inifile import DEFAULT, read_ini
+from objstore.config.server import ROLE_PORTS, ServerSettings
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import local_host
 
@@ -103,16 +105,25 @@ def _directory_login(directory: ClusterDirectory, arguments: argparse.Namespace)
         raise CommandError(f"{directory.root}: no cluster here; create one with: objstore up {directory.root}")
     if not directory.has_proxy:
         raise CommandError(f"{directory.root}: this node has no proxy; give --auth, --user and --key", code=USAGE)
-    server = read_server(directory.proxy_conf, "proxy-server", "-")
+    settings = _proxy_settings(directory.proxy_conf)
     users = UserFile.open(directory.proxy_conf, Fs()).users()
     found = next((user for user in users if arguments.user in (None, user.identity)), None)
     if found is None:
         known = ", ".join(user.identity for user in users) or "none"
         raise CommandError(f"{directory.root}: no user {arguments.user or ''}; known users: {known}", code=FAILED)
-    url = endpoint(server)
+    url = local_url((settings.bind_ip, settings.bind_port or ROLE_PORTS["proxy-server"]), settings.cert_file)
     login = PasswordV1(f"{url}/auth/v1.0", found.identity, arguments.key or found.key)
-    local_name = urlsplit(url).hostname or "", local_host(server.address[0])
-    return login, TlsTrust(server.settings.cert_file, local_name=local_name)
+    local_name = urlsplit(url).hostname or "", local_host(settings.bind_ip)
+    return login, TlsTrust(settings.cert_file, local_name=local_name)
+
+
+def _proxy_settings(path: Path) -> ServerSettings:
+    """Reads only [DEFAULT], because a check of the pipeline would import the whole proxy. Raises ConfigError."""
+    pairs = read_ini(path).pairs(DEFAULT)
+    settings, invalid = ServerSettings.from_pairs({key: pairs[key] for key in ServerSettings.keys() if key in pairs})
+    if invalid:
+        raise ConfigError(with_location(invalid, str(path), DEFAULT))
+    return settings
 
 
 def _keystone(environ: Mapping[str, str]) -> KeystoneV3:

@@ -1647,6 +1647,7 @@ NAMES: dict[str, dict[str, str]] = {
     "objstore.s3.conditions": {"Condition": "Precondition", "Facts": "EnvironEntries"},
     "objstore.s3.failures": {"failed": "failure_response"},
     "objstore.s3.heartbeat": {"patient": "with_heartbeat"},
+    "objstore.s3.operations.bucket_encryption": {"ROOT": "objstore.s3.protocol.encryption_document:ROOT"},
     "objstore.s3.operations.deletions": {
         "Condition": "DeleteCondition",
         "Doomed": "DeleteTarget",

@@ -10,7 +10,6 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
-from importlib.metadata import entry_points
 from typing import Any, Protocol
 
 from objstore.config.settings import Settings
@@ -87,6 +86,9 @@ class Factories:
 @lru_cache(maxsize=1)
 def installed() -> Factories:
     """Returns the factories of this distribution."""
+    # The import is deferred, because it is slow, and client commands only parse `use` values.
+    from importlib.metadata import entry_points
+
     groups = {}
     for group in (APP_GROUP, FILTER_GROUP, DAEMON_GROUP):
         points = entry_points(group=group)

@@ -13,12 +13,10 @@ below. The parser yields to other requests between slices.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Protocol, TypeAlias
 from xml.etree.ElementTree import Element, TreeBuilder
 from xml.parsers import expat
-
-from objstore.runtime.concurrency.time_slice import TimeSlice
 
 NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
 HEAD = '<?xml version="1.0" encoding="UTF-8"?>\n'
@@ -101,6 +99,20 @@ def text_in(parent: Element, name: str) -> str | None:
     return None if child is None else (child.text or "").strip()
 
 
+def _slices(body: bytes) -> Iterator[bytes]:
+    """Yields a document in slices, and lets other requests run between them."""
+    if len(body) <= _SLICE_BYTES:
+        yield body
+        return
+    # The import is deferred, because it loads eventlet, which client commands need for nothing else.
+    from objstore.runtime.concurrency.time_slice import TimeSlice
+
+    turns = TimeSlice()
+    for start in range(0, len(body), _SLICE_BYTES):
+        yield body[start : start + _SLICE_BYTES]
+        turns.give()
+
+
 class _Reader:
     """Builds the tree of one document and enforces the limits while it does so.
 
@@ -123,13 +135,11 @@ class _Reader:
         parser.StartElementHandler = self._start
         parser.EndElementHandler = self._end
         parser.CharacterDataHandler = self._text
-        turns = TimeSlice()
-        for start in range(0, len(body), _SLICE_BYTES):
+        for piece in _slices(body):
             if self._unreported_bytes > _MARKUP_BYTES_MAX:
                 raise MalformedDocument(f"A tag or comment is longer than {_MARKUP_BYTES_MAX} bytes.")
             self._unreported_bytes += _SLICE_BYTES
-            parser.Parse(body[start : start + _SLICE_BYTES], False)
-            turns.give()
+            parser.Parse(piece, False)
         parser.Parse(b"", True)
         return self._builder.close()
 

@@ -22,18 +22,17 @@ from objstore.core.encryption import (
     ENCRYPTION_KEY,
     SSE_C,
     SSE_KMS,
-    SSE_S3,
     CustomerKey,
     EncryptionRefused,
     ObjectEncryption,
-    is_key_id,
     needs_customer_key,
 )
 from objstore.core.http.headers import environ_key
 from objstore.http.wsgi import environ as keys
 from objstore.s3.admission import check_attributes
 from objstore.s3.call import S3Call
-from objstore.s3.protocol.errors import S3Error, not_implemented
+from objstore.s3.protocol.encryption_document import server_encryption
+from objstore.s3.protocol.errors import S3Error
 
 _MODE = "x-amz-server-side-encryption"
 _KMS_KEY = f"{_MODE}-aws-kms-key-id"
@@ -74,20 +73,6 @@ def of_new_object(call: S3Call) -> dict[str, str]:
     call.environ[keys.WRITE_KEY] = key
     salt = os.urandom(_SALT_BYTES).hex()
     return {ENCRYPTION_KEY: ObjectEncryption(SSE_C, salt=salt, verifier=key.verifier(salt)).dump()}
-
-
-def server_encryption(mode: str, key_id: str) -> ObjectEncryption:
-    """Returns the encryption for an algorithm and a key id. Raises S3Error.
-
-    The filter refuses an unknown algorithm or key, after it has authorized the request.
-    """
-    if mode == f"{SSE_KMS}:dsse":
-        raise not_implemented("dual-layer encryption")
-    if mode != SSE_KMS:
-        return ObjectEncryption(SSE_S3 if mode == SSE_S3 else "unknown")
-    if key_id and not is_key_id(key_id):
-        raise _invalid(_KMS_KEY, "A key id has at most 200 letters, digits and characters of _.:/-")
-    return ObjectEncryption(SSE_KMS, key_id)
 
 
 def _context(call: S3Call) -> str:

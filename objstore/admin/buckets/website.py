@@ -10,8 +10,7 @@ from urllib.parse import urlsplit
 
 from objstore.client.s3 import S3Client, S3Refused
 from objstore.s3.protocol.errors import S3Error
-from objstore.s3.website.configuration import WebsiteConfiguration, WebsiteRedirect
-from objstore.s3.website.operations import URL_HEADER
+from objstore.s3.website.configuration import URL_HEADER, WebsiteConfiguration, WebsiteRedirect
 
 Website = dict[str, Any] | None
 INDEX = "index.html"

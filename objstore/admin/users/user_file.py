@@ -17,7 +17,6 @@ from objstore.admin.section_file import SectionFile, editing
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config.errors import ConfigError, ConfigProblem
 from objstore.config.inifile import IniEntry
-from objstore.middleware.auth.tempauth.tokens import fernet_key
 from objstore.middleware.auth.tempauth.users import User, option_for, parse_users
 from objstore.runtime.disk.fs import Fs
 
@@ -123,6 +122,9 @@ class UserFile:
         is_first: Put the key first, where it issues tokens. Otherwise it goes last, where it only decrypts them.
         keep: The number of keys to keep, or 0 for all.
         """
+        # The import is deferred, because it loads cryptography, and client commands only read the users.
+        from objstore.middleware.auth.tempauth.tokens import fernet_key
+
         entries = self._file.entries
         entry = entries.get(_TOKEN_KEYS)
         by_id = next((option for option in entries if option.startswith("fernet_key_")), None)

@@ -10,7 +10,6 @@ from objstore.admin.users.iam_client import IamClient, IamRefused, document_of, 
 from objstore.cli.iam.action import IamCommand, Outcome, read_document
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, USAGE, CommandError, Terminal
-from objstore.s3.iam.openid import provider_name
 
 _VERSIONS_MAX = 5
 
@@ -71,7 +70,7 @@ def _add_provider(iam: IamClient, arguments: argparse.Namespace, terminal: Termi
         raise CommandError("iam provider add needs --client-id, the audience of the tokens to accept", code=USAGE)
     clients = {f"ClientIDList.member.{number}": each for number, each in enumerate(arguments.client_id, 1)}
     created = iam.call("CreateOpenIDConnectProvider", {"Url": arguments.name, **clients})
-    return {"name": provider_name(arguments.name), "arn": text_of(created, "OpenIDConnectProviderArn")}
+    return {"name": _provider_name(arguments.name), "arn": text_of(created, "OpenIDConnectProviderArn")}
 
 
 def _list_providers(iam: IamClient, arguments: argparse.Namespace, terminal: Terminal) -> Outcome:
@@ -80,9 +79,16 @@ def _list_providers(iam: IamClient, arguments: argparse.Namespace, terminal: Ter
 
 
 def _remove_provider(iam: IamClient, arguments: argparse.Namespace, terminal: Terminal) -> Outcome:
-    name = provider_name(arguments.name) or arguments.name
+    name = _provider_name(arguments.name) or arguments.name
     iam.call("DeleteOpenIDConnectProvider", {"OpenIDConnectProviderArn": f"arn:aws:iam:::oidc-provider/{name}"})
     return f"removed the provider {name}"
+
+
+def _provider_name(issuer: str) -> str:
+    # The import is deferred, because it loads the servers' HTTP client.
+    from objstore.s3.iam.openid import provider_name
+
+    return provider_name(issuer)
 
 
 COMMANDS: Mapping[tuple[str, str], IamCommand] = {

@@ -16,6 +16,8 @@ from objstore.s3.protocol.target import KEY_BYTES_MAX
 
 RULES_MAX = 50
 """The same limit as in S3."""
+URL_HEADER = "x-objstore-website-url"
+"""A response header of GetBucketWebsite. Clients could otherwise only guess the address from AWS's naming scheme."""
 _ROOT = "WebsiteConfiguration"
 _REDIRECT_CODES = ("301", "302", "303", "304", "305", "307", "308")
 _is_error_code = re.compile(r"[45][0-9][0-9]").fullmatch

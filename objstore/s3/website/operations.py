@@ -14,12 +14,10 @@ from objstore.s3.access.settings import authorized_info, store_text
 from objstore.s3.call import S3Call
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.sharing import require_name
-from objstore.s3.website.configuration import WebsiteConfiguration
+from objstore.s3.website.configuration import URL_HEADER, WebsiteConfiguration
 from objstore.s3.website.hosts import website_host
 
 STORED = "objstore-website"
-URL_HEADER = "x-objstore-website-url"
-"""A response header of GetBucketWebsite. Clients could otherwise only guess the address from AWS's naming scheme."""
 _DOCUMENT_BYTES_MAX = 128 << 10
 _find_port = re.compile(r":[0-9]+\Z").search
 
