@@ -22,6 +22,7 @@ class Command(NamedTuple):
 
 
 def _client(name: str, module: str, summary: str, text_actions: tuple[str, ...] = ()) -> Command:
+    """Returns the row of a command that gets no audit record."""
     return Command(name, module, summary, False, text_actions)
 
 

@@ -41,7 +41,7 @@ def use_default_cluster(parser: argparse.ArgumentParser, argv: Sequence[str], en
     # argparse has no public way to list or remove arguments.
     positionals = [action for action in parser._actions if not action.option_strings]
     directory = next((action for action in positionals if action.dest == "directory"), None)
-    if directory is None:
+    if directory is None or "--help" in argv:
         return ""
     options, words = _options_and_words(parser, argv)
     first = "".join(words[positionals.index(directory) :][:1])

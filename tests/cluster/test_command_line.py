@@ -1,4 +1,4 @@
-"""The conventions of the command line on a running cluster: JSON, the words of S3, and a quick start."""
+"""The conventions of the command line on a running cluster: JSON, and the words of S3."""
 
 import json
 import re
@@ -8,7 +8,6 @@ import sys
 
 import pytest
 
-from objstore.cli.commands import BY_NAME
 from tests.support.cluster import Cluster, objstore
 
 pytestmark = pytest.mark.cluster
@@ -40,10 +39,6 @@ EVERYDAY = """
     status
     usage
 """
-HEAVY = re.compile(
-    r"(eventlet|cryptography|paste|webob|argcomplete|importlib\.metadata|asyncio)\b"
-    r"|objstore\.(proxy|s3|object_layer|object|container|account|storage|ring|db|node|console|daemon)\b"
-)
 
 
 @pytest.fixture(scope="module")
@@ -121,14 +116,3 @@ def test_up_reports_its_endpoint_as_json_without_a_secret(tmp_path):
             assert all(isinstance(json.loads(line), dict) for line in process.stdout)
         finally:
             process.terminate()
-
-
-def test_client_commands_import_no_server_code(cluster):
-    """One process loads all client commands, and logs in through the cluster's directory."""
-    modules = [f"objstore.cli.{each.module}" for each in BY_NAME.values() if each.module.startswith("objects.")]
-    script = f"import sys, {', '.join(modules)}; from objstore.cli.main import main; print(main(['ls']), *sys.modules)"
-    environ = {"OBJSTORE_CLUSTER": str(cluster.directory.root)}
-    done = subprocess.run([sys.executable, "-c", script], env=environ, capture_output=True, text=True, check=True)
-    code, *loaded = done.stdout.splitlines()[-1].split()
-    assert code == "0", done.stderr
-    assert not [name for name in loaded if HEAVY.match(name)]

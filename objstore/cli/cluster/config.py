@@ -220,7 +220,8 @@ def _print_differences(result: _Result, arguments: argparse.Namespace) -> Iterat
 
 
 def _samples(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    is_given = arguments.directory is not None and not value_of(terminal.environ, "OBJSTORE_CLUSTER")
+    has_default = "cluster" in arguments or value_of(terminal.environ, "OBJSTORE_CLUSTER")
+    is_given = arguments.directory is not None and not has_default
     if is_given or arguments.words:
         raise CommandError("expected `objstore config check DIR|FILE` or `objstore config samples`", code=USAGE)
     samples = shipped_directory()

@@ -50,6 +50,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         raise CommandError("--lost applies only to node remove and node holder", code=USAGE)
     if arguments.action not in ("token", "holder", "rotate-key") and not arguments.node:
         raise CommandError(f"objstore node {arguments.action} needs NODE", code=USAGE)
+    if arguments.plan and arguments.action in ("stop", "start", "holder", "rotate-key"):
+        raise CommandError(f"nothing was changed: node {arguments.action} has no --dry-run", code=USAGE)
     if arguments.action in ("drain", "remove"):
         request = ChangeRequest(f"{arguments.action}-node", arguments.node, is_lost=arguments.lost)
         return request_change(request, arguments, terminal)

@@ -100,6 +100,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         )
     if arguments.count is not None or arguments.policy:
         raise CommandError("COUNT and --policy apply only to ring replicas and ring power", code=USAGE)
+    if arguments.plan and arguments.action in ("pause", "resume", "rebuild"):
+        raise CommandError(f"nothing was changed: ring {arguments.action} has no --dry-run", code=USAGE)
     if arguments.action in _LOCAL_ACTIONS:
         rings = RingAdmin(existing_directory(arguments))
         with as_command_errors():

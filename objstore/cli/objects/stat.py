@@ -24,7 +24,9 @@ Exit codes: 0 success; 1 not found, or the request was refused.
 """
 _SECRET = ("temp-url-key", "x-auth-token", "sync-key")
 _SIZES = ("content-length", "x-account-bytes-used", "x-container-bytes-used")
-_HIDDEN = frozenset({"date", "connection", "x-trans-id", "x-openstack-request-id", "accept-ranges", "vary"})
+_HIDDEN = frozenset(
+    {"date", "connection", "x-trans-id", "x-openstack-request-id", "accept-ranges", "vary", "content-location"}
+)
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
-from objstore.s3.protocol import checksums
+from objstore.core.body_checksum import SIZES
 from objstore.s3.protocol.errors import S3Error, not_implemented
 
 
@@ -63,8 +63,7 @@ SCHEMAS: Mapping[str, Schema] = {
     },
     "CompleteMultipartUpload": {
         # Some clients send the parts as ListParts returned them, with their sizes and times.
-        "Part*": _texts("PartNumber ETag Size LastModified")
-        | {f"Checksum{name.upper()}": TEXT for name in checksums.SIZES},
+        "Part*": _texts("PartNumber ETag Size LastModified") | {f"Checksum{name.upper()}": TEXT for name in SIZES},
     },
     "CreateBucketConfiguration": {
         "LocationConstraint": TEXT,

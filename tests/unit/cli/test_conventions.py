@@ -157,6 +157,12 @@ def test_plan_is_an_alias_of_dry_run(name):
         assert (options["--plan"].dest, options["--plan"].help) == (options["--dry-run"].dest, argparse.SUPPRESS)
 
 
+@pytest.mark.parametrize("line", ["node stop n1", "node rotate-key", "ring pause", "ring rebuild --yes"])
+def test_an_action_without_a_preview_refuses_dry_run(line):
+    code, _, error = objstore(*line.split(), "--dry-run", "--cluster", "/srv/c")
+    assert code == 2 and "nothing was changed" in error
+
+
 def test_a_missing_cluster_is_explained(capsys, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     assert "required: --cluster (or OBJSTORE_CLUSTER)" in usage_error(capsys, "status")
