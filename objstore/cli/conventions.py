@@ -53,7 +53,7 @@ class CommandParser(argparse.ArgumentParser):
             super()._check_value(action, value)
         except argparse.ArgumentError as error:
             more = separate_actions(self.prog.partition(" ")[2]) if action.dest == "action" else []
-            hint = suggestion(str(value), [*map(str, action.choices or ()), *more])
+            hint = suggestion(value, [*(action.choices or ()), *more]) if isinstance(value, str) else ""
             raise argparse.ArgumentError(action, error.message + hint) from None
 
 
