@@ -102,7 +102,9 @@ class PolicyAdmin:
         found = []
         for policy in self.policies:
             if (ring := rings.get(policy.ring_name)) is None:
-                raise PolicyRefused(f"the policy {policy.name} has no ring; see: objstore doctor {self.directory.root}")
+                raise PolicyRefused(
+                    f"the policy {policy.name} has no ring; see: objstore doctor --cluster {self.directory.root}"
+                )
             guarantees = guarantees_of(
                 policy.erasure or ring.replica_count,
                 measured_layout(ring),

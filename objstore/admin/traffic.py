@@ -165,7 +165,7 @@ class TrafficAdmin:
         if failed := [f"{name}: {why}" for name in names if (why := errors.get(name, "no response"))]:
             raise TrafficChangeRefused(
                 f"{'; '.join(failed)}; start the node and repeat the command, or remove the node with: "
-                "objstore node remove DIR NODE --lost"
+                "objstore node remove --cluster DIR NODE --lost"
             )
         return {name: results[name] for name in names}
 

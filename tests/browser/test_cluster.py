@@ -15,7 +15,7 @@ from tests.support.cluster import until
 def test_an_administrator_sees_a_node_go_and_what_helps(operator, cluster):
     operator.sees("d1")
     with cluster.killed("n1"):
-        operator.sees(f"objstore node start {cluster.directory.root} n1")
+        operator.sees(f"objstore node start --cluster {cluster.directory.root} n1")
         operator.sees("OUTAGE")
         operator.sees("Node n1 is stopped. Requests are failing")
     until(lambda: "stopped" not in operator.page(), "the node is back on the page")

@@ -33,7 +33,7 @@ def test_a_drive_is_replaced_and_the_new_one_filled(operator, cluster):
     operator.types("New drive", "d2")
     operator.presses("Show the plan")
     operator.sees("Replace this drive?")
-    operator.sees(f"objstore drive replace {where} n1 d1 d2")
+    operator.sees(f"objstore drive replace --cluster {where} n1 d1 d2")
     operator.presses("Replace")
     until(lambda: partitions(operator.page(), "d2") is not None, "the new drive is there")
     # The other node's d1 has a copy of everything.

@@ -97,7 +97,7 @@ def test_json_prints_nothing_but_json(cluster, tmp_path):
         line: documents(output) for line, output, _ in outputs(cluster, lines, "--json", bucket="json", file=__file__)
     }
     assert all(each and all(isinstance(one, dict | list) for one in each) for each in found.values())
-    assert found["user key json:bob"][0]["message"] == "secret-of-bob"
+    assert found["user key json:bob"][0]["key"] == "secret-of-bob"
     assert found["env"][0]["endpoint"] == cluster.endpoint and found["ready"][0]["is_ready"]
     assert found["events list"][0][0]["accounts"] == ["AUTH_photos"]
     assert found["stat s3://json/a"][0]["place"] == "objstore:json/a", "programs still get the released form"

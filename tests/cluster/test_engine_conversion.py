@@ -153,7 +153,7 @@ def test_a_conversion_is_resumed_after_the_command_and_the_whole_cluster_are_kil
         assert engine(cluster)[0] == 3
         cluster.start()
         status = objstore("status", cluster.directory.root)[1]
-        assert f"Engine:   converting to {target}\n" in status and f"objstore engine DIR {target}" in status
+        assert f"Engine:   converting to {target}\n" in status and f"objstore engine --cluster DIR {target}" in status
         with working(clients):
             convert(cluster, target)
         resting.check_all()
@@ -191,7 +191,7 @@ def test_packed_objects_under_the_file_engine_are_reported_and_recovered(tmp_pat
         cluster.use_engine("")
         cluster.reload()
         assert cluster.request("GET", "/c/a-0")[0] == 503
-        assert "objstore engine DIR files --policy default" in objstore("status", cluster.directory.root)[1]
+        assert "objstore engine --cluster DIR files --policy default" in objstore("status", cluster.directory.root)[1]
         assert engine(cluster)[0] == 3
         convert(cluster, "files")
         client.check_all()
@@ -266,7 +266,7 @@ def test_separate_services_are_converted_step_by_step(tmp_path):
         (["files"], 1, "not running; start it with: objstore up "),
         (["unpacking"], 2, "expected one of the engines packed, files"),
         (["files", "--policy", "tin"], 2, "expected one of the policies default"),
-        (["files", "--conf", "."], 2, "expected DIR or --conf DIR"),
+        (["files", "--conf", "."], 2, "expected either --cluster DIR or --conf DIR"),
     ],
 )
 def test_a_stopped_cluster_is_shown_but_not_changed(tmp_path, words, code, said):
@@ -292,7 +292,7 @@ def test_init_chooses_the_engine_of_each_policy(tmp_path, words, engines):
 
 def test_an_engine_without_a_directory_is_not_mistaken_for_one(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    assert objstore("engine", "packed") == (2, "", "objstore: expected DIR or --conf DIR\n")
+    assert objstore("engine", "packed") == (2, "", "objstore: expected either --cluster DIR or --conf DIR\n")
     assert objstore("init", "c")[0] == 0
     code, _, error = objstore("engine", "Files", environ={"OBJSTORE_CLUSTER": "c"})
     assert code == 1 and f"start it with: objstore up {tmp_path.resolve() / 'c'}" in error

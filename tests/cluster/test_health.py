@@ -36,7 +36,7 @@ def test_the_verdict_follows_the_nodes_that_answer(cluster):
     lines = until(undisturbed_text, "all drives respond in time").splitlines()
     assert len(lines) <= 15 and lines[0].startswith("Health: ") and "Nodes:    3 of 3 running" in lines
     cluster.kill_node("n2")
-    cause = ["  Cause: node n2 is stopped", f"    Fix: objstore node start {cluster.directory.root} n2"]
+    cause = ["  Cause: node n2 is stopped", f"    Fix: objstore node start --cluster {cluster.directory.root} n2"]
     until(lambda: objstore("status", cluster.directory.root)[1].splitlines()[1:3] == cause, "n2 is the first cause")
 
     def lacks_one_replica():

@@ -344,7 +344,10 @@ def test_the_printed_access_key_signs_and_ends_when_it_is_revoked(cluster):
     cluster.start()
     (key_id,) = re.findall(r"^  access key (\S+)$", cluster.output(), re.M)
     secret = objstore("user", "secret", cluster.directory.root, key_id)[1].strip()
-    assert secret not in cluster.output() and f"with: objstore user secret {cluster.directory.root}" in cluster.output()
+    assert (
+        secret not in cluster.output()
+        and f"with: objstore user secret --cluster {cluster.directory.root}" in cluster.output()
+    )
 
     def status():
         headers = signed_headers(Signer(key_id, secret), "{}:{}".format(*cluster.address), "GET", "/")

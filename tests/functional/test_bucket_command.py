@@ -187,7 +187,7 @@ def test_rm_counts_objects_and_neither_requests_nor_segments(commands, partly_pr
     code, output, error = commands("rm", "-r", "--yes", partly_protected)
     assert (code, output) == (1, "10 deleted, 15 failed\n")
     named = {line.split(": ")[1] for line in error.splitlines()}
-    assert named == {f"objstore:{partly_protected}/keep/{number}" for number in range(15)}
+    assert named == {f"s3://{partly_protected}/keep/{number}" for number in range(15)}
 
 
 def test_rm_continues_after_an_object_that_is_refused(commands, partly_protected):

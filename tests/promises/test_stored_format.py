@@ -14,7 +14,7 @@ from tests.support.cluster import PATIENCE_S, TODAY, Cluster, objstore, until
 from tests.support.machines import Machines
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
-HINT = "objstore config set DIR stored_format=5"
+HINT = "objstore config set --cluster DIR stored_format=5"
 LARGE = b"0123456789" * 110_000
 
 

@@ -251,7 +251,7 @@ def _conflict(state: CredentialState) -> str:
         command = "rotate-tokens DIR" if state.name.endswith("fernet_keys") else "push DIR ACCOUNT:USER"
         return f"differs from the cluster's; on the node that has the right one, run: objstore user {command}"
     if state.local is None:
-        return "was removed from this node's file; to restore it, run: objstore config add-key DIR ID"
+        return "was removed from this node's file; to restore it, run: objstore config add-key --cluster DIR ID"
     return "differs from the cluster's, so this node and the others cannot read each other's objects with that key"
 
 

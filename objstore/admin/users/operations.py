@@ -233,7 +233,7 @@ class LocalUsers:
     def _reported(self, outcome: EditOutcome, retry_action: str, identity: str) -> list[str]:
         for note in outcome.notes:
             self.say(note)
-        return outcome.problems(f"objstore user {retry_action} {self.where} {identity}")
+        return outcome.problems(f"objstore user {retry_action} --cluster {self.where} {identity}")
 
     def _users(self) -> UserFile:
         return UserFile.open(self.directory.proxy_conf, Fs())

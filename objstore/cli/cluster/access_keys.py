@@ -1,4 +1,4 @@
-"""objstore user add-key|list-keys|revoke-key|secret DIR: manages the access keys with which S3 clients sign
+"""objstore user add-key|list-keys|revoke-key|secret: manages the access keys with which S3 clients sign
 requests."""
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ def _add(users: AnyUsers, arguments: argparse.Namespace, terminal: Terminal) -> 
     elif terminal.shows_secrets or arguments.secrets:
         terminal.say(f"{identity}: access key {pair.id}, secret key {pair.secret}")
     else:
-        command = f"objstore user secret {users.where} {pair.id}"
+        command = f"objstore user secret --cluster {users.where} {pair.id}"
         terminal.say(f"{identity}: access key {pair.id}; show its secret with: {command}")
     return report_missed_nodes(missed, terminal)
 

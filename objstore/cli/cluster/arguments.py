@@ -41,6 +41,7 @@ def directory_or_default(arguments: argparse.Namespace, environ: Mapping[str, st
         text = value_of(environ, "OBJSTORE_CLUSTER")
         if not text:
             where = "before --drives" if getattr(arguments, "drives", None) else "as an argument"
+            where = where if "drives" in arguments else "with --cluster"
             raise CommandError(
                 f"DIR is missing: name the cluster's directory {where}, or set OBJSTORE_CLUSTER", code=USAGE
             )
@@ -80,7 +81,7 @@ def settle_directory_or_conf(
     elif value_of(environ, "OBJSTORE_CLUSTER"):
         directory_or_default(arguments, environ)
     if (arguments.directory is None) == (arguments.conf is None):
-        raise CommandError("expected DIR or --conf DIR", code=USAGE)
+        raise CommandError("expected either --cluster DIR or --conf DIR", code=USAGE)
     if given is not None and given.lower() not in choices:
         raise CommandError(f"{given!r}: expected one of the {value}s {', '.join(choices)}", code=USAGE)
     setattr(arguments, value, given and given.lower())

@@ -80,7 +80,7 @@ def banner(
     yield "Upload a file:"
     has_aws = bool(pairs) and shutil.which("aws", path=environ.get("PATH", "")) is not None
     yield f"  {_upload(command, where, url if has_aws else '', buckets)}"
-    yield f"Show the settings for aws, rclone, s3cmd, mc and swift: {command} env {where}"
+    yield f"Show the settings for aws, rclone, s3cmd, mc and swift: {command} env --cluster {where}"
 
 
 def banner_fields(directory: ClusterDirectory, *, shows_key: bool, has_console: bool) -> dict[str, str]:
@@ -115,10 +115,10 @@ def _keys(user: User, pairs: Sequence[KeyPair], command: str, where: str, *, sho
     """Yields the user's access key, or the login for the Swift API if the user has no access key."""
     if pairs:
         yield f"  access key {pairs[0].id}"
-        label, secret, lookup = "secret key", pairs[0].secret, f"secret {where} {shlex.quote(pairs[0].id)}"
+        label, secret, lookup = "secret key", pairs[0].secret, f"secret --cluster {where} {shlex.quote(pairs[0].id)}"
     else:
         yield f"  user       {user.identity}"
-        label, secret, lookup = "key", user.key, f"key {where} {shlex.quote(user.identity)}"
+        label, secret, lookup = "key", user.key, f"key --cluster {where} {shlex.quote(user.identity)}"
     yield f"  {label:10} {secret if shows_key else f'(not a terminal; show it with: {command} user {lookup})'}"
 
 
@@ -129,13 +129,12 @@ def _operator(users: Sequence[User], command: str, where: str, *, shows_key: boo
         return
     if user is None:
         groups = f"--group .admin --group {RESELLER_ADMIN}"
-        yield f"  operator   none yet; create one with: {command} user add {where} cluster:admin {groups}"
+        yield f"  operator   none yet; create one with: {command} user add --cluster {where} cluster:admin {groups}"
     elif shows_key:
         yield f"  operator   {user.identity}, key {user.key} (administers the whole cluster)"
     else:
-        yield (
-            f"  operator   {user.identity} (show the key with: {command} user key {where} {shlex.quote(user.identity)})"
-        )
+        lookup = f"{command} user key --cluster {where} {shlex.quote(user.identity)}"
+        yield f"  operator   {user.identity} (show the key with: {lookup})"
 
 
 def _bucket_names(buckets: Sequence[InitialBucket], *, is_pending: bool) -> str:
@@ -152,7 +151,7 @@ def _upload(command: str, where: str, aws_url: str, buckets: Sequence[InitialBuc
     # Older versions of aws ignore AWS_ENDPOINT_URL.
     aws = f"aws --endpoint-url {shlex.quote(aws_url)} s3"
     create = f"{aws} mb s3://{bucket} && " if bucket == _BUCKET else ""
-    return f'(eval "$({command} env {where} aws)" && {create}{aws} cp /etc/os-release s3://{bucket}/)'
+    return f'(eval "$({command} env --cluster {where} aws)" && {create}{aws} cp /etc/os-release s3://{bucket}/)'
 
 
 def _command(environ: Mapping[str, str]) -> str:

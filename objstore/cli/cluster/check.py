@@ -1,4 +1,4 @@
-"""objstore check DIR: verifies that all data is there, and shows what uses the space on the drives."""
+"""objstore check: verifies that all data is there, and shows what uses the space on the drives."""
 
 from __future__ import annotations
 
@@ -35,11 +35,11 @@ from objstore.http.client.peer_identity import calling_as
 
 EXAMPLE = """\
 example:
-  objstore check ~/cluster                              verify all references and copies, and account for the space
-  objstore check ~/cluster --read-data                  also read every byte of every copy
-  objstore check ~/cluster --read-data-subset 10%       read a random tenth of the objects
-  objstore check ~/cluster --bucket photos --json
-  objstore check ~/cluster --repair
+  objstore check                          verify all references and copies, and account for the space
+  objstore check --read-data              also read every byte of every copy
+  objstore check --read-data-subset 10%   read a random tenth of the objects
+  objstore check --bucket photos --json
+  objstore check --repair
 
 The command checks all nodes of a running cluster. After an interruption, the same command continues the check.
 Exit codes: 0 OK; 3 DEGRADED: all data can be read, but copies or rows are missing; 1 DAMAGED;

@@ -37,17 +37,17 @@ from objstore.runtime.process import lock
 
 EXAMPLE = """\
 example:
-  objstore config set ~/cluster encrypt=all reclaim_age=1209600    change all nodes, without dropping a request
-  objstore config set ~/cluster ldapauth.bind_password=-           read the value from standard input
-  objstore config get ~/cluster                  list the changed settings, the keys and the event targets
-  objstore config get ~/cluster --all            list all settings
-  objstore config get ~/cluster reclaim_age      print one value; with --verbose, also its description
-  objstore config unset ~/cluster encrypt        return to the value that each node had before
-  objstore config diff ~/cluster                 show what differs between the nodes
-  objstore config add-key ~/cluster finance      generate a named encryption key (SSE-KMS)
-  objstore config check ~/cluster
+  objstore config set encrypt=all reclaim_age=1209600   change all nodes, without dropping a request
+  objstore config set ldapauth.bind_password=-          read the value from standard input
+  objstore config get                                   list the changed settings, the keys and the event targets
+  objstore config get --all                             list all settings
+  objstore config get reclaim_age                       print one value; with --verbose, also its description
+  objstore config unset encrypt                         return to the value that each node had before
+  objstore config diff                                  show what differs between the nodes
+  objstore config add-key finance                       generate a named encryption key (SSE-KMS)
+  objstore config check
   objstore config check /etc/swift/proxy-server.conf
-  objstore config samples       print the directory with the sample configuration, systemd units and dashboards
+  objstore config samples                               locate the sample configuration, systemd units and dashboards
 
 A name is COMPONENT.KEY, such as object-auditor.bytes_per_second. The component may be left out if only one has the key.
 Exit codes: 0 success; 1 a change was refused, or diff found differences; 78 check found problems.
@@ -70,7 +70,9 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if arguments.action == "samples":
         return _samples(arguments, terminal)
     if arguments.directory is None:
-        raise CommandError("DIR is missing: name the cluster's directory, or set OBJSTORE_CLUSTER", code=USAGE)
+        raise CommandError(
+            "DIR is missing: name the cluster's directory with --cluster, or set OBJSTORE_CLUSTER", code=USAGE
+        )
     action, words = arguments.action, arguments.words
     if action == "check" and not words and isinstance(arguments.directory, Path):
         return _check(arguments.directory.expanduser().resolve(), terminal)
@@ -86,7 +88,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
             values = _assignments(words) if action == "set" else dict.fromkeys(words)
             return _printed(cluster.change(values), _print_change, arguments, terminal)
     usage = {"get": "[NAME]", "set": "NAME=VALUE...", "unset": "NAME...", "add-key": "ID"}.get(action, "")
-    raise CommandError(f"expected: objstore config {action} DIR {usage}".rstrip(), code=USAGE)
+    raise CommandError(f"expected: objstore config {action} --cluster DIR {usage}".rstrip(), code=USAGE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -223,7 +225,7 @@ def _samples(arguments: argparse.Namespace, terminal: Terminal) -> int:
     has_default = "cluster" in arguments or value_of(terminal.environ, "OBJSTORE_CLUSTER")
     is_given = arguments.directory is not None and not has_default
     if is_given or arguments.words:
-        raise CommandError("expected `objstore config check DIR|FILE` or `objstore config samples`", code=USAGE)
+        raise CommandError("expected `objstore config check [FILE]` or `objstore config samples`", code=USAGE)
     samples = shipped_directory()
     if samples is None:
         raise CommandError("the sample files are missing from this installation; install objstore again")

@@ -1,7 +1,7 @@
 """Selection of the cluster that a command administers: a local directory, or the address of a console.
 
-    objstore user list ~/cluster                            needs read and write access to the files
-    objstore user list https://storage.example.com:8090     needs a cluster administrator's credentials
+    objstore user list --cluster ~/cluster                            needs read and write access to the files
+    objstore user list --cluster https://storage.example.com:8090     needs a cluster administrator's credentials
 
 The user comes from --as ACCOUNT:USER or ST_USER, and the key from ST_KEY or a prompt. The Keystone and token variables
 that cli/login.py reads work as well.

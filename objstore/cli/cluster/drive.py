@@ -1,4 +1,4 @@
-"""objstore drive add|drain|replace|remove DIR NODE DRIVE: changes one drive of a cluster, after showing the plan."""
+"""objstore drive add|drain|replace|remove NODE DRIVE: changes one drive of a cluster, after showing the plan."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from objstore.cli.terminal import USAGE, CommandError, Terminal
 
 EXAMPLE = """\
 example:
-  objstore drive add ~/cluster n2 d2            add a drive and move its share of the partitions to it
-  objstore drive drain ~/cluster n2 d1          move a drive's partitions to other drives; when it is empty:
-  objstore drive remove ~/cluster n2 d1
-  objstore drive replace ~/cluster n2 d1        use a new drive that is at the place of a failed one
-  objstore drive replace ~/cluster n2 d1 d3     move all partitions of d1 to d3 in one step; then remove d1
-  objstore drive remove ~/cluster n2 d1 --lost  remove a failed drive and restore its partitions from other replicas
-  objstore drive drain https://storage.example.com:8090 n2 d1    work remotely, through the console
+  objstore drive add n2 d2             add a drive and move its share of the partitions to it
+  objstore drive drain n2 d1           move a drive's partitions to other drives; when it is empty:
+  objstore drive remove n2 d1
+  objstore drive replace n2 d1         use a new drive that is at the place of a failed one
+  objstore drive replace n2 d1 d3      move all partitions of d1 to d3 in one step; then remove d1
+  objstore drive remove n2 d1 --lost   remove a failed drive and restore its partitions from other replicas
+  objstore drive drain --cluster https://storage.example.com:8090 n2 d1   work remotely, through the console
 
 NODE is the name (as in objstore status) or address of any node. A drive on a remote node is inspected by that node's
 agent. DRIVE is a directory below the node's `devices` directory. It is created if the node's drives are not mount
@@ -69,9 +69,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 def _check_usage(arguments: argparse.Namespace) -> None:
     if arguments.by is not None and arguments.action != "replace":
-        raise CommandError(
-            "drive replace takes DIR NODE OLD NEW, or OLD alone; other actions take one DRIVE", code=USAGE
-        )
+        raise CommandError("drive replace takes NODE OLD NEW, or OLD alone; other actions take one DRIVE", code=USAGE)
     for option, action in (("weight", "add"), ("zone", "add"), ("policy", "add")):
         if getattr(arguments, option) is not None and arguments.action != action:
             raise CommandError(f"--{option} applies only to drive {action}", code=USAGE)

@@ -1,4 +1,4 @@
-"""objstore drive replace DIR NODE DRIVE: takes a new drive into use at the place of a failed one.
+"""objstore drive replace NODE DRIVE: takes a new drive into use at the place of a failed one.
 
 The rings stay as they are, and nothing is deleted. The command only creates the drive's directory, which the servers
 never do, because its place may be the empty mount point of a drive that is merely not mounted.

@@ -1,4 +1,4 @@
-"""objstore engine DIR [ENGINE]: shows or changes how the objects of each policy are stored."""
+"""objstore engine [ENGINE]: shows or changes how the objects of each policy are stored."""
 
 from __future__ import annotations
 
@@ -33,10 +33,10 @@ engines:
   files    every object is a file in Swift's layout, which Swift and earlier releases can read
 
 example:
-  objstore engine ~/cluster                          show the engine of each policy, and the progress of a conversion
-  objstore engine ~/cluster packed                   convert all policies on all nodes, without downtime
-  objstore engine ~/cluster files --policy gold      convert one policy back
-  objstore engine --conf /etc/swift packed           take the next step on a machine whose servers are separate services
+  objstore engine                            show the engine of each policy, and the progress of a conversion
+  objstore engine packed                     convert all policies on all nodes, without downtime
+  objstore engine files --policy gold        convert one policy back
+  objstore engine --conf /etc/swift packed   take the next step on a machine whose servers are separate services
 
 Before a policy goes to files, the command converts its native buckets to Swift's format of versions. After that, the
 nodes keep converting if the command is interrupted. Repeat it to complete the conversion, or name the other engine to
@@ -94,7 +94,7 @@ def _run_on_cluster(arguments: argparse.Namespace, terminal: Terminal) -> int:
         indexes = [policy.index for policy in policies]
         waits = not arguments.no_wait
         admin.convert(indexes, arguments.engine, on_stage, on_progress, waits=waits, convert_buckets=convert_buckets)
-    return _print([str(directory.root)], policies, admin.read(), terminal, as_json=arguments.json)
+    return _print(["--cluster", str(directory.root)], policies, admin.read(), terminal, as_json=arguments.json)
 
 
 def _run_on_conf(arguments: argparse.Namespace, terminal: Terminal) -> int:
@@ -107,7 +107,7 @@ def _run_on_conf(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if arguments.no_wait:
         raise CommandError("--no-wait cannot be combined with --conf, which converts the objects itself", code=USAGE)
     if arguments.engine and lock.is_held(ClusterDirectory(etc.parent).run):
-        raise CommandError(f"objstore up runs these servers; use: objstore engine {etc.parent}", code=USAGE)
+        raise CommandError(f"objstore up runs these servers; use: objstore engine --cluster {etc.parent}", code=USAGE)
 
     def on_progress(drives: Sequence[DriveReport]) -> None:
         progress.show(ClusterEngines({str(etc): EngineState({}, tuple(drives))}))

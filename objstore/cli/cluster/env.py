@@ -1,4 +1,4 @@
-"""objstore env [DIR] [CLIENT]: prints the settings with which aws, rclone, s3cmd, mc and swift reach a cluster."""
+"""objstore env [CLIENT]: prints the settings with which aws, rclone, s3cmd, mc and swift reach a cluster."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ from objstore.middleware.auth.tempauth.users import User
 
 EXAMPLE = """\
 example:
-  objstore env ~/cluster                             print the settings as shell commands
-  eval "$(objstore env ~/cluster)"                   set up all five clients in this shell; then, for example:
+  objstore env             print the settings as shell commands
+  eval "$(objstore env)"   set up all five clients in this shell; then, for example:
   aws s3 ls; rclone lsd objstore:; s3cmd ls; mc ls objstore; swift list
-  objstore env ~/cluster rclone --file >> ~/.config/rclone/rclone.conf
-  objstore env ~/cluster aws --user photos:ann --endpoint https://storage.example.com
+  objstore env rclone --file >> ~/.config/rclone/rclone.conf
+  objstore env aws --user photos:ann --endpoint https://storage.example.com
 
 The output contains secret keys.
 """

@@ -1,4 +1,4 @@
-"""objstore events ACTION DIR [NAME [URL]]: adds, lists, tests and removes the targets of bucket notifications."""
+"""objstore events ACTION [NAME [URL]]: adds, lists, tests and removes the targets of bucket notifications."""
 
 from __future__ import annotations
 
@@ -31,13 +31,13 @@ from objstore.ring.formats.ring_file import RingFileError
 
 EXAMPLE = """\
 example:
-  objstore events add ~/cluster indexer https://indexer.example.com/s3 --secret-file token.txt
-  objstore events add ~/cluster audit kafka://kafka1:9092,kafka2:9092/s3-events
-  objstore events add ~/cluster jobs 'amqp://ann@rabbit/?routing_key=jobs' --secret-file -
-  objstore events add ~/cluster feed 'redis://redis:6379/0?stream=s3-events'
-  objstore events test ~/cluster indexer      send a test message from this node, or from the console's
-  objstore events list ~/cluster              the ARNs, backlogs and failures of all targets
-  objstore events remove https://storage.example.com:8090 indexer --as cluster:admin
+  objstore events add indexer https://indexer.example.com/s3 --secret-file token.txt
+  objstore events add audit kafka://kafka1:9092,kafka2:9092/s3-events
+  objstore events add jobs 'amqp://ann@rabbit/?routing_key=jobs' --secret-file -
+  objstore events add feed 'redis://redis:6379/0?stream=s3-events'
+  objstore events test indexer   send a test message from this node, or from the console's
+  objstore events list           the ARNs, backlogs and failures of all targets
+  objstore events remove --cluster https://storage.example.com:8090 indexer --as cluster:admin
 
 The cluster must be running. DIR can also be a directory with swift.conf and the rings, such as /etc/swift.
 The owners of buckets choose their events with: objstore bucket events

@@ -184,7 +184,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     size = f"{count} {noun}{'' if count == 1 else 's'}"
     terminal.say(f"{directory.root}: created a cluster of {size}; start it with: objstore up {directory.root}")
     if terminal.shows_secrets:
-        terminal.say(f"show the first user's key with: objstore user key {directory.root} admin:admin")
+        terminal.say(f"show the first user's key with: objstore user key --cluster {directory.root} admin:admin")
     return OK
 
 

@@ -22,11 +22,11 @@ from objstore.core.sizes import describe_size, parse_size
 
 EXAMPLE = """\
 example:
-  objstore limit set ~/cluster --user admin:backup --requests 100 --bandwidth 20M
-  objstore limit set ~/cluster --bucket downloads --bandwidth 50M
-  objstore limit set ~/cluster --account guests --requests 500
-  objstore limit list ~/cluster
-  objstore limit remove ~/cluster --user admin:backup
+  objstore limit set --user admin:backup --requests 100 --bandwidth 20M
+  objstore limit set --bucket downloads --bandwidth 50M
+  objstore limit set --account guests --requests 500
+  objstore limit list
+  objstore limit remove --user admin:backup
 
 Each node applies a limit separately, to the requests that its proxy receives. A request above a limit gets 503
 SlowDown. Transfers in progress are slowed down instead. A user's access keys, sessions and presigned URLs count as the
@@ -63,7 +63,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if (kind is None) != (action == "list") or bool(rates) != (action == "set"):
         usage = "" if action == "list" else " --user|--account|--bucket NAME"
         usage += " [--requests N] [--bandwidth SIZE], with at least one rate" if action == "set" else ""
-        raise CommandError(f"expected: objstore limit {action} DIR{usage}", code=USAGE)
+        raise CommandError(f"expected: objstore limit {action} --cluster DIR{usage}", code=USAGE)
     try:
         if kind is None:
             result = _list(arguments, terminal)

@@ -1,4 +1,4 @@
-"""objstore metrics DIR: prints a Prometheus scrape configuration with all servers in the rings and the token."""
+"""objstore metrics: prints a Prometheus scrape configuration with all servers in the rings and the token."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from objstore.ring.formats.ring_file import RingFileError
 
 EXAMPLE = """\
 example:
-  objstore metrics ~/cluster >> /etc/prometheus/prometheus.yml      if that file has no scrape_configs yet
+  objstore metrics >> /etc/prometheus/prometheus.yml   if that file has no scrape_configs yet
   objstore metrics --conf /etc/swift --proxy 10.0.0.8:8080 --proxy 10.0.0.9:8080
 
 The output contains the token that grants access to /metrics on every server. Proxies are not listed in the rings, so
@@ -44,7 +44,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if (arguments.directory is None) == (arguments.conf is None):
-        raise CommandError("expected DIR or --conf DIR", code=USAGE)
+        raise CommandError("expected either --cluster DIR or --conf DIR", code=USAGE)
     if arguments.conf is not None:
         etc = arguments.conf.expanduser().resolve()
         proxy_conf = etc / "proxy-server.conf"

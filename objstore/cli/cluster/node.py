@@ -1,4 +1,4 @@
-"""objstore node stop|start|drain|remove DIR NODE and node token|holder|rotate-key DIR: administers nodes."""
+"""objstore node stop|start|drain|remove NODE and node token|holder|rotate-key: administers nodes."""
 
 from __future__ import annotations
 
@@ -12,15 +12,15 @@ from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 
 EXAMPLE = """\
 example:
-  objstore node stop ~/cluster n2 --kill     kill the node's processes and keep them stopped
-  objstore node start ~/cluster n2
-  objstore node drain ~/cluster n2           move its partitions to other nodes; when it is empty:
-  objstore node remove ~/cluster n2
-  objstore node remove ~/cluster n2 --lost   remove a lost node and restore its partitions from other replicas
-  objstore node token ~/cluster              issue a join token, valid for one use within an hour
-  objstore node holder ~/cluster             make this node the ring coordinator, which keeps the ring builders
-  objstore node rotate-key ~/cluster         replace the cluster key, for example after removing a stolen node
-  objstore node token https://storage.example.com:8090    work remotely, through the console
+  objstore node stop n2 --kill     kill the node's processes and keep them stopped
+  objstore node start n2
+  objstore node drain n2           move its partitions to other nodes; when it is empty:
+  objstore node remove n2
+  objstore node remove n2 --lost   remove a lost node and restore its partitions from other replicas
+  objstore node token              issue a join token, valid for one use within an hour
+  objstore node holder             make this node the ring coordinator, which keeps the ring builders
+  objstore node rotate-key         replace the cluster key, for example after removing a stolen node
+  objstore node token --cluster https://storage.example.com:8090   work remotely, through the console
 
 drain and remove show their plan first.
 Exit codes: 0 success; 1 refused or failed; 2 --yes is required; 78 no cluster in DIR.

@@ -27,14 +27,14 @@ from objstore.core.sizes import parse_size
 
 EXAMPLE = """\
 example:
-  objstore policy list ~/cluster                 show each policy, its usable capacity and the failures it tolerates
-  objstore policy recommend ~/cluster            recommend a scheme for the cluster's drives
-  objstore policy recommend --nodes 3 --drives 2 --size 8TB      the same for a cluster that does not exist yet
-  objstore policy add ~/cluster cold:4+2         add an erasure-coded policy on all nodes, without downtime
-  objstore policy add ~/cluster cold:4+2 --own-drives hdd1 hdd2 --class COLD     on these new drives of every node
-  objstore policy add ~/cluster gold:3:files --default
-  objstore policy default ~/cluster cold         use this policy for new buckets that request none
-  objstore policy classes ~/cluster cold --class GLACIER_IR      store exactly these storage classes in it
+  objstore policy list                                        show each policy's capacity and tolerated failures
+  objstore policy recommend                                   recommend a scheme for the cluster's drives
+  objstore policy recommend --nodes 3 --drives 2 --size 8TB   the same for a cluster that does not exist yet
+  objstore policy add cold:4+2                                add an erasure-coded policy on all nodes, without downtime
+  objstore policy add cold:4+2 --own-drives hdd1 hdd2 --class COLD   on these new drives of every node
+  objstore policy add gold:3:files --default
+  objstore policy default cold                                use this policy for new buckets that request none
+  objstore policy classes cold --class GLACIER_IR             store exactly these storage classes in it
 
 A scheme is a number of replicas, or K+M for erasure coding with K data and M parity fragments. A policy cannot be
 changed or removed later. If add is interrupted, repeat it.
@@ -72,7 +72,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--yes", action="store_true", help="add: do not prompt for confirmation")
     parser.add_argument("--json", action="store_true", help="print the result as JSON")
-    future = parser.add_argument_group("recommend, instead of DIR")
+    future = parser.add_argument_group("recommend, without a cluster")
     future.add_argument("--nodes", type=int, metavar="N", help="the number of machines (default: 1)")
     future.add_argument("--drives", type=int, metavar="N", help="the number of drives in each machine (default: 1)")
     future.add_argument("--size", type=_size, metavar="SIZE", help="the size of each drive (default: 1TB)")
@@ -82,10 +82,10 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     action = arguments.action
     is_hypothetical = any(value is not None for value in (arguments.nodes, arguments.drives, arguments.size))
     if is_hypothetical and (action != "recommend" or arguments.directory is not None):
-        raise CommandError("--nodes, --drives and --size apply only to policy recommend without DIR", code=USAGE)
+        raise CommandError("--nodes, --drives and --size apply only to policy recommend without a cluster", code=USAGE)
     if arguments.directory is None and not is_hypothetical:
         raise CommandError(
-            f"policy {action} needs DIR" + ", or --nodes and --drives" * (action == "recommend"), code=USAGE
+            f"policy {action} needs --cluster DIR" + ", or --nodes and --drives" * (action == "recommend"), code=USAGE
         )
     if (arguments.policy is not None) != (action in ("add", "default", "classes")):
         raise CommandError("only policy add, default and classes take a policy, and they need one", code=USAGE)
@@ -137,7 +137,7 @@ def _advice(found: list[PolicyGuarantees], arguments: argparse.Namespace) -> Ite
         return
     policy = f"NAME:{scheme_text(found[0].scheme)}"
     where = arguments.directory
-    yield f"To use it: objstore {f'policy add {where} {policy}' if where else f'init DIR --policy {policy}'}"
+    yield f"To use it: objstore {f'policy add --cluster {where} {policy}' if where else f'init DIR --policy {policy}'}"
 
 
 def _add(arguments: argparse.Namespace, terminal: Terminal) -> int:

@@ -1,4 +1,4 @@
-"""objstore ready [DIR]: exits with 0 if the local proxy reports that a write would succeed.
+"""objstore ready: exits with 0 if the local proxy reports that a write would succeed.
 
 Container health checks run this every few seconds, so it imports no server code and no HTTP library.
 """
@@ -23,10 +23,10 @@ from objstore.runtime.process import control
 
 EXAMPLE = """\
 example:
-  objstore ready ~/cluster
-  objstore ready ~/cluster --wait 60 && ./run-my-tests
+  objstore ready
+  objstore ready --wait 60 && ./run-my-tests
 
-The command requests /health/ready from the proxy of DIR, over HTTP or HTTPS as configured. Without DIR or
+The command requests /health/ready from the proxy of DIR, over HTTP or HTTPS as configured. Without --cluster or
 $OBJSTORE_CLUSTER, it tries 127.0.0.1 at $OBJSTORE_PORT or 8080.
 Exit codes: 0 ready; 1 not ready.
 """
@@ -151,5 +151,5 @@ def _status_problem(address: tuple[str, int], probe: str, status: int, directory
     if status == 503:
         verb = "store" if probe == _READY else "read"
         cause = f"cannot {verb} data, has yet to create the buckets of --buckets, or is disabled by disable_path"
-        return f"{where} {cause}; see: objstore status {directory}"
+        return f"{where} {cause}; see: objstore status --cluster {directory}"
     return f"{where} returned {status} for {probe}; check that its pipeline has the healthcheck filter"

@@ -1,4 +1,4 @@
-"""objstore recovery-key DIR: shows or replaces the key that opens the copy of the configuration on the drives."""
+"""objstore recovery-key: shows or replaces the key that opens the copy of the configuration on the drives."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from objstore.runtime.disk.fs import Fs
 
 EXAMPLE = """\
 example:
-  objstore recovery-key ~/cluster
-  OBJSTORE_RECOVERY_KEY=KEY objstore up ~/cluster --drives /mnt/a /mnt/b     restore a lost directory
+  objstore recovery-key
+  OBJSTORE_RECOVERY_KEY=KEY objstore up ~/cluster --drives /mnt/a /mnt/b   restore a lost directory
 
 Keep the key away from the machine. With it, any one drive reveals all secrets of the cluster. Each node has its own.
 """

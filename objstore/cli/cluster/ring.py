@@ -1,4 +1,4 @@
-"""objstore ring status|replicas|power|continue|pause|resume|push|rebuild DIR: operates on all rings of a cluster."""
+"""objstore ring status|replicas|power|continue|pause|resume|push|rebuild: operates on all rings of a cluster."""
 
 from __future__ import annotations
 
@@ -36,15 +36,15 @@ from objstore.ring.reload import CHECK_INTERVAL_S
 
 EXAMPLE = """\
 example:
-  objstore ring status ~/cluster
-  objstore ring replicas ~/cluster 3        raise the replica count while clients keep working
-  objstore ring power ~/cluster 12          raise the partition power likewise
-  objstore ring continue ~/cluster --yes    run the next step of a change that could not move everything at once
-  objstore ring pause ~/cluster             suspend further steps until: objstore ring resume ~/cluster
-  objstore ring push ~/cluster              adopt edits made with objstore-ring-builder and send them to all nodes
-                                            (prompts before replacing rings that were installed manually)
-  objstore ring rebuild ~/cluster           recreate lost builder files from the rings
-  objstore ring status https://storage.example.com:8090    work remotely, through the console
+  objstore ring status
+  objstore ring replicas 3       raise the replica count while clients keep working
+  objstore ring power 12         raise the partition power likewise
+  objstore ring continue --yes   run the next step of a change that could not move everything at once
+  objstore ring pause            suspend further steps until: objstore ring resume
+  objstore ring push             adopt edits made with objstore-ring-builder and send them to all nodes
+                                 (prompts before replacing rings that were installed manually)
+  objstore ring rebuild          recreate lost builder files from the rings
+  objstore ring status --cluster https://storage.example.com:8090   work remotely, through the console
 
 Exit codes: 0 success, and all nodes have the same rings; 1 refused, or a node's rings differ; 2 --yes is required.
 """
@@ -87,13 +87,14 @@ def _count(text: str) -> int:
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if arguments.action == "replicas":
         if arguments.count is None:
-            raise CommandError("ring replicas needs the new count, as in: objstore ring replicas DIR 3", code=USAGE)
+            raise CommandError("ring replicas needs the new count, as in: objstore ring replicas 3", code=USAGE)
         request = ChangeRequest("replicas", replicas=arguments.count, policy=arguments.policy)
         return request_change(request, arguments, terminal)
     if arguments.action == "power":
         if arguments.count is None or arguments.count > POWER_MAX:
             raise CommandError(
-                f"ring power needs a power of up to {POWER_MAX}, as in: objstore ring power DIR 12", code=USAGE
+                f"ring power needs a power of up to {POWER_MAX}, as in: objstore ring power 12",
+                code=USAGE,
             )
         return request_change(
             ChangeRequest("power", power=arguments.count, policy=arguments.policy), arguments, terminal
@@ -165,7 +166,7 @@ def _next_step(where: str, facts: Sequence[Mapping[str, Any]]) -> str:
     # Only the builders record how long partitions must wait, and they may be on another node.
     is_known = all(fact["waiting"] is not None for fact in facts)
     when = f"; possible in {format_wait(max(fact['wait_s'] for fact in facts))}" if is_known else ""
-    return f"drained drives still have partitions to move{when}: objstore ring continue {where}"
+    return f"drained drives still have partitions to move{when}: objstore ring continue --cluster {where}"
 
 
 def _row(fact: Mapping[str, Any]) -> dict[str, object]:
@@ -209,10 +210,10 @@ def _continue(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 def _pause(arguments: argparse.Namespace, terminal: Terminal, *, is_paused: bool) -> int:
     where = cluster_argument(arguments)
-    with nodes_of(arguments, terminal) as nodes, as_command_errors(f"objstore ring status {where}"):
+    with nodes_of(arguments, terminal) as nodes, as_command_errors(f"objstore ring status --cluster {where}"):
         nodes.pause(is_paused=is_paused)
     if is_paused:
-        terminal.say(f"further steps are paused; resume them with: objstore ring resume {where}")
+        terminal.say(f"further steps are paused; resume them with: objstore ring resume --cluster {where}")
     else:
         terminal.say("further steps start automatically when replication has finished")
     return OK
@@ -299,7 +300,7 @@ def _rebuild(rings: RingAdmin, arguments: argparse.Namespace, terminal: Terminal
     if not rings.has_builders:
         raise CommandError(
             "another node is the ring coordinator; if that node is lost, run: objstore node holder "
-            f"{rings.directory.root} --lost"
+            f"--cluster {rings.directory.root} --lost"
         )
     question = "Recreate the builders from the ring files? Existing builders are saved in backups/."
     if not arguments.yes:
@@ -310,7 +311,7 @@ def _rebuild(rings: RingAdmin, arguments: argparse.Namespace, terminal: Terminal
         if not terminal.confirm(question):
             terminal.say("nothing was changed")
             return FAILED
-    with as_command_errors(f"objstore ring status {rings.directory.root}"):
+    with as_command_errors(f"objstore ring status --cluster {rings.directory.root}"):
         found = RingCoordinator(rings.directory.etc).rebuild_from_rings(arguments.min_part_hours)
     _note(rings, terminal, "rebuild")
     if arguments.json:

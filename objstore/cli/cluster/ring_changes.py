@@ -137,7 +137,7 @@ def _attempt_change(change: AnyChange, arguments: argparse.Namespace, terminal: 
         return FAILED
     with as_command_errors():
         change.prepare()
-    with as_command_errors(f"objstore ring status {change.where}", reports_conflict=False):
+    with as_command_errors(f"objstore ring status --cluster {change.where}", reports_conflict=False):
         version = change.apply(plan.version)
     _print_done(change, planned, version, arguments, terminal)
     return OK
@@ -165,10 +165,14 @@ def _print_done(
         terminal.say(json.dumps({"applied": True, "version": version, "plan": plan.to_json()}, indent=2))
         return
     if version == plan.version and plan.moves:
-        terminal.say(f"scheduled: the data has its new replicas when objstore status {change.where} shows them and OK")
+        terminal.say(
+            f"scheduled: the data has its new replicas when objstore status --cluster {change.where} shows them and OK"
+        )
     elif is_power:
         runs = ", while objstore up runs" if planned.needs_up else ""
-        terminal.say(f"scheduled: any steps follow automatically{runs}; see: objstore ring status {change.where}")
+        terminal.say(
+            f"scheduled: any steps follow automatically{runs}; see: objstore ring status --cluster {change.where}"
+        )
     else:
         within = f"running servers use them within {CHECK_INTERVAL_S:.0f} s"
         terminal.say(f"done: the rings are at version {version}; {within}")
@@ -176,7 +180,7 @@ def _print_done(
         runs = ", while objstore up runs" if planned.needs_up else ""
         terminal.say(
             f"the next step starts automatically when replication has finished{runs}; see: objstore ring status "
-            f"{change.where}; to pause it: objstore ring pause {change.where}"
+            f"--cluster {change.where}; to pause it: objstore ring pause --cluster {change.where}"
         )
 
 

@@ -1,4 +1,4 @@
-"""objstore service install DIR: writes a systemd unit that runs the node in a directory."""
+"""objstore service install: writes a systemd unit that runs the node in a directory."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ from objstore.runtime.process import lock
 
 EXAMPLE = """\
 example:
-  objstore service install /srv/objstore            as root: a system service, which runs as the owner of the directory
-  objstore service install ~/cluster                a service of your own user (systemctl --user)
+  objstore service install --cluster /srv/objstore   as root: a system service, which runs as the owner of the directory
+  objstore service install                           a service of your own user (systemctl --user)
 
 The command writes the unit and prints the commands that start it. Run it again after you move objstore or DIR.
 """

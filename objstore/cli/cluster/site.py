@@ -24,11 +24,11 @@ from objstore.core.sizes import describe_size, parse_size
 
 EXAMPLE = """\
 example:
-  objstore site token ~/first --url https://first.example.com
-  objstore site join ~/second TOKEN --url https://second.example.com
-  objstore site status ~/first
-  objstore site failover ~/second
-  objstore site failback ~/first
+  objstore site token --cluster ~/first --url https://first.example.com
+  objstore site join --cluster ~/second TOKEN --url https://second.example.com
+  objstore site status --cluster ~/first
+  objstore site failover --cluster ~/second
+  objstore site failback --cluster ~/first
 
 Run failover and failback at the site that is to become active. Status exits with 3 if there is a problem, or
 if the first copy is not complete.
@@ -73,7 +73,7 @@ def _request(arguments: argparse.Namespace, terminal: Terminal) -> dict[str, Any
         name = "TOKEN" if unused[0] == "token" else "--" + unused[0].replace("_", "-")
         raise CommandError(f"objstore site {action} takes no {name}", code=USAGE)
     if action == "join" and "token" not in given:
-        raise CommandError("expected: objstore site join DIR TOKEN", code=USAGE)
+        raise CommandError("expected: objstore site join --cluster DIR TOKEN", code=USAGE)
     if given.get("token") == "-":
         given["token"] = (terminal.stdin or sys.stdin).readline().strip()
     if "ca_file" in given:
@@ -99,7 +99,7 @@ def _result(arguments: argparse.Namespace, terminal: Terminal, request: dict[str
 def _lines(action: str, result: Mapping[str, Any]) -> Iterator[str]:
     if action == "token":
         yield "Within an hour, run this on the cluster that is to be the standby:"
-        yield f"  objstore site join DIR {result['token']} --url URL"
+        yield f"  objstore site join --cluster DIR {result['token']} --url URL"
         return
     yield f"Site:     {result['text']}"
     if result.get("bandwidth"):

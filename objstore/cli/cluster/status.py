@@ -1,4 +1,4 @@
-"""objstore status DIR: shows the cluster's health with its causes, and on request all processes and daemons."""
+"""objstore status: shows the cluster's health with its causes, and on request all processes and daemons."""
 
 from __future__ import annotations
 
@@ -32,12 +32,12 @@ from objstore.runtime.process.expendable import result_of
 
 EXAMPLE = """\
 example:
-  objstore status ~/cluster --verbose      also list all problems, processes and daemons
-  objstore status ~/cluster --json
-  objstore status ~/cluster --watch
-  objstore status ~/cluster --requests     show hourly request statistics of this node's proxy
-  objstore status ~/cluster --all          show the drives and problems of all nodes, not only local ones
-  objstore status https://storage.example.com:8090 --all    work remotely, through the console
+  objstore status --verbose    also list all problems, processes and daemons
+  objstore status --json
+  objstore status --watch
+  objstore status --requests   show hourly request statistics of this node's proxy
+  objstore status --all        show the drives and problems of all nodes, not only local ones
+  objstore status --cluster https://storage.example.com:8090 --all   work remotely, through the console
 
 Exit codes: 0 OK; 3 DEGRADED, which needs attention; 1 OUTAGE, DATA AT RISK, or not running; 78 no cluster in DIR.
 """

@@ -1,4 +1,4 @@
-"""objstore trace DIR: follows the requests of all nodes, or searches the recent ones (cluster/activity/)."""
+"""objstore trace: follows the requests of all nodes, or searches the recent ones (cluster/activity/)."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ from objstore.core.errors import BadRequest, DomainError
 
 EXAMPLE = """\
 example:
-  objstore trace ~/cluster                              follow all requests until Ctrl-C
-  objstore trace ~/cluster --path photos/2026/ --errors
-  objstore trace ~/cluster --user bob --status 403      each line ends with the deciding rule
-  objstore trace ~/cluster --slower-than 500ms --json
-  objstore trace ~/cluster --last 50 --text report.pdf  search the recent records, and exit
+  objstore trace                               follow all requests until Ctrl-C
+  objstore trace --path photos/2026/ --errors
+  objstore trace --user bob --status 403       each line ends with the deciding rule
+  objstore trace --slower-than 500ms --json
+  objstore trace --last 50 --text report.pdf   search the recent records, and exit
 
 A trace needs no setting. --last finds what happened while the audit log was on or a trace was running.
 Exit codes: 0 success; 1 failure, or a node was not searched; 130 Ctrl-C.

@@ -1,4 +1,4 @@
-"""objstore traffic DIR [MODE]: shows or changes how the connections between servers are protected."""
+"""objstore traffic [MODE]: shows or changes how the connections between servers are protected."""
 
 from __future__ import annotations
 
@@ -28,10 +28,10 @@ modes:
   encrypted       they also use TLS
 
 example:
-  objstore traffic ~/cluster                                    show the mode of every node
-  objstore traffic ~/cluster encrypted                          change all nodes, in stages and without downtime
-  objstore traffic ~/cluster authenticated --exempt 10.0.0.9    keep admitting a Swift proxy by its address
-  objstore traffic --conf /etc/swift optional                   change only this machine, which runs no agent
+  objstore traffic                                   show the mode of every node
+  objstore traffic encrypted                         change all nodes, in stages and without downtime
+  objstore traffic authenticated --exempt 10.0.0.9   keep admitting a Swift proxy by its address
+  objstore traffic --conf /etc/swift optional        change only this machine, which runs no agent
 
 Nodes in the rings that are no members, such as Swift's, are exempted automatically.
 Exit codes: 0 success; 1 refused or failed; 78 no cluster in DIR.
@@ -70,7 +70,7 @@ def warn_if_unencrypted(directory: ClusterDirectory, terminal: Terminal) -> None
     if load_cluster(directory.etc).traffic is not TrafficMode.ENCRYPTED:
         terminal.report_problem(
             "--encrypt-traffic applies only to a new cluster; encrypt the traffic of this one with: "
-            f"objstore traffic {directory.root} encrypted"
+            f"objstore traffic --cluster {directory.root} encrypted"
         )
 
 
@@ -102,7 +102,7 @@ def _warn_of_native_format(directory: ClusterDirectory, terminal: Terminal) -> N
     if load_cluster(directory.etc).stored_format >= ENTRIES_FORMAT:
         terminal.report_problem(
             "Swift's servers cannot serve buckets with the native format of versions; if an exempt host runs them, "
-            f"first run: objstore config set {directory.root} stored_format=4"
+            f"first run: objstore config set --cluster {directory.root} stored_format=4"
         )
 
 

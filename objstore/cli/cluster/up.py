@@ -140,7 +140,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declara
     if arguments.encrypt_traffic:
         traffic.warn_if_unencrypted(directory, terminal)
     if lock.is_held(directory.run):
-        terminal.say(f"{directory.root}: already running; see: objstore status {directory.root}")
+        terminal.say(f"{directory.root}: already running; see: objstore status --cluster {directory.root}")
         return OK
     with as_command_errors():
         RingCoordinator(directory.etc).repair()
@@ -342,7 +342,9 @@ def _check_drives(directory: ClusterDirectory, arguments: argparse.Namespace, te
         data = linked_drives.data_directory(path)
         if known and data not in known and data.parent not in known:
             node = directory.node_names()[0]
-            command = shlex.join(["objstore", "drive", "add", str(directory.root), node, str(path.absolute())])
+            command = shlex.join(
+                ["objstore", "drive", "add", "--cluster", str(directory.root), node, str(path.absolute())]
+            )
             terminal.report_problem(f"{path} is not a drive of this cluster; add it with: {command}")
 
 

@@ -1,4 +1,4 @@
-"""objstore usage DIR: shows the requests, the transferred bytes and the stored bytes of each bucket and user."""
+"""objstore usage: shows the requests, the transferred bytes and the stored bytes of each bucket and user."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ from objstore.core.usage import DEFAULT_PERIOD, PERIODS
 
 EXAMPLE = """\
 example:
-  objstore usage ~/cluster                                  buckets and users, with the requests of 30 days
-  objstore usage ~/cluster --by user --period last-month --json
-  objstore usage https://node1:8081 --as admin:owner        through the console
+  objstore usage                                                 buckets and users, with the requests of 30 days
+  objstore usage --by user --period last-month --json
+  objstore usage --cluster https://node1:8081 --as admin:owner   through the console
 
 Days are in UTC. Requests appear after a few seconds, and stored sizes after about half a minute. A user's stored bytes
 are those of the buckets that the user created. A bucket without a recorded creator counts under its account's name.

@@ -1,4 +1,4 @@
-"""objstore user ACTION DIR: manages the users and access keys in the proxy's [filter:tempauth] section."""
+"""objstore user ACTION: manages the users and access keys in the proxy's [filter:tempauth] section."""
 
 from __future__ import annotations
 
@@ -24,19 +24,19 @@ from objstore.middleware.auth.tempauth.users import ADMIN
 
 EXAMPLE = """\
 example:
-  objstore user add ~/cluster app --read logs --write photos  add a user for these buckets, and show the S3 key pair
-  objstore user groups ~/cluster app --read photos            replace the user's rights
-  objstore user add ~/cluster photos:alice                    add an administrator of the account photos
-  objstore user add ~/cluster photos:bob --no-groups          add a user who has access only through ACLs
-  objstore user groups ~/cluster photos:bob --group .admin    make the user an owner of the account
-  objstore user passwd ~/cluster photos:bob                   prompt for a new key
-  objstore user list ~/cluster
-  objstore user list-keys ~/cluster                           list S3 access keys; every user starts with one
-  objstore user add-key ~/cluster photos:bob --name backup --expires 90d
-  objstore user revoke-key ~/cluster OBJXXXXXXXXXXXXXXXXX     revoke this access key only
-  objstore user push ~/cluster photos:bob                     make this node's line of the user the cluster's
-  objstore user list https://storage.example.com:8090         work remotely, through the console
-  objstore user rotate-tokens ~/cluster                       encrypt new tokens with a new key
+  objstore user add app --read logs --write photos   add a user for these buckets, and show the S3 key pair
+  objstore user groups app --read photos             replace the user's rights
+  objstore user add photos:alice                     add an administrator of the account photos
+  objstore user add photos:bob --no-groups           add a user who has access only through ACLs
+  objstore user groups photos:bob --group .admin     make the user an owner of the account
+  objstore user passwd photos:bob                    prompt for a new key
+  objstore user list
+  objstore user list-keys                            list S3 access keys; every user starts with one
+  objstore user add-key photos:bob --name backup --expires 90d
+  objstore user revoke-key OBJXXXXXXXXXXXXXXXXX      revoke this access key only
+  objstore user push photos:bob                      make this node's line of the user the cluster's
+  objstore user list --cluster https://storage.example.com:8090   work remotely, through the console
+  objstore user rotate-tokens                        encrypt new tokens with a new key
 
 A running proxy picks up changes within a second. New keys are shown only on a terminal. To print a key later, use
 objstore user key, or objstore user secret for the secret of an access key.
@@ -94,7 +94,9 @@ def _run(arguments: argparse.Namespace, terminal: Terminal, users: LocalUsers | 
             raise CommandError(f"objstore user {arguments.action} needs ACCOUNT:USER", code=USAGE)
         account, name = parse_name(arguments.user)
         if arguments.action == "key":
-            terminal.say(users.key(account, name))
+            key = users.key(account, name)
+            terminal.note(key=key)
+            terminal.say(key)
             return OK
         if arguments.action == "add":
             user = NewUser(account, name, arguments.key or new_key(), (ADMIN,) if groups is None else groups)
@@ -147,7 +149,9 @@ def _add(user: NewUser, users: AnyUsers, arguments: argparse.Namespace, terminal
         terminal.say(json.dumps(_new_user_to_json(user, pair, has_secrets=arguments.secrets), indent=2))
     elif pair is not None:
         is_shown = terminal.shows_secrets or arguments.secrets
-        hint = f"not shown in a pipe; run: {shlex.join(['objstore', 'user', 'secret', users.where, pair.id])}"
+        hint = (
+            f"not shown in a pipe; run: {shlex.join(['objstore', 'user', 'secret', '--cluster', users.where, pair.id])}"
+        )
         terminal.say(f"access key  {pair.id}\nsecret key  {pair.secret if is_shown else hint}")
     elif arguments.key is None:
         _show_key(user, users, arguments, terminal)
@@ -219,4 +223,4 @@ def _show_key(user: NewUser, users: AnyUsers, arguments: argparse.Namespace, ter
     if terminal.shows_secrets or arguments.secrets:
         terminal.say(f"{user}: key {user.key}")
     else:
-        terminal.say(f"{user}: a key was generated; show it with: objstore user key {users.where} {user}")
+        terminal.say(f"{user}: a key was generated; show it with: objstore user key --cluster {users.where} {user}")

@@ -133,7 +133,7 @@ def check_ports(servers: Sequence[ServerFile], is_running: bool | None) -> Itera
             yield DoctorFinding(
                 "ports",
                 f"{server.role}{_node_suffix(server)} does not respond at {format_address(server.address)}",
-                "find the cause with: objstore status DIR",
+                "find the cause with: objstore status --cluster DIR",
             )
         elif is_running is False and not is_free(server.address):
             yield DoctorFinding(

@@ -1,4 +1,4 @@
-"""objstore doctor DIR: finds problems with a node or its configuration, and suggests a one-line fix for each."""
+"""objstore doctor: finds problems with a node or its configuration, and suggests a one-line fix for each."""
 
 from __future__ import annotations
 
@@ -42,13 +42,13 @@ from objstore.runtime.process import control
 
 EXAMPLE = """\
 example:
-  objstore doctor ~/cluster
+  objstore doctor
   objstore doctor --conf /etc/swift --json
 
 The check writes one small file to every drive and removes it again.
 Exit codes: 0 no problems found, or only warnings; 1 problems found; 78 no cluster in DIR.
 """
-_WITH_DIRECTORY = re.compile(r"((?:^|[,;])[^,;]*: objstore [a-z ]+ )DIR\b")
+_WITH_DIRECTORY = re.compile(r"((?:^|[,;])[^,;]*: objstore [a-z -]+ )DIR\b")
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -61,7 +61,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if (arguments.directory is None) == (arguments.conf is None):
-        raise CommandError("expected DIR or --conf DIR", code=USAGE)
+        raise CommandError("expected either --cluster DIR or --conf DIR", code=USAGE)
     if arguments.conf is not None:
         etc = arguments.conf.expanduser().resolve()
         findings, allowed, clock = examine_node(etc)
@@ -187,6 +187,6 @@ def _check_servers(servers: list[ServerFile], is_running: bool | None) -> list[D
 def _configuration_findings(problems: Iterable[str]) -> list[DoctorFinding]:
     """Converts configuration problems to findings. Each line already states what was expected and where."""
     return [
-        DoctorFinding("configuration", line, "correct the file, then run: objstore config check DIR")
+        DoctorFinding("configuration", line, "correct the file, then run: objstore config check --cluster DIR")
         for line in problems
     ]

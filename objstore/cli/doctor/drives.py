@@ -75,7 +75,7 @@ def _check_if_own(path: Path, servers: Sequence[ServerFile]) -> list[DoctorFindi
     mount_check = any(server.settings.mount_check for server in servers)
     if not mount_check and _is_missing(path):
         drive = shlex.join([servers[0].node, path.name])
-        fix = f"mount the drive again; for a new drive at its place, run: objstore drive replace DIR {drive}"
+        fix = f"mount the drive again; for a new drive at its place, run: objstore drive replace --cluster DIR {drive}"
         return [DoctorFinding("disks", f"{os.path.realpath(path)} does not exist", fix)]
     return list(check_drive(path, mount_check))
 

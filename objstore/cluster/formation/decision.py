@@ -61,7 +61,7 @@ def next_step(me: str, peers: Sequence[str], states: Mapping[str, PeerState]) ->
     if isinstance(state := states.get(members.holding.ip), UnknownPeer):
         raise NotYet(
             f"the cluster exists, but its ring coordinator is unavailable: {state.reason}; start it, or if it is "
-            f"permanently lost, run this on {source}: objstore node holder DIR --lost"
+            f"permanently lost, run this on {source}: objstore node holder --cluster DIR --lost"
         )
     if isinstance(state, EmptyPeer | BusyPeer):
         raise NotYet(f"the cluster exists, and its ring coordinator, {members.holding.ip}, has not rejoined it yet")
@@ -104,5 +104,5 @@ def _require_all_members(me: str, members: Members, states: Mapping[str, PeerSta
             reason = state.reason if isinstance(state, UnknownPeer) else f"{node.ip} is joining"
             raise NotYet(
                 f"this node was the ring coordinator, and needs all other nodes to recover the rings: {reason}; to "
-                "continue without that node, run this on a running one: objstore node holder DIR --lost"
+                "continue without that node, run this on a running one: objstore node holder --cluster DIR --lost"
             )

@@ -45,5 +45,5 @@ def check_returning(directory: ClusterDirectory, peers: Sequence[str], key: Peer
     if missing:
         yield (
             f"--peers does not list {', '.join(missing)}, but a shorter list removes no node; to remove one, run: "
-            "objstore node drain DIR NODE, and then objstore node remove DIR NODE"
+            "objstore node drain --cluster DIR NODE, and then objstore node remove --cluster DIR NODE"
         )

@@ -19,22 +19,23 @@ from objstore.consistency.quorum import fragment_read_quorum, fragment_write_quo
 OUTAGE = "OUTAGE"
 STEPS = {
     "unreachable": "Start the node, or repair the network between the nodes.",
-    "unusable": "Check these drives on their nodes. To list them: objstore status {directory} --all",
-    "copies": "Restore or replace the unavailable nodes and drives. To list them: objstore status {directory} --all",
+    "unusable": "Check these drives on their nodes. To list them: objstore status --cluster {directory} --all",
+    "copies": "Restore or replace the unavailable nodes and drives. To list them: "
+    "objstore status --cluster {directory} --all",
     "fragments": "Keep all nodes running until the fragments are restored.",
     "lost-objects": "Reconnect any drive that was removed or replaced, or restore the objects from a backup.",
-    "node": "objstore node start {directory} {node}",
+    "node": "objstore node start --cluster {directory} {node}",
     "process": "Check the logs in {directory}/log to see why the process exits.",
     "disk": "Check dmesg, the cable and the permissions. If the drive has failed, mount a new one in its place.",
     "empty": "Check that the correct drive is mounted. Replication will fill it.",
     "votes": "Keep the other nodes running until the backfill has finished.",
-    "near-full": "Add a drive: objstore drive add {directory} {node} NEW_DRIVE",
-    "full": "Free space on its file system, or add a drive: objstore drive add {directory} {node} NEW_DRIVE",
+    "near-full": "Add a drive: objstore drive add --cluster {directory} {node} NEW_DRIVE",
+    "full": "Free space on its file system, or add a drive: objstore drive add --cluster {directory} {node} NEW_DRIVE",
     "quarantined": "Replication replaces the items. To clear this, move the drive's quarantined directory elsewhere.",
     "unverified": "The verification catches up by itself, unless a limit of yours or a read error prevents it. "
     "Check {directory}/log/daemons-{node}.log for data that was not audited.",
     "async-pending": "Check that all nodes are running and that their drives are not overloaded.",
-    "events": "Check that the target is running and reachable: objstore events list {directory}",
+    "events": "Check that the target is running and reachable: objstore events list --cluster {directory}",
     "sharding": "Start the nodes that are down, and finish any upgrade. The sharding then continues.",
     "replicated-bucket": "Check that the target is reachable. `objstore replicate status BUCKET` lists the failures.",
     "pass-failed": "Check {directory}/log/daemons-{node}.log for each failure.",
@@ -42,14 +43,14 @@ STEPS = {
     "handoffs": "Wait for replication. If the number does not fall, check for an unresponsive node.",
     "replication": "Check {directory}/log/daemons-{node}.log to see why no pass finishes.",
     "reclaim": "Mount or replace the drive. Only if it is gone for good and has no replacement: "
-    "objstore drive remove {directory} {node} {drive} --lost",
+    "objstore drive remove --cluster {directory} {node} {drive} --lost",
     "reclaim-node": "Start the node, or restore it from its drives. Only if it and its drives are gone for good: "
-    "objstore node remove {directory} {node} --lost",
+    "objstore node remove --cluster {directory} {node} --lost",
     "wrong-server": "Stop the server that has taken this address, then start the node that belongs there.",
-    "ring": "Distribute the current rings: objstore ring push {directory}",
+    "ring": "Distribute the current rings: objstore ring push --cluster {directory}",
     "unconfirmed": "Start or reconnect the other nodes, or repair the file that the cause names.",
-    "config": "Compare the nodes, and set the right value: objstore config diff {directory}",
-    "site": "Check that the other site is running and reachable: objstore site status {directory}",
+    "config": "Compare the nodes, and set the right value: objstore config diff --cluster {directory}",
+    "site": "Check that the other site is running and reachable: objstore site status --cluster {directory}",
     "unknown": "Check that all nodes are running, and that their agents can reach each other.",
 }
 """The suggested fix for each kind of reason (HealthProblem.what).
@@ -59,15 +60,15 @@ node that is down looks the same as a lost one. tests/cluster/test_advice.py exe
 """
 DRIVE_STEPS = {
     " is missing": "Mount the drive again. If a new drive is at its place, or the link to it was lost: "
-    "objstore drive replace {directory} {node} {drive}",
+    "objstore drive replace --cluster {directory} {node} {drive}",
     " is unmounted": "Mount the drive again, or mount a new one in its place.",
     "mounted in another drive's place": "Mount each drive at its own place, or restart the node with their paths: "
     "objstore up {directory} --drives PATH ...",
-    "it has packed objects": "Convert them: objstore engine {directory} files --policy {policy}",
+    "it has packed objects": "Convert them: objstore engine --cluster {directory} files --policy {policy}",
     " is refused": "Mount the right drive there.",
 }
 """The fixes that replace STEPS["disk"], by the first of these phrases that the problem's text has."""
-_DOCTOR = "Check this node's drives and files: objstore doctor {directory}"
+_DOCTOR = "Check this node's drives and files: objstore doctor --cluster {directory}"
 PHRASE_STEPS = {
     "disk": DRIVE_STEPS,
     "process": {" is starting": "Wait a few seconds. If it does not become ready, check the logs in {directory}/log."},

@@ -75,7 +75,7 @@ def stranded_problem(path: Path, swift_dir: Path) -> str:
             if policy.engine == FILE_ENGINE and DriveDirectories(str(path)).has_packed_records(policy.index):
                 return (
                     f"it has packed objects of policy {policy.name}, whose engine is files; convert them with: "
-                    f"objstore engine DIR files --policy {policy.name}"
+                    f"objstore engine --cluster DIR files --policy {policy.name}"
                 )
     return ""
 

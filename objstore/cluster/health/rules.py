@@ -405,7 +405,9 @@ def _process_problems(processes: Iterable[ProcessSnapshot]) -> Iterator[HealthPr
     for node, roles in by_node.items():
         states = {state for each in roles.values() for state in each}
         if states == {"held"}:
-            yield _degraded("node", node, f"node {node} is stopped; start it with: objstore node start DIR {node}")
+            yield _degraded(
+                "node", node, f"node {node} is stopped; start it with: objstore node start --cluster DIR {node}"
+            )
             continue
         for role, each in roles.items():
             down = [state for state in each if state != "ready"]

@@ -141,7 +141,7 @@ def _obstacle(status: control.Message) -> str:
     """Returns why the supervisor's processes may not all have the same configuration, or ""."""
     for row in status["processes"]:
         if row["state"] == "held":
-            return f"node {row['node']} is stopped; {_START} objstore node start DIR {row['node']}"
+            return f"node {row['node']} is stopped; {_START} objstore node start --cluster DIR {row['node']}"
     busy = [row for row in status["processes"] if row["state"] != "ready" and row["role"] != "supervisor"]
     if not busy:
         return ""

@@ -50,13 +50,16 @@ def engine_lines(rows: Sequence[Mapping[str, Any]]) -> list[str]:
             lines += [
                 f"    {each['node']}/{each['drive']}: {each['problem']}" for each in row["drives"] if each["problem"]
             ]
-            lines.append(f"    Complete it with: objstore engine DIR {row['convert_to']} --policy {row['policy']}")
+            lines.append(
+                f"    Complete it with: objstore engine --cluster DIR {row['convert_to']} --policy {row['policy']}"
+            )
     # The rows from a console of an earlier release have no format.
     packed = [row for row in rows if row["engine"] == PACKED_ENGINE and not row["convert_to"]]
     if any(row.get("stored_format", ENTRIES_FORMAT) < ENTRIES_FORMAT for row in packed):
         lines.append("Format:   that of release 0.4, which allows a rollback; versioning is faster in the new format")
         lines.append(
-            f"  When all nodes are upgraded, confirm it: objstore config set DIR stored_format={ENTRIES_FORMAT}"
+            f"  When all nodes are upgraded, confirm it: "
+            f"objstore config set --cluster DIR stored_format={ENTRIES_FORMAT}"
         )
     return lines
 

@@ -103,7 +103,7 @@ def replica_advice(policies: Policies, rings: Mapping[str, Ring], directory: str
     if count <= fewest.replica_count:
         return []
     only = ["--policy", default.name] if min(ring.replica_count for ring in databases) >= count else []
-    command = shlex.join(["objstore", "ring", "replicas", directory, str(count), *only])
+    command = shlex.join(["objstore", "ring", "replicas", "--cluster", directory, str(count), *only])
     replicas = f"{fewest.replica_count:g} replica{'s' * (fewest.replica_count != 1)}"
     return [f"The cluster has {places} {unit}, but keeps only {replicas}. Raise the count: {command}"]
 

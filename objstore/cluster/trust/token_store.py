@@ -118,7 +118,7 @@ class TokenStore:
 
 
 def _with_next_step(why: str) -> str:
-    return f"{why}; create another on a node of the cluster with: objstore node token DIR"
+    return f"{why}; create another on a node of the cluster with: objstore node token --cluster DIR"
 
 
 def _ago(seconds: int) -> str:

@@ -39,7 +39,7 @@ def plan(asked: AdminRequest) -> Mapping[str, Any]:
         "is_more": found.is_more,
         "copying_s": round(found.copying_s(_BYTES_PER_S)),
         "drives": [asdict(drive) for drive in drive_changes.drives_of(found, planned.nodes)],
-        "command": shlex.join(["objstore", command, action, str(rings.directory.root), *rest]),
+        "command": shlex.join(["objstore", command, action, "--cluster", str(rings.directory.root), *rest]),
         "plan": found.to_json(),
         "nodes": [address_to_json(node) for node in planned.nodes.values()],
     }

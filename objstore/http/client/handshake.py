@@ -31,7 +31,7 @@ _HELD_BYTES_MAX = 1 << 17
 _RESPONSE = HeadLimits(first_line_bytes=256, line_bytes=2048, header_count=32, total_bytes=4096)
 _UNSUPPORTED = (
     "the server does not prove the cluster key; if it runs Swift or an earlier release, exempt it with: "
-    "objstore traffic DIR --exempt ADDRESS"
+    "objstore traffic --cluster DIR --exempt ADDRESS"
 )
 _log = logging.getLogger("objstore.peers")
 

@@ -33,7 +33,7 @@ _HELLO = environ_key(HELLO.lower())
 _NO_POLICY = TrafficPolicy()
 _NO_PROOF = (
     "this storage server requires proof of the cluster key; send requests through a proxy, or exempt a Swift node "
-    "with: objstore traffic DIR --exempt ADDRESS"
+    "with: objstore traffic --cluster DIR --exempt ADDRESS"
 )
 _OTHER_KEY = "the caller's cluster key differs from this server's; copy cluster.key from a node of the cluster"
 _log = logging.getLogger("objstore.peer_gate")

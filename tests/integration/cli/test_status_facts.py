@@ -71,13 +71,13 @@ def test_a_whole_cluster_has_nothing_against_it(directory):
 
 
 @pytest.mark.long
-def test_a_stale_drive_is_named_with_its_number_of_stale_partitions(directory):
+def test_a_stale_drive_is_named_and_its_stale_partitions_are_counted(directory):
     drive = directory.nodes / "n2" / "d1"
     mark_stale(Fs(), drive)
     facts = gathered(directory)
     assert [disk.stale_partitions for disk in facts.disks] == [0, 3 * 16, 0]
     assert [
-        (reason.what, reason.node) for reason in health_problems(facts, NOW_S) if "48 partitions" in reason.text
+        (reason.what, reason.node) for reason in health_problems(facts, NOW_S) if "d1 is backfilling" in reason.text
     ] == [("votes", "n2")]
     votes = SyncStateStore(drive.parent, directory.cache("n2"), "objects", SystemClock())
     votes.write(Fs(), "d1", SyncState(frozenset(map(str, range(10))), 16))
@@ -274,10 +274,10 @@ def test_a_daemon_s_row_says_what_its_last_pass_did():
 @pytest.mark.parametrize(
     ("age_h", "fault", "expected"),
     [
-        (72, "drive", ["objstore drive remove DIR n2 d1 --lost"]),
-        (72, "node", ["objstore node remove DIR n2 --lost"]),
-        (72, "remote drive", ["objstore drive remove DIR far d7 --lost"]),
-        (72, "remote node", ["objstore node remove DIR far --lost"]),
+        (72, "drive", ["objstore drive remove --cluster DIR n2 d1 --lost"]),
+        (72, "node", ["objstore node remove --cluster DIR n2 --lost"]),
+        (72, "remote drive", ["objstore drive remove --cluster DIR far d7 --lost"]),
+        (72, "remote node", ["objstore node remove --cluster DIR far --lost"]),
         (72, "none", []),
         (3, "drive", []),
     ],

@@ -104,4 +104,4 @@ def test_a_change_is_taken_back_if_a_bucket_becomes_native_meanwhile(confirmed, 
 )
 def test_status_names_the_command_only_where_it_has_an_effect(engine, more, has_hint):
     lines = engine_lines([{"policy": "gold", "engine": engine, "convert_to": "", "drives": [], **more}])
-    assert any("objstore config set DIR stored_format=5" in line for line in lines) == has_hint
+    assert any("objstore config set --cluster DIR stored_format=5" in line for line in lines) == has_hint

@@ -51,7 +51,7 @@ def test_a_node_that_is_down_is_named_and_told_later(agents):
     code, _, error = user(agents, first, "add", "photos:bob", "--key", "k3y")
     assert code == 1 and "n2 did not receive the change" in error and "k3y" not in error
     assert error.splitlines()[-1].endswith(
-        f"when the node is back, run: objstore user push {first.directory.root} photos:bob"
+        f"when the node is back, run: objstore user push --cluster {first.directory.root} photos:bob"
     )
     second.start()
     assert user(agents, first, "push", "photos:bob")[0] == 0

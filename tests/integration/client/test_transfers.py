@@ -113,7 +113,7 @@ def test_what_is_there_is_not_fetched(proxy, download, tmp_path):
 
 def test_an_object_that_is_not_there(proxy, download):
     proxy.script = [Answer(404)]
-    with pytest.raises(ClientError, match="objstore:c/o: no such object"):
+    with pytest.raises(ClientError, match="s3://c/o: no such object"):
         download()
 
 

@@ -113,6 +113,8 @@ def test_the_help_shows_only_one_convention(name):
     assert name in ABOUT_RINGS or "partition" not in text
     if name not in STARTING:
         assert operand(parser, "directory") not in shown_actions(parser)
+    if name not in STARTING and operand(parser, "directory"):
+        assert not re.findall(rf"objstore {name}(?: [a-z][a-z-]+)? (?:~/|DIR|https://)", text)
 
 
 @each_command

@@ -19,7 +19,7 @@ def directory(tmp_path):
 
 
 def reason(what, node, text, severity="DEGRADED"):
-    return {"severity": severity, "what": what, "node": node, "text": text, "step": "objstore doctor /there"}
+    return {"severity": severity, "what": what, "node": node, "text": text, "step": "objstore doctor --cluster /there"}
 
 
 def report(name, *reasons, lost=()):
@@ -98,7 +98,7 @@ def test_copies_that_are_missing_on_two_machines_are_counted_together(directory)
     found = merge_reports(
         directory, report("n1", alone, lost=first), others(n2=report("n2", alone, lost=second), n3=report("n3"))
     )
-    assert [each["text"] for each in found["reasons"]] == ["object ring: 16 partitions with 1 of 3 replicas available"]
+    assert [each["text"] for each in found["reasons"]] == ["all of the objects have 1 of 3 replicas available"]
     assert found["verdict"] == "DATA AT RISK"
 
 

@@ -55,7 +55,7 @@ def test_a_user_has_a_key_from_the_start_and_as_many_more_as_wanted(root):
 def test_secrets_are_told_only_when_asked_for(root):
     _, output, _ = objstore("user", "add-key", root, "admin:admin")
     key_id = keys(root)[-1]["id"]
-    assert f"objstore user secret {root} {key_id}" in output
+    assert f"objstore user secret --cluster {root} {key_id}" in output
     listed = output + objstore("user", "list-keys", root)[1] + json.dumps(keys(root))
     assert secret(root, key_id) and secret(root, key_id) not in listed
 
@@ -141,7 +141,7 @@ def test_a_node_that_missed_a_revocation_cannot_undo_it(agents):
     (revoked,) = (pair.id for pair in AccessKeyFile.open(first.directory, Fs()).lines())
     second.stop()
     code, _, error = on(agents, first, "revoke-key", revoked)
-    assert code == 1 and f"objstore user push {first.directory.root} admin:admin" in error
+    assert code == 1 and f"objstore user push --cluster {first.directory.root} admin:admin" in error
     second.start()
     assert on(agents, second, "push", "admin:admin")[0] == 0
     assert revoked in known(second) and revoked not in known(first)

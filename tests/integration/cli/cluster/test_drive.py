@@ -84,7 +84,7 @@ def test_a_drive_may_be_named_by_its_path_and_a_node_by_nothing_but_its_name(roo
 
 def test_json_has_the_plan_and_whether_it_was_done(root):
     code, _, error = objstore("drive", "drain", root, "n2", "d1", "--json")
-    assert (code, "--yes to apply the change, or --plan" in error) == (2, True)
+    assert (code, "--yes to apply the change, or --dry-run" in error) == (2, True)
     planned = json.loads(done("drive", "drain", root, "n2", "d1", "--json", "--plan"))
     assert (planned["applied"], planned["plan"]["version"]) == (False, 1)
     found = json.loads(done("drive", "drain", root, "n2", "d1", "--json", "--yes"))
@@ -161,13 +161,13 @@ def test_a_node_is_drained_and_removed(root):
 def test_what_must_wait_goes_on_with_continue(root):
     done("drive", "add", root, "n2", "d2", "--yes")
     output = done("drive", "drain", root, "n1", "d1", "--yes")
-    assert "step 1 of 2" in output and f"objstore ring pause {root}" in output
+    assert "step 1 of 2" in output and f"objstore ring pause --cluster {root}" in output
     assert "waiting for: n1, n2, n3, n4" in done("ring", "status", root)
     assert all(ring["draining"] for ring in json.loads(done("ring", "status", root, "--json"))["rings"])
     for ring in ("account", "container", "object", "object-1"):
         assert ring_builder([str(root / "etc" / f"{ring}.builder"), "pretend_min_part_hours_passed"]) == 0
     # Whoever works by hand goes on by hand.
-    assert f"objstore ring continue {root}" in done("ring", "status", root)
+    assert f"objstore ring continue --cluster {root}" in done("ring", "status", root)
     assert "one step" in done("ring", "continue", root, "--yes")
     assert "ring continue" not in done("ring", "status", root)
     assert json.loads(done("drive", "remove", root, "n1", "d1", "--plan", "--json"))["plan"]["refusals"] == []

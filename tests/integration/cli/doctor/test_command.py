@@ -132,7 +132,7 @@ def test_clocks_of_other_nodes_are_compared(directory, there_s, text):
 @pytest.mark.parametrize("words", [[], ["a", "--conf", "b"]], ids=["neither", "both"])
 def test_one_place_is_asked_about(words):
     code, _, error = objstore("doctor", *words)
-    assert (code, error) == (2, "objstore: expected DIR or --conf DIR\n")
+    assert (code, error) == (2, "objstore: expected either --cluster DIR or --conf DIR\n")
 
 
 @pytest.mark.parametrize(

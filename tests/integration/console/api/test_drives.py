@@ -18,7 +18,11 @@ def drives(directory):
 @pytest.mark.long
 def test_a_plan_changes_nothing_and_is_carried_out_when_the_rings_are_the_same(ask, directory):
     status, plan = ask("POST", "drive-plans", NEW)
-    assert (status, plan["refusals"], plan["command"]) == (200, [], f"objstore drive add {directory.root} n1 d2")
+    assert (status, plan["refusals"], plan["command"]) == (
+        200,
+        [],
+        f"objstore drive add --cluster {directory.root} n1 d2",
+    )
     assert plan["moves"] > 0 and [drive["name"] for drive in plan["drives"]] == ["n1/d1", "n1/d2"]
     assert drives(directory) == {"d1"}
     assert ask("POST", "drive-changes", {**NEW, "version": plan["version"]}) == (200, {"version": 2})
@@ -34,7 +38,7 @@ def test_the_replica_count_is_raised_like_any_other_change(ask, directory):
     assert "2 replicas need 2 drives" in ask("POST", "drive-plans", wanted)[1]["refusals"][0]
     ask("POST", "drive-changes", {**NEW, "version": 1})
     plan = ask("POST", "drive-plans", wanted)[1]
-    assert (plan["refusals"], plan["command"]) == ([], f"objstore ring replicas {directory.root} 2")
+    assert (plan["refusals"], plan["command"]) == ([], f"objstore ring replicas --cluster {directory.root} 2")
     assert ask("POST", "drive-changes", {**wanted, "version": plan["version"]})[0] == 200
     assert RingCoordinator(directory.etc).following().replicas["object"] == 2
 
@@ -43,7 +47,7 @@ def test_the_partition_power_is_raised_like_any_other_change(ask, directory):
     wanted = {"action": "power", "power": 12}
     assert ask("POST", "drive-plans", {**wanted, "power": 25})[0] == 400
     plan = ask("POST", "drive-plans", wanted)[1]
-    assert (plan["refusals"], plan["command"]) == ([], f"objstore ring power {directory.root} 12")
+    assert (plan["refusals"], plan["command"]) == ([], f"objstore ring power --cluster {directory.root} 12")
     assert ask("POST", "drive-changes", {**wanted, "version": plan["version"]})[0] == 200
     assert {ring.wanted_part_power for ring in RingCoordinator(directory.etc).growing_rings()} == {12}
 

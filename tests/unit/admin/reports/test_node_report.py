@@ -20,7 +20,7 @@ def test_nodes_have_their_drives_and_daemons_and_reasons_the_step_that_helps():
     lost = frozenset({(("127.0.0.1", 6200), "d2")})
     status = Status({"processes": processes}, daemons, ClusterSnapshot(disks=disks, lost=lost), [reason])
     found = report("/a cluster", status, {("n2", "d2"): 3}, {("n1", "d1"): 2})
-    assert found["reasons"][0]["step"] == "objstore node start '/a cluster' n2"
+    assert found["reasons"][0]["step"] == "objstore node start --cluster '/a cluster' n2"
     assert [(node["name"], node["state"], node["drives"][0]["name"]) for node in found["nodes"]] == [
         ("n1", "ready", "d1"),
         ("n2", "held", "d2"),

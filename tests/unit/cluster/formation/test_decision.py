@@ -63,7 +63,7 @@ def test_a_node_joins_the_existing_cluster(me, peers, states, step):
         ("a", PEERS, {"c": empty("c", used_drive="/srv/d1")}, "the drive /srv/d1 of c belongs to a cluster"),
         ("a", PEERS, {"b": MEMBER, "c": DOWN}, "needs all other nodes to recover the rings: it is down"),
         ("a", ("a", "b"), {"b": MEMBER}, "c is not listed in --peers"),
-        ("b", PEERS, {"a": DOWN, "c": MEMBER}, "run this on c: objstore node holder DIR --lost"),
+        ("b", PEERS, {"a": DOWN, "c": MEMBER}, "run this on c: objstore node holder --cluster DIR --lost"),
         ("b", PEERS, {"c": MEMBER}, "its ring coordinator, a, has not rejoined it yet"),
         ("d", ("a", "b", "d"), {"a": MEMBER}, "a belongs to a cluster with c, which --peers does not list"),
         ("c", PEERS, {"a": MEMBER, "b": MemberPeer(replace(MEMBERS, cluster="2" * 32))}, "different clusters"),

@@ -191,6 +191,6 @@ def test_status_advises_up_to_three_replicas(tmp_path, options, few, advised):
     etc = make(tmp_path, **options | {"replicas": 3})
     make_etc(etc, few, **{"replicas": 1} | options)
     found = replica_advice(load_cluster(etc).policies, rings(etc), "/my dir")
-    assert [text.partition("count: ")[2] for text in found] == [f"objstore ring replicas '/my dir' {advised}"][
-        : bool(advised)
-    ]
+    assert [text.partition("count: ")[2] for text in found] == [
+        f"objstore ring replicas --cluster '/my dir' {advised}"
+    ][: bool(advised)]
