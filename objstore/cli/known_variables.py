@@ -12,7 +12,7 @@ from objstore.cli.environment import OF_SERVICE
 _PREFIX = "OBJSTORE_"
 _NAMES = """
     CLUSTER CLUSTER_SECRET ACCESS_KEY SECRET_KEY RECOVERY_KEY JOIN_TOKEN KEY COMMAND MODULE REQUIREMENTS
-    BIND PORT CONSOLE_PORT NODE_PORT BUCKETS DRIVES PEERS LOG GRACEFUL_TIMEOUT JSON
+    BIND PORT CONSOLE_PORT NODE_PORT BUCKETS DRIVES PEERS LOG GRACEFUL_TIMEOUT
 """
 _KNOWN = frozenset(_PREFIX + name for name in _NAMES.split())
 """The variables that are no options, and the options that containers set, which saves their probes an import."""
@@ -40,7 +40,7 @@ def _of_options() -> set[str]:
     # These imports are deferred, because they load all servers.
     from objstore.cli.cluster import init, up
 
-    found = set()
+    found = {"--json"}  # The conventions add it to every command.
     for command in (init, up):
         parser = argparse.ArgumentParser()
         command.add_arguments(parser)

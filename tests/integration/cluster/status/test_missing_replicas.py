@@ -4,6 +4,7 @@ import pytest
 
 from objstore.admin.reports.cluster_report import _missing_copies
 from objstore.cluster.health.rules import ClusterHealth, ClusterSnapshot, health_problems
+from objstore.cluster.health.wording import ring_content
 from objstore.cluster.local.servers import scan_servers
 from objstore.cluster.status.collect import gather
 from tests.support.cluster import Cluster
@@ -19,7 +20,8 @@ def cluster(tmp_path_factory):
 def rings_at_risk(problems):
     problems = [problem for problem in problems if problem.what == "copies"]
     assert len(problems) == 3 and all("2 of 4 replicas" in problem.text for problem in problems)
-    return {problem.text.split()[0] for problem in problems if problem.severity is ClusterHealth.DATA_AT_RISK}
+    texts = [problem.text for problem in problems if problem.severity is ClusterHealth.DATA_AT_RISK]
+    return {ring for ring in ALL if any(ring_content(ring) in text for text in texts)}
 
 
 @pytest.mark.parametrize(
