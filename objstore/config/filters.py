@@ -85,6 +85,6 @@ def filters_of(kind: str) -> tuple[Filter, ...]:
 def default_pipeline(kind: str, optional: Collection[str] = ()) -> list[str]:
     """Returns the names in a new server's pipeline, with the application last. `optional` names further filters."""
     names = [each.title for each in filters_of(kind) if each.is_default or each.name in optional]
-    # The outer proxy-logging logs client requests, and the inner one logs the subrequests of filters.
+    # The outer proxy-logging logs client requests, and the inner one logs subrequests at the debug level.
     inner = ["proxy-logging"] if kind == "proxy" else []
     return [*names, *inner, f"{kind}-server"]

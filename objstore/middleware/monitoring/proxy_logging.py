@@ -1,9 +1,9 @@
-"""The proxy-logging filter, which writes one access log line for each request after the response has been sent.
+"""The proxy-logging filter, which writes one access log line for each client request, after its response.
 
 The filter appears twice in a pipeline. The outer instance logs client requests. The inner instance, directly before the
-proxy, logs the subrequests of filters with their `source`. The first instance that sees a request marks it, so each
-request is logged once. The body of a client's response is not wrapped, because the server reports the outcome at the
-end.
+proxy, logs the subrequests of filters with their `source`, at the debug level. The first instance that sees a request
+marks it, so each request is logged once. The body of a client's response is not wrapped, because the server reports the
+outcome at the end.
 
 This is the only place where client requests are measured: for Prometheus (http/telemetry/request_counts.py), for
 StatsD if it is configured (access_metrics.py), and for the consumers of request records (activity/feed.py).
@@ -116,7 +116,7 @@ class ProxyLoggingSettings(StatsdSettings):
     access_log_level: str = setting(
         "info",
         choice("debug", "info", "warning", "error", "critical"),
-        "The log level of access log lines.",
+        "The log level of the lines of client requests. Their internal steps are logged at the debug level.",
         advanced=True,
     )
 
@@ -167,11 +167,14 @@ class ProxyLogging:
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         source = environ.get(SOURCE)
-        if environ.get(LOGGED) == (source or _OWN) or not (self._is_measured or self._logger.isEnabledFor(self._level)):
+        if environ.get(LOGGED) == (source or _OWN):
             return self._app(environ, start_response)
         environ[LOGGED] = source or _OWN
         if source:
-            return self._internal(environ, start_response)
+            is_logged = self._logger.isEnabledFor(logging.DEBUG)
+            return (self._internal if is_logged else self._app)(environ, start_response)
+        if not (self._is_measured or self._logger.isEnabledFor(self._level)):
+            return self._app(environ, start_response)
         environ[NOTE] = self._note
         if self._feed is not None:
             notes = environ[REQUEST_NOTES] = RequestNotes()
@@ -187,7 +190,7 @@ class ProxyLogging:
 
         def finished(outcome: ExchangeOutcome) -> None:
             exchange.outcome = outcome
-            self._log(exchange)
+            self._log(exchange, self._level)
             # Only client requests are measured, because subrequests are part of them.
             if self._statsd is not None:
                 self._statsd.event(*metrics_of(exchange, self._methods))
@@ -203,12 +206,12 @@ class ProxyLogging:
         if self._feed is not None:
             self._feed.note(environ, ended)
 
-    def _log(self, exchange: LoggedRequest) -> None:
-        if self._is_measured and not self._logger.isEnabledFor(self._level):
+    def _log(self, exchange: LoggedRequest, level: int) -> None:
+        if self._is_measured and not self._logger.isEnabledFor(level):
             return
         # logger.log() would walk the stack to find the calling line, which is always this one.
         line = self._template.line(exchange)
-        self._logger.handle(LineRecord(self._logger.name, self._level, line))
+        self._logger.handle(LineRecord(self._logger.name, level, line))
 
     def _begin(self, environ: Environ) -> LoggedRequest:
         """Starts the record of a request, with copies of the values that inner filters may change in the environ."""
@@ -229,7 +232,7 @@ class ProxyLogging:
         def finished() -> None:
             outcome.elapsed_s = self._now() - exchange.started_s
             outcome.bytes_received = int(environ.get("CONTENT_LENGTH") or 0)
-            self._log(exchange)
+            self._log(exchange, logging.DEBUG)
 
         body = self._app(environ, start)
         if hasattr(body, "transfer"):

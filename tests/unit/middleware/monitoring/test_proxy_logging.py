@@ -8,6 +8,7 @@ import pytest
 
 from objstore.config.errors import ConfigError
 from objstore.http.server.gateways import GATEWAY_ADDRESS
+from objstore.http.telemetry.request_counts import RequestCounts
 from objstore.http.wsgi.environ import SOURCE, TRANSACTION_ID, ExchangeOutcome
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import call, child_environ
@@ -208,6 +209,14 @@ def test_a_subrequest_is_logged_on_its_own_with_its_source(log):
     assert log.lines == ["GET /v1/a/source 206 6 COPY"]
     finish(reply.environ, status=201)
     assert log.lines[1:] == ["PUT /v1/a/target 201 - -"]
+
+
+@pytest.mark.parametrize("counts", [None, RequestCounts("proxy")], ids=["unmeasured", "measured"])
+def test_a_subrequest_is_logged_only_at_the_debug_level(log, counts):
+    log.setLevel(logging.INFO)
+    body = Transfer()
+    inner = ProxyLogging(lambda *_: body, ProxyLoggingSettings(), logger=log, counts=counts)
+    assert inner(make_environ(**{SOURCE: "VW"}), lambda *_: None) is body and log.lines == []
 
 
 SHORT = "{method} {path} {status_int} {bytes_sent} {source}"
