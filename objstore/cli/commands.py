@@ -45,6 +45,7 @@ GROUPS = {
         Command("doctor", "doctor.command", "check a node, its drives and its configuration, and suggest fixes"),
         Command("check", "cluster.check", "verify that all data is there, and show what uses the space on the drives"),
         Command("trace", "cluster.trace", "follow the requests of all nodes live, or search the recent ones"),
+        Command("logs", "cluster.logs", "search or follow the logs of all nodes"),
         Command("metrics", "cluster.metrics", "print the scrape configuration for Prometheus, with its token"),
         Command(
             "usage", "cluster.usage", "show the requests, the traffic and the stored bytes of each bucket and user"

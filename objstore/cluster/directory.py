@@ -14,6 +14,7 @@
     DIR/cache/requests.day                the proxy's request statistics for the last 24 hours
     DIR/cache/usage.db                    the proxy's requests by user and bucket (db/usage_ledger.py)
     DIR/cache/records/                    the recent records of requests and commands (0700)
+    DIR/cache/recent-logs/                with --log stdout, the latest lines of each log, for `objstore logs`
     DIR/run/                              the supervisor's control socket and lock (0700)
 
 A cluster exists if DIR/etc exists. Init writes everything to a draft directory and renames it to DIR/etc last.
@@ -86,6 +87,10 @@ class ClusterDirectory:
     def recent_records(self) -> Path:
         """The directory of the spool of records (cluster/activity/node_records.py)."""
         return self.root / "cache" / "records"
+
+    @property
+    def recent_logs(self) -> Path:
+        return self.root / "cache" / "recent-logs"
 
     @property
     def exists(self) -> bool:

@@ -25,15 +25,15 @@ from objstore.admin.remote.errors import refusal_to_json
 from objstore.admin.reports.moves import MoveRateEstimator
 from objstore.admin.users.user_file import UserError
 from objstore.authz.reasons import ALL_ACCOUNTS, NO_RULE, describe_reason
-from objstore.cluster.activity.pages import RecordQuery
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import PROXY_NODE, scan_server
+from objstore.cluster.log_search.pages import QUERY_BYTES_MAX
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.strict_json import Fields
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.errors import ConfigError
 from objstore.config.settings import reads
-from objstore.console.api import check, cluster, drives, event_targets, nodes, records, site, usage, users
+from objstore.console.api import check, cluster, drives, event_targets, logs, nodes, records, site, usage, users
 from objstore.console.api import settings as settings_api
 from objstore.console.api.request import AdminRequest, ConsoleRefused
 from objstore.console.callers import ConsoleAuthenticator
@@ -194,9 +194,10 @@ class ConsoleApp:
                 HTTPStatus.NOT_FOUND,
                 "administration is disabled, because cluster_directory is not set in this console's file",
             )
-        admin_request = AdminRequest(self._directory, caller.name, self._pace, name, read_body(request, _BODY_MAX))
-        if handler is records.query and RecordQuery.parse(admin_request.body).cursors:
-            notes.action = ""  # The polls of a trace would fill that trace.
+        body = read_body(request, QUERY_BYTES_MAX if handler is logs.query else _BODY_MAX)
+        admin_request = AdminRequest(self._directory, caller.name, self._pace, name, body)
+        if handler in (records.query, logs.query) and admin_request.fields().plain().get("cursors"):
+            notes.action = ""  # The polls that follow a search would fill every trace and the audit log.
 
         def run() -> object:
             with journal.collecting() as changes:
@@ -225,6 +226,7 @@ ADMINISTRATION: Mapping[tuple[str, str], Callable[[AdminRequest], object]] = {
     ("GET", "/api/v1/requests"): cluster.requests,
     ("GET", "/api/v1/requests/MINUTES"): cluster.requests,
     ("POST", "/api/v1/record-queries"): records.query,
+    ("POST", "/api/v1/log-queries"): logs.query,
     ("GET", "/api/v1/traffic"): cluster.traffic,
     ("GET", "/api/v1/totals"): cluster.totals,
     ("GET", "/api/v1/usage"): usage.usage,

@@ -49,6 +49,7 @@ def test_standard_output_has_only_json_lines_from_all_processes(tmp_path):
         assert any(part in each["message"] for each in records), part
     assert not any(secret in text for secret in secrets)
     assert cluster.logs() == (tmp_path / "stderr").read_text() == ""
+    assert "/proxy-server info objstore.access " in objstore("logs", cluster.directory.root, "--text", "forged")[1]
 
 
 @pytest.mark.parametrize("state", ["blocked", "closed"])

@@ -97,6 +97,7 @@ ROUTES = {
     ("PUT", "/v1/access-keys"): _Route(Agent.put_access_keys, 1 << 19),
     ("POST", "/v1/config"): _Route(Agent.exchange_config, CONFIG_MAX),
     ("POST", "/v1/records"): _Route(Agent.query_records, 1 << 17),
+    ("POST", "/v1/logs"): _Route(Agent.query_logs, 1 << 17),
     ("GET", "/v1/reports/config"): _Route(lambda agent, _: agent.report("config"), 0),
     ("GET", "/v1/reports/status"): _Route(lambda agent, _: agent.report("status"), 0),
     ("GET", "/v1/reports/requests"): _Route(lambda agent, _: agent.report("requests"), 0),

@@ -36,6 +36,9 @@ from objstore.cluster.trust.channel import AgentPeer, ChannelError
 from objstore.cluster.trust.cluster_key import ClusterKeyStore
 from objstore.runtime.disk.fs import Fs
 
+_LOGS_MAX = 128 << 20
+"""A page of log lines has about 8 million characters, and JSON spells some of them with 12 bytes."""
+
 
 class CoordinatorClient:
     """A Planner (cluster/rebalance/coordinator.py) that runs on whichever node is the coordinator.
@@ -142,6 +145,11 @@ class CoordinatorClient:
     def report(self, node: ClusterMember, name: str) -> Fields:
         """Returns a report of any node. See AgentRpc.report()."""
         return self._calls.report(peer_of(node), name)
+
+    def query_logs(self, node: ClusterMember, query: bytes, timeout_s: float) -> Fields:
+        """Sends an encoded LogQuery to any node, and returns its encoded LogPage."""
+        body = self._calls.body_of(peer_of(node), "POST", "/v1/logs", query, timeout_s=timeout_s, answer_max=_LOGS_MAX)
+        return Fields.parse(body, f"{node.name}: logs")
 
     def inspect_drives(self, node: ClusterMember, held: Sequence[str], new: str) -> DriveInspection:
         """Inspects drives of any node."""

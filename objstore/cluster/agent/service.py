@@ -35,6 +35,8 @@ from objstore.cluster.fan_out import ParallelCaller
 from objstore.cluster.health.backfill import NodeDriveMonitor
 from objstore.cluster.health.convergence import Convergence
 from objstore.cluster.local import engine_state, policy_state, traffic_settings
+from objstore.cluster.log_search.pages import LogQuery
+from objstore.cluster.log_search.reading import machine_page
 from objstore.cluster.policies.definition import PolicyDefinition
 from objstore.cluster.rebalance.changes import AddDrives, from_json
 from objstore.cluster.rebalance.coordinator import RingCoordinator
@@ -432,6 +434,13 @@ class Agent:
         if self._records is None or self.membership.me is None:
             raise NoReport("this node keeps no records of requests")
         return self._records(self.membership.me.name, body)
+
+    def query_logs(self, body: bytes) -> bytes:
+        """Returns this node's part of a search of the logs (cluster/log_search/pages.py)."""
+        query, me = LogQuery.parse(Fields.parse(body, "body")), self.membership.me
+        if me is None:
+            raise NoReport("this node is no longer a member of the cluster")
+        return json.dumps(machine_page(self._directory, me.name, query).to_json()).encode()
 
     def report(self, name: str) -> bytes:
         """Returns one of this node's reports, for an administrator who views the whole cluster."""

@@ -22,12 +22,13 @@ import signal
 import sys
 import termios
 import threading
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 
 from objstore.runtime.process import current
 from objstore.runtime.telemetry import logs
+from objstore.runtime.telemetry.recent_logs import copying_to
 
 _PIPE_BYTES = 1 << 20
 """The largest pipe that Linux grants without privileges. It holds several thousand lines."""
@@ -114,8 +115,10 @@ def whole_lines(received: Iterable[bytes]) -> Iterator[bytes]:
 
 
 @contextmanager
-def collected_on_stdout(log_directory: Path, *, is_json: bool) -> Iterator[None]:
+def collected_on_stdout(log_directory: Path, *, is_json: bool, copies: Path | None = None) -> Iterator[None]:
     """Sends the logs and the printed output of this process and its future children through a collector.
+
+    copies: The directory for the latest lines of each log (recent_logs.py), or None to keep none.
 
     The caller must not have started a thread or a hub.
     """
@@ -134,7 +137,8 @@ def collected_on_stdout(log_directory: Path, *, is_json: bool) -> Iterator[None]
             try:
                 os.close(output_write)
                 _become_collector(parent_pid, log_directory)
-                _collect(frames_read, frames_write, output_read)
+                with nullcontext(lambda _: None) if copies is None else copying_to(copies) as copy:
+                    _collect(frames_read, frames_write, output_read, copy)
             finally:
                 os._exit(0)
         original = os.dup(_STDOUT)
@@ -165,13 +169,14 @@ def _become_collector(parent_pid: int, log_directory: Path) -> None:
     logs.log_to_file(log_directory / "output.log")
 
 
-def _collect(frames_read: int, frames_write: int, output_read: int) -> None:
+def _collect(frames_read: int, frames_write: int, output_read: int, copy: Callable[[bytes], None]) -> None:
     """Copies lines to standard output until all senders have closed their pipes."""
     thread = threading.Thread(target=_log_output, args=(output_read, frames_write))
     thread.start()
     # If standard output is closed, closing the pipe makes every sender switch to its file.
     with suppress(OSError), open(frames_read, "rb") as received:
         for line in whole_lines(received):
+            copy(line)
             _write_all(line)
     thread.join()
 

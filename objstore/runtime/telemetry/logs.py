@@ -150,11 +150,11 @@ class RotatedFile(logging.Handler):
     def _write(self, records: list[logging.LogRecord]) -> None:
         try:
             text = "\n".join(map(self.format, records)) + "\n"
-            self._append(text, len(records))
+            self.append(text, len(records))
         except Exception:  # Logging must not fail a request. This is the logging module's rule for handlers.
             self.handleError(records[0])
 
-    def _append(self, text: str, line_count: int) -> None:
+    def append(self, text: str, line_count: int) -> None:
         """Writes lines. On a full file system it drops them, and reports their number once there is space."""
         if self._dropped:
             message = f"lines={self._dropped}: log lines were dropped, because the file system was full"

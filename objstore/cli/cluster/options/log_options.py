@@ -48,4 +48,4 @@ def applied(arguments: argparse.Namespace, directory: ClusterDirectory) -> Abstr
         return logs.using(logs.LogOutput(is_json))
     if arguments.detach:
         raise CommandError("--log stdout cannot be used with --detach, which closes standard output", code=USAGE)
-    return collected_on_stdout(directory.log, is_json=is_json)
+    return collected_on_stdout(directory.log, is_json=is_json, copies=directory.recent_logs)

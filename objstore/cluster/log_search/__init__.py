@@ -1,0 +1,1 @@
+"""Searching and following the log files of one directory. admin/cluster_logs.py does it for all nodes."""
