@@ -28,6 +28,7 @@ from objstore.cli.doctor.clock import check_clock_skew, clock_warnings
 from objstore.cli.doctor.clock import describe_clock as shown_clock
 from objstore.cli.doctor.copies import copy_warnings
 from objstore.cli.doctor.drives import check_drives
+from objstore.cli.doctor.report_file import STANDARD_OUTPUT, write_report
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.health.preflight import erasure_problems, ring_problems, secret_problems
@@ -44,6 +45,7 @@ EXAMPLE = """\
 example:
   objstore doctor
   objstore doctor --conf /etc/swift --json
+  objstore doctor --report         also write versions, status, settings and logs to a file, without secrets
 
 The check writes one small file to every drive and removes it again.
 Exit codes: 0 no problems found, or only warnings; 1 problems found; 78 no cluster in DIR.
@@ -57,11 +59,22 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--conf", metavar="DIR", type=Path, help="this node's configuration directory, such as /etc/swift"
     )
     parser.add_argument("--json", action="store_true", help="print one JSON object")
+    parser.add_argument("--report", action="store_true", help="also write one file for a bug report, without secrets")
+    parser.add_argument(
+        "--output",
+        metavar="FILE",
+        type=Path,
+        help="the new file for --report, or - for standard output (default: objstore-report-TIME.txt)",
+    )
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if (arguments.directory is None) == (arguments.conf is None):
         raise CommandError("expected either --cluster DIR or --conf DIR", code=USAGE)
+    if arguments.output is not None and not arguments.report:
+        raise CommandError("--output needs --report", code=USAGE)
+    if arguments.output == STANDARD_OUTPUT and arguments.json:
+        raise CommandError("--output - cannot be used with --json, because the report is text", code=USAGE)
     if arguments.conf is not None:
         etc = arguments.conf.expanduser().resolve()
         findings, allowed, clock = examine_node(etc)
@@ -77,22 +90,31 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     findings += check_certificates(public, now)
     warnings = [*clock_warnings(), *certificate_warnings(public, now), *(copy_warnings(root) if root else ())]
     findings, warnings = ([_for_directory(each, root) for each in found] for found in (findings, warnings))
+    lines = [
+        *([f"storage servers admit: {' '.join(allowed)}, and this node"] if allowed else []),
+        *([f"rsync admits: {' '.join(rsync)}"] if rsync else []),
+        clock,
+        *(f"warning: {each.what}: {each.text}; {each.fix}" for each in warnings),
+        *(f"{each.what}: {each.text}; {each.fix}" for each in findings),
+    ]
+    if not findings:
+        lines.append(f"{len(warnings)} warning{'s' * (len(warnings) > 1)}" if warnings else "no problems found")
+    written = {}
+    if arguments.report:
+        from objstore.admin.bug_report.sections import bug_report  # It loads the settings of every component.
+
+        text = bug_report(etc, root, lines, terminal.environ)
+        if arguments.output == STANDARD_OUTPUT:
+            lines = text.splitlines()
+        else:
+            written["report"] = str(write_report(text, arguments.output))
+            lines.append(f"wrote {written['report']}; it has names and addresses, so read it before you publish it")
     if arguments.json:
         found = [dataclasses.asdict(each) for each in findings]
-        report = {"findings": found, "admitted": allowed, "rsync_admitted": rsync, "clock": clock}
+        report = {"findings": found, "admitted": allowed, "rsync_admitted": rsync, "clock": clock, **written}
         terminal.say(json.dumps({**report, "warnings": [dataclasses.asdict(each) for each in warnings]}, indent=2))
     else:
-        if allowed:
-            terminal.say(f"storage servers admit: {' '.join(allowed)}, and this node")
-        if rsync:
-            terminal.say(f"rsync admits: {' '.join(rsync)}")
-        terminal.say(clock)
-        for each in warnings:
-            terminal.say(f"warning: {each.what}: {each.text}; {each.fix}")
-        for each in findings:
-            terminal.say(f"{each.what}: {each.text}; {each.fix}")
-        if not findings:
-            terminal.say(f"{len(warnings)} warning{'s' * (len(warnings) > 1)}" if warnings else "no problems found")
+        terminal.say("\n".join(lines))
     return FAILED if findings else OK
 
 
