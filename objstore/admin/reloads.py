@@ -74,7 +74,7 @@ class ClusterMachines:
             waiting = found.obstacles
             for name, state in found.states.items():
                 if before and name in before and state.pids & before[name].pids:
-                    waiting.setdefault(name, "the reload has failed; see log/supervisor.log")
+                    waiting.setdefault(name, "the reload has failed; see why with: objstore logs --process supervisor")
             if not waiting:
                 return found
             is_reloading = before or not (found.problems or any(state.is_stopped for state in found.states.values()))

@@ -19,7 +19,8 @@ import pytest
 
 from objstore.cli import doctor
 from objstore.cluster.health.diagnosis import PHRASE_STEPS, STEPS, step_for
-from objstore.cluster.health.rules import HealthProblem, event_problem
+from objstore.cluster.health.rules import ClusterHealth, HealthProblem, event_problem
+from objstore.cluster.log_search.lines import time_text
 from objstore.daemon import recon
 from objstore.daemon.event_backlogs import EventBacklog
 from objstore.ring.identity.drive_label import COPY_PATH
@@ -234,6 +235,7 @@ SHOWING = {
 }
 STATUS_FIXES = [*STEPS.values(), *(step for steps in PHRASE_STEPS.values() for step in steps.values())]
 EVENTS = "objstore events list"
+LOGS = "objstore logs"
 SITE = "objstore site status"
 """tests/clients/test_second_site.py runs it, because it needs two clusters."""
 REPLICATION = "objstore replicate status"
@@ -275,6 +277,21 @@ def test_the_command_for_a_backlog_of_events_lists_the_target(patient):
     assert command.startswith(EVENTS) and "hook" in patient.execute(command)
 
 
+@pytest.mark.long
+def test_the_commands_for_the_logs_show_the_lines_of_that_node(patient):
+    """A real pass is overdue only after minutes."""
+    cluster = patient.start(nodes=3)
+    for node in cluster.nodes:
+        with cluster.directory.log_file("daemons", node).open("a") as file:
+            file.write(f"{time_text(time.time())} warning objstore.daemon 1 the cause on {node}\n")
+    kinds = [what for what, fix in STEPS.items() if LOGS in fix]
+    assert len(kinds) == 5
+    for what in kinds:
+        step = step_for(HealthProblem(ClusterHealth.DEGRADED, what, "n2", ""), str(patient.directory))
+        output = patient.execute(COMMAND.search(step)[0])
+        assert "the cause on n2" in output and ("the cause on n1" in output) == (what == "process")
+
+
 def doctor_fixes():
     """Yields the source text of each fix in the doctor's modules, with the text of any variable that it names."""
     for path in Path(doctor.__file__).parent.glob("*.py"):
@@ -291,6 +308,7 @@ def test_every_advised_command_is_in_the_tables(tool):
     fixes = STATUS_FIXES if tool == "status" else list(doctor_fixes())
     known = [
         EVENTS,
+        LOGS,
         SITE,
         REPLICATION,
         *OF_THE_MACHINE,

@@ -17,6 +17,8 @@ from objstore.cluster.health.rules import ClusterHealth, HealthProblem, MissingR
 from objstore.consistency.quorum import fragment_read_quorum, fragment_write_quorum, quorum_size, required_replicas
 
 OUTAGE = "OUTAGE"
+_WARNINGS = "objstore logs --cluster {directory} --level warning"
+_DAEMON_LOG = "objstore logs --cluster {directory} --node {node} --process daemons"
 STEPS = {
     "unreachable": "Start the node, or repair the network between the nodes.",
     "unusable": "Check these drives on their nodes. To list them: objstore status --cluster {directory} --all",
@@ -25,7 +27,7 @@ STEPS = {
     "fragments": "Keep all nodes running until the fragments are restored.",
     "lost-objects": "Reconnect any drive that was removed or replaced, or restore the objects from a backup.",
     "node": "objstore node start --cluster {directory} {node}",
-    "process": "Check the logs in {directory}/log to see why the process exits.",
+    "process": f"See why the process exits: {_WARNINGS}",
     "disk": "Check dmesg, the cable and the permissions. If the drive has failed, mount a new one in its place.",
     "empty": "Check that the correct drive is mounted. Replication will fill it.",
     "votes": "Keep the other nodes running until the backfill has finished.",
@@ -33,15 +35,15 @@ STEPS = {
     "full": "Free space on its file system, or add a drive: objstore drive add --cluster {directory} {node} NEW_DRIVE",
     "quarantined": "Replication replaces the items. To clear this, move the drive's quarantined directory elsewhere.",
     "unverified": "The verification catches up by itself, unless a limit of yours or a read error prevents it. "
-    "Check {directory}/log/daemons-{node}.log for data that was not audited.",
+    f"Look for data that was not verified: {_DAEMON_LOG}",
     "async-pending": "Check that all nodes are running and that their drives are not overloaded.",
     "events": "Check that the target is running and reachable: objstore events list --cluster {directory}",
     "sharding": "Start the nodes that are down, and finish any upgrade. The sharding then continues.",
     "replicated-bucket": "Check that the target is reachable. `objstore replicate status BUCKET` lists the failures.",
-    "pass-failed": "Check {directory}/log/daemons-{node}.log for each failure.",
-    "overdue": "Check {directory}/log/daemons-{node}.log to see what delays the pass.",
+    "pass-failed": f"See each failure: {_DAEMON_LOG} --level warning",
+    "overdue": f"See what delays the pass: {_DAEMON_LOG}",
     "handoffs": "Wait for replication. If the number does not fall, check for an unresponsive node.",
-    "replication": "Check {directory}/log/daemons-{node}.log to see why no pass finishes.",
+    "replication": f"See why no pass finishes: {_DAEMON_LOG}",
     "reclaim": "Mount or replace the drive. Only if it is gone for good and has no replacement: "
     "objstore drive remove --cluster {directory} {node} {drive} --lost",
     "reclaim-node": "Start the node, or restore it from its drives. Only if it and its drives are gone for good: "
@@ -71,7 +73,7 @@ DRIVE_STEPS = {
 _DOCTOR = "Check this node's drives and files: objstore doctor --cluster {directory}"
 PHRASE_STEPS = {
     "disk": DRIVE_STEPS,
-    "process": {" is starting": "Wait a few seconds. If it does not become ready, check the logs in {directory}/log."},
+    "process": {" is starting": f"Wait a few seconds. If it does not become ready, see why: {_WARNINGS}"},
     "unknown": {
         "drives did not respond within": _DOCTOR,
         "drive {node}/": _DOCTOR,

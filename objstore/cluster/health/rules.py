@@ -417,7 +417,7 @@ def _process_problems(processes: Iterable[ProcessSnapshot]) -> Iterator[HealthPr
                 part = "" if len(down) == len(each) else f" in {len(down)} of {len(each)} processes"
                 how = "starting" if is_starting else "not ready"
                 yield _degraded(
-                    "process", node, f"{process_title(role)}{_at(node)} is {how}{part}; see its log in DIR/log"
+                    "process", node, f"{process_title(role)}{_at(node)} is {how}{part}; see objstore logs"
                 )
 
 

@@ -4,6 +4,7 @@ import { administrationView, keepFresh, replaceContent } from "./administration.
 import { commandText, openDialog, openForm, openSecrets } from "./dialogs.js";
 import { element, icon, iconButton, nameOf } from "./dom.js";
 import { addDrive, openDrive } from "./drives.js";
+import { logsLink } from "./logs.js";
 import { activityOf, progressView } from "./progress.js";
 import { countText, durationText, numberText, sizeText, timeText } from "./text.js";
 import { toleranceSection } from "./tolerance.js";
@@ -149,7 +150,7 @@ function movingText({ partitions, left_s: left, steps }, hasProgress) {
 function reasonItem({ severity, text, step, machine }) {
     const [, advice, command] = step.match(/^(|.*?: )(objstore .*)$/) ?? ["", step, ""];
     const where = machine ? element("p", { class: "faint" }, "On ", nameOf(machine), ":") : null;
-    return element("li", {}, verdictMark(severity), element("div", {}, element("p", {}, text), where, advice ? element("p", { class: "faint" }, advice) : null, command ? element("code", { class: "faint" }, command) : null));
+    return element("li", {}, verdictMark(severity), element("div", {}, element("p", {}, text), where, advice ? element("p", { class: "faint" }, advice) : null, command ? element("code", { class: "faint" }, command) : null, logsLink(command)));
 }
 
 /**

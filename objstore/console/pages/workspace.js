@@ -17,6 +17,7 @@ import { element, icon, nameOf } from "./dom.js";
 import { historyView } from "./history.js";
 import { Iam } from "./identities/iam.js";
 import { ADDRESS as IDENTITIES, identitiesView } from "./identities/view.js";
+import { logsView } from "./logs.js";
 import { objectsView } from "./objects.js";
 import { overviewView } from "./overview.js";
 import { recordsView } from "./records.js";
@@ -39,6 +40,7 @@ const PAGES = /** @type {const} */ ([
     { href: "#/cluster/usage", text: "Usage", picture: "gauge", view: usageView },
     { href: "#/cluster/check", text: "Check", picture: "drive", view: checkView },
     { href: "#/cluster/activity", text: "Activity", picture: "search", view: recordsView },
+    { href: "#/cluster/logs", text: "Logs", picture: "object", view: logsView },
     { href: "#/cluster/rings", text: "Rings", picture: "ring", view: ringsView },
     { href: "#/cluster/site", text: "Second site", picture: "link", view: siteView },
     { href: "#/cluster/replication", text: "Replication", picture: "upload", view: targetsView },
@@ -61,7 +63,7 @@ export function showAccount(session, left) {
     const isAtIdentities = () => location.hash.startsWith(IDENTITIES) || location.hash === "#/cluster/users";
 
     function show() {
-        const page = PAGES.find(({ href }) => href === location.hash);
+        const page = PAGES.find(({ href }) => href === location.hash.split("?")[0]);
         view = page ? page.view(administration) : isAtIdentities() ? identitiesView(iam, administration, location.hash) : viewOf(location.hash, account, uploads);
         document.title = `${view.title} – objstore`;
         main.replaceChildren(view.node);
@@ -70,7 +72,7 @@ export function showAccount(session, left) {
     }
 
     function markCurrent() {
-        const current = PAGES.find(({ href }) => href === location.hash)?.href ?? (isAtIdentities() ? IDENTITIES : "#/");
+        const current = PAGES.find(({ href }) => href === location.hash.split("?")[0])?.href ?? (isAtIdentities() ? IDENTITIES : "#/");
         links.querySelectorAll("a").forEach((link) => link.setAttribute("aria-current", link.hash === current ? "page" : "false"));
     }
 
