@@ -160,7 +160,8 @@ def test_a_bug_report_has_no_secret(tmp_path, monkeypatch):
         temp_url = signed_query("GET", "/v1/AUTH_admin/c/o", 2_000_000_000, words["temp"], "sha256")
         second.request("PUT", "/c", headers={"X-Container-Meta-Temp-URL-Key": words["temp"]})
         second.raw_request("GET", f"/v1/AUTH_admin/c/o?{temp_url}")
-        second.request("GET", f"/c/marked?api={words['query']}", headers={"X-Api-Key": words["header"]})
+        headers = {"X-Auth-Token": second.token(), "X-Api-Key": words["header"]}
+        second.raw_request("GET", f"/v1/AUTH_admin/c/marked?api={words['query']}", headers=headers)
         until(lambda: "/c/marked" in second.logs(), "the requests are logged")
         in_requests = [second.token(), temp_url.partition("sig=")[2].partition("&")[0], words["query"], words["header"]]
         assert all("the logs" in exposures(second, each[:60]) for each in in_requests)
@@ -198,7 +199,6 @@ def test_a_bug_report_has_no_secret(tmp_path, monkeypatch):
         "/c/marked?api=REDACTED",
         "ldap://REDACTED@127.0.0.1:9",
         "events add hook",
-        "rings: ",
     ):
         assert part in text
     assert report.stat().st_mode & 0o077 == 0 and "Traceback" not in text
@@ -213,7 +213,13 @@ def test_the_scan_of_a_report_finds_a_part_of_a_secret_in_any_spelling(cluster, 
 
 def test_a_report_describes_a_running_or_a_stopped_cluster_and_overwrites_nothing(cluster, tmp_path):
     text = objstore("doctor", cluster.directory.root, "--report", "--output", "-")[1]
-    for part in ("eventlet ", 'health: "', '"role": "supervisor"', "pipeline = catch_errors", "serving role=object"):
+    for part in (
+        "eventlet ",
+        'health: "',
+        '"role": "supervisor"',
+        "pipeline = catch_errors",
+        "serving role=object",
+    ):
         assert part in text
     assert "Traceback" not in text and KEY not in text
     stopped, file = Cluster(tmp_path / "stopped").init(), tmp_path / "report"

@@ -8,7 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import unquote
 
-from objstore.admin.bug_report.settings import IniLine, has_plain_key, ini_files, ini_lines, read_text
+from objstore.admin.bug_report.settings import KEYMASTER_PATH, IniLine, has_plain_key, ini_files, ini_lines, read_text
 from objstore.config.errors import is_secret
 from objstore.middleware.auth.tempauth.access_keys import CHOSEN_LINE, KEY_LINE
 from objstore.middleware.auth.tempauth.users import PREFIXES as USER_LINES
@@ -32,12 +32,15 @@ def known_secrets(etc: Path, environ: Mapping[str, str]) -> set[str]:
                 files.append(Path(value))
             else:
                 found.add(value)
-    for path in ini_files(etc):
-        with suppress(OSError):
+    for path in (inis := ini_files(etc)):
+        with suppress(OSError, ValueError):
             for line in ini_lines(read_text(path)):
                 found.update(_secrets_of(line))
+                named = etc / line.value.replace("%(here)s", str(path.parent))
                 if line.name.endswith("_file") and _SECRET_NAME.search(line.name):
-                    files.append(etc / line.value.replace("%(here)s", str(path.parent)))
+                    files.append(named)
+                elif line.name == KEYMASTER_PATH and named not in inis and named.is_file():
+                    inis.append(named)
     for path in files:
         with suppress(OSError, ValueError):
             if path.is_file():

@@ -22,7 +22,8 @@ _FILE_BYTES_MAX = 16 << 20
 _PATTERNS = ("*.conf", "*/*.conf", "*/*.conf.d/*.conf")
 _SECTION = re.compile(r"\[[^]]+\]")
 _OPTION = re.compile(r"(?P<key>(?:set )?[A-Za-z][\w.+/@%-]*)\s*[=:]\s*(?P<value>.*)")
-_OF_PASTE = frozenset({"use", "pipeline", "paste.filter_factory", "paste.app_factory"})
+KEYMASTER_PATH = "keymaster_config_path"
+_PUBLIC = frozenset({"use", "pipeline", "paste.filter_factory", "paste.app_factory", KEYMASTER_PATH})
 _PLAIN_KINDS = ("a whole number", "a number", "one of")
 _PLAIN_KEY = re.compile(r"[a-z]+[0-9]?(_[a-z0-9]+)*")
 
@@ -41,14 +42,16 @@ class IniLine(NamedTuple):
     @property
     def is_public(self) -> bool:
         """Whether the value may be shown. An unknown setting, such as one of a third party's filter, may not."""
-        if self.is_header or self.name in _OF_PASTE or self.name in _plain_keys():
+        if self.is_header or self.name in _PUBLIC or self.name in _plain_keys():
             return True
         is_token = "token" in self.name and not self.name.endswith("_file")
         return self.name in _known_keys() and not is_hidden(self.name) and not is_token
 
 
 def ini_files(etc: Path) -> list[Path]:
-    return sorted(path for pattern in _PATTERNS for path in etc.glob(pattern) if path.is_file())
+    """Omits the files of the rsync daemon, which are generated and have another syntax."""
+    found = (path for pattern in _PATTERNS for path in etc.glob(pattern))
+    return sorted(path for path in found if path.is_file() and not path.name.startswith("rsyncd"))
 
 
 def read_text(path: Path) -> str:
@@ -72,7 +75,9 @@ def ini_lines(text: str) -> Iterator[IniLine]:
             yield IniLine(previous.key if previous.name == "pipeline" else "", bare)
             continue
         option = _OPTION.fullmatch(bare)
-        previous = IniLine(*option.groups()) if option else IniLine("", bare, bool(_SECTION.fullmatch(bare)))
+        previous = (
+            IniLine(option["key"], option["value"]) if option else IniLine("", bare, bool(_SECTION.fullmatch(bare)))
+        )
         yield previous
 
 

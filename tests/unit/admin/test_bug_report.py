@@ -57,6 +57,9 @@ def test_only_the_values_of_known_settings_without_secrets_are_shown():
 
 def test_secrets_are_collected_from_ini_files_key_files_and_the_environment(tmp_path):
     (tmp_path / "proxy-server.conf").write_text(INI)
+    (tmp_path / "console.conf").write_text("[a]\nkeymaster_config_path = %(here)s/other\n")
+    (tmp_path / "other").write_text("[keymaster]\nencryption_root_secret = of-the-keymaster\n")
+    (tmp_path / "rsyncd.conf").write_text("address = 127.0.0.1\n")
     (tmp_path / "client").write_text("of-the-client\n")
     (tmp_path / "recovery.key").write_text("ABCD-EFGH\n")
     (tmp_path / "mounted").write_text("of-a-mounted-file")
@@ -65,9 +68,9 @@ def test_secrets_are_collected_from_ini_files_key_files_and_the_environment(tmp_
     assert found >= {
         *("salt-of-the-log", "anns-key", "secret-of-the-pair", "two words", "in/the-url", "token-of-keystone"),
         *("first line", "second-line", "cGFzdGVkIGJ5IGl0c2VsZg", "pasted on a line", "of-a-third-party"),
-        *("of-the-client", "ABCD-EFGH", "of-minio", "of-a-mounted-file"),
+        *("of-the-client", "ABCD-EFGH", "of-minio", "of-a-mounted-file", "of-the-keymaster"),
     }
-    assert found.isdisjoint({".admin", "photos:ann", "admin:owner", "tempauth", "60", "/h"})
+    assert found.isdisjoint({".admin", "photos:ann", "admin:owner", "tempauth", "60", "/h", "127.0.0.1"})
 
 
 @pytest.mark.parametrize(
