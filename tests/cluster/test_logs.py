@@ -216,6 +216,7 @@ def test_a_report_describes_a_running_or_a_stopped_cluster_and_overwrites_nothin
     for part in (
         "eventlet ",
         'health: "',
+        "rings: ",
         '"role": "supervisor"',
         "pipeline = catch_errors",
         "serving role=object",

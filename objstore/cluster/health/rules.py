@@ -416,9 +416,7 @@ def _process_problems(processes: Iterable[ProcessSnapshot]) -> Iterator[HealthPr
             if down and not (is_starting and role in ("daemons", "steps")):
                 part = "" if len(down) == len(each) else f" in {len(down)} of {len(each)} processes"
                 how = "starting" if is_starting else "not ready"
-                yield _degraded(
-                    "process", node, f"{process_title(role)}{_at(node)} is {how}{part}; see objstore logs"
-                )
+                yield _degraded("process", node, f"{process_title(role)}{_at(node)} is {how}{part}; see objstore logs")
 
 
 def _drive_problems(disk: DriveSnapshot, now_s: float) -> Iterator[HealthProblem]:

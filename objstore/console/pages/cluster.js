@@ -2,9 +2,9 @@
 
 import { administrationView, keepFresh, replaceContent } from "./administration.js";
 import { commandText, openDialog, openForm, openSecrets } from "./dialogs.js";
+import { logsLink } from "./logs.js";
 import { element, icon, iconButton, nameOf } from "./dom.js";
 import { addDrive, openDrive } from "./drives.js";
-import { logsLink } from "./logs.js";
 import { activityOf, progressView } from "./progress.js";
 import { countText, durationText, numberText, sizeText, timeText } from "./text.js";
 import { toleranceSection } from "./tolerance.js";
