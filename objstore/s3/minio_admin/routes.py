@@ -40,7 +40,7 @@ _EQUIVALENTS = {
     "storageinfo|accountinfo|top/": "Use: objstore status, or objstore bucket list",
     "healthinfo|obdinfo|inspect|profil|speedtest": "Use: objstore doctor",
     "metrics|bandwidth": "Prometheus can read /metrics. See: objstore metrics",
-    "log$": "Read the logs in the cluster's directory. See doc/operations/probes-and-logs.md",
+    "log$": "Use: objstore logs",
     "pools/|rebalance/": "Use: objstore drive, or objstore node",
     "tier": "A tier is a storage class. Use: objstore policy add --class, and objstore usage --by class",
     "kms/": "The root secrets are in a file or in a key manager. See doc/operations/encryption.md",
