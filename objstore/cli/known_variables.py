@@ -12,7 +12,7 @@ from objstore.cli.environment import OF_SERVICE
 _PREFIX = "OBJSTORE_"
 _NAMES = """
     CLUSTER CLUSTER_SECRET ACCESS_KEY SECRET_KEY RECOVERY_KEY JOIN_TOKEN KEY COMMAND MODULE REQUIREMENTS
-    BIND PORT CONSOLE_PORT NODE_PORT BUCKETS DRIVES PEERS LOG GRACEFUL_TIMEOUT
+    BIND PORT CONSOLE_PORT NODE_PORT BUCKETS DRIVES PEERS LOG GRACEFUL_TIMEOUT IMPORT_MINIO
 """
 _KNOWN = frozenset(_PREFIX + name for name in _NAMES.split())
 """The variables that are no options, and the options that containers set, which saves their probes an import."""

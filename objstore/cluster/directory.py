@@ -26,6 +26,8 @@ import os
 from dataclasses import dataclass
 from pathlib import Path
 
+from objstore.runtime.disk.minio_drives import OWN_FOLDER
+
 STORAGE_KINDS = ("object", "container", "account")
 DEVICE = "d1"
 MEMBERS_FILE = "cluster.json"
@@ -46,7 +48,8 @@ class ClusterDirectory:
         The path of a drive stands for the directory that `objstore server` uses for it.
         """
         root = Path(os.path.realpath(os.path.expanduser(path)))
-        return cls((root / ON_DRIVE).resolve() if os.path.isdir(root / ON_DRIVE / "etc") else root)
+        places = (root / ON_DRIVE, root / OWN_FOLDER / ON_DRIVE)
+        return cls(next((each.resolve() for each in places if os.path.isdir(each / "etc")), root))
 
     @property
     def etc(self) -> Path:

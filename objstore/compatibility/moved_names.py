@@ -776,6 +776,7 @@ NAMES: dict[str, dict[str, str]] = {
         "of_disk": "check_drive",
         "of_disks": "check_drives",
     },
+    "objstore.cli.importing.command": {"INCOMPLETE": "objstore.cli.importing.runs:INCOMPLETE"},
     "objstore.cli.login": {"of_openstack": "openstack_login"},
     "objstore.cli.objects.cp": {"Report": "CopySummary"},
     "objstore.cli.objects.remote": {"nothing_there": "not_found_message", "size_shown": "format_size"},

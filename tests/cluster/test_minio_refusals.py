@@ -9,6 +9,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.identity import drive_problem, inspecting_guards
 from objstore.cluster.recovery.drive_places import node_places
 from objstore.cluster.setup import linked_drives
+from objstore.runtime.disk.minio_drives import OWN_FOLDER
 from tests.support.cluster import objstore
 
 HOOK = {"MINIO_NOTIFY_WEBHOOK_ENABLE_A": "on"}
@@ -103,6 +104,20 @@ def test_a_drive_of_minio_in_the_place_of_a_drive_is_not_adopted(tmp_path, minio
     link.unlink()
     link.symlink_to(minios)
     assert "objstore import" in drive_problem(inspecting_guards(node_places(directory)[0].servers), "a")
+
+
+def test_a_new_drive_in_the_place_of_one_that_was_taken_over_is_adopted(tmp_path, monkeypatch):
+    link, new = tmp_path / "d1", tmp_path / "new"
+    new.mkdir()
+    link.symlink_to(new / OWN_FOLDER / "objstore-data")
+    assert not linked_drives.adopt_replacement(link) and not os.listdir(new)
+    monkeypatch.setattr(os.path, "ismount", lambda path: path == new)
+    assert linked_drives.adopt_replacement(link) and link.is_dir()
+
+
+def test_drives_of_minio_on_several_hosts_are_not_taken_over(minios):
+    code, _, error = objstore("server", f"http://127.0.0.{{1...2}}{minios}", environ={"OBJSTORE_IMPORT_MINIO": "true"})
+    assert code != 0 and "several hosts" in error
 
 
 @pytest.mark.parametrize("has_dir", [False, True])

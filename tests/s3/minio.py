@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import subprocess
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
@@ -24,11 +24,13 @@ def running_minio(
     domain: str,
     more: Mapping[str, str] | None = None,
     drive: str = "drive",
+    words: Sequence[object] = (),
 ) -> Iterator[tuple[str, int]]:
     """Yields the address of a new server in `directory`.
 
     keys: The root user's access key and secret.
     drive: The name of its drive, or a pattern such as drive{1...4}.
+    words: Further pools and flags.
     """
     ports = PortBlock()
     address = "127.0.0.1", ports.first
@@ -45,6 +47,7 @@ def running_minio(
     }
     log = directory / "minio.log"
     command = [program, "server", "--quiet", "--address", "{}:{}".format(*address), str(directory / drive)]
+    command += map(str, words)
     with log.open("wb") as output, subprocess.Popen(command, env=environ, stdout=output, stderr=output) as server:
         try:
             until(lambda: server.poll() is not None or _is_ready(address), f"MinIO is ready; see {log}", _STARTUP_S)

@@ -41,6 +41,7 @@ FENCED = {
     "crc32c": "runtime/checksum.py",
     "anycrc": "runtime/checksum.py",
     "xxhash": "runtime/checksum.py",
+    "msgpack": "admin/importing/drives/xl_meta.py",
     "pyeclib": "erasure/library.py",
     "ldap3": "middleware/auth/ldap/connection.py",
     "confluent_kafka": "container/passes/notify/senders/kafka.py",
@@ -147,7 +148,7 @@ def test_no_module_outside_storage_spells_the_names_of_the_file_engine():
     spelled = {
         (relative(path), node.value)
         for path in MODULES
-        if not relative(path).startswith(("storage/", "compatibility/"))
+        if not relative(path).startswith(("storage/", "compatibility/", "admin/importing/drives/"))
         if re.search(r"""hashes\.[pi*]|\.(data|meta|ts)["']|objects\S*/\*|\.lock-""", path.read_text())
         for node in ast.walk(tree_of(path))
         if isinstance(node, ast.Constant) and isinstance(node.value, str) and "\n" not in node.value

@@ -15,6 +15,8 @@ from objstore.core.sizes import describe_size
 from objstore.core.version_names import NULL
 
 _LINE_EVERY_S = 10.0
+_FORESEEN_MAX = 100_000
+"""Further foreseen problems are shown twice, so that the memory stays bounded."""
 
 
 class ImportDisplay:
@@ -26,6 +28,7 @@ class ImportDisplay:
         self._shown: tuple[TransferProgress, ProgressLines] | None = None
         self._last_line_s = time.monotonic()
         self._notices: set[str] = set()
+        self._foreseen: set[ImportProblem] = set()
 
     def listing(self, bucket: str, count: int) -> None:
         if self._is_line_due():
@@ -44,7 +47,15 @@ class ImportDisplay:
             text = f"{bucket}: {progress.files_done} of {progress.files} keys, {sizes}"
             self._event({"type": "progress", "bucket": bucket, **numbers}, text)
 
+    def foresee(self, problem: ImportProblem) -> None:
+        """Shows a problem before the first pass, and not again when a pass meets it."""
+        self.problem(problem)
+        if len(self._foreseen) < _FORESEEN_MAX:
+            self._foreseen.add(problem)
+
     def problem(self, problem: ImportProblem) -> None:
+        if problem in self._foreseen:
+            return
         if self._is_json:
             self._event({"type": "problem", **problem._asdict()}, "")
             return

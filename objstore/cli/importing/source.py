@@ -43,7 +43,8 @@ def source_of(text: str, environ: Mapping[str, str], prefix: str = PREFIX) -> Im
             return _aws_profile(rest or "default", environ, prefix)
         case "swift":
             return ImportSource(_swift_login(rest, environ, prefix))
-    raise CommandError(f"the address is not valid: {_FORMS}", code=USAGE)
+    drives = ", or the absolute path of MinIO's drives" if prefix == PREFIX else ""
+    raise CommandError(f"the address is not valid: {_FORMS}{drives}", code=USAGE)
 
 
 def _s3(url: str, credentials: S3Credentials, region: str) -> ImportSource:

@@ -7,5 +7,6 @@ directory_place    the place of the cluster's directory
 redundancy         the storage policy for a number of drives
 settings           the variables that become settings, event targets and buckets
 openid             the variables of single sign-on
+takeover           the import of MinIO's data on the drives, with free_space and private_cluster
 command            the options, and the call of `up`
 """

@@ -15,7 +15,7 @@ from objstore.cli.cluster.options.initial_buckets import InitialBucket
 from objstore.cli.cluster.options.peers import SECRET_VARIABLE, given_secret
 from objstore.cli.cluster.recovery import RECOVERY_VARIABLE
 from objstore.cli.environment import option_value, parse_with_variables, secret
-from objstore.cli.minio import directory_place, openid, settings, volumes
+from objstore.cli.minio import directory_place, openid, settings, takeover, volumes
 from objstore.cli.minio.equivalents import warning_for
 from objstore.cli.minio.redundancy import scheme_for
 from objstore.cli.minio.variables import SECRETS, MinioVariables
@@ -26,6 +26,7 @@ from objstore.cluster.policies.guarantees import scheme_text
 from objstore.config.server import ROLE_PORTS
 from objstore.core.policy import ErasureScheme
 from objstore.erasure.library import unavailable_reason
+from objstore.runtime.process import current
 
 EXAMPLE = """\
 example:
@@ -37,6 +38,10 @@ The command runs objstore up in the foreground with MinIO's defaults. The drives
 so they hold the cluster's secrets unless --dir is given. Other commands accept a drive as DIR. The command reads
 MinIO's common variables and those of objstore up, and warns of every other MINIO_* variable. Each folder on a drive
 becomes a bucket.
+
+On drives with MinIO's data, set OBJSTORE_IMPORT_MINIO=true. The first start then copies the data into a hidden folder
+on each drive before it serves, and leaves MinIO's files unchanged. The value partial accepts that something cannot be
+copied.
 """
 _PORT, _CONSOLE_PORT, _EVERYWHERE = 9000, 9001, "0.0.0.0"
 _DEFAULT_KEY = "minioadmin"
@@ -96,7 +101,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         terminal = log_options.with_json_problems(terminal)
     variables, warn = MinioVariables.load(terminal.environ, terminal.report_problem), terminal.report_problem
     given = _volumes(arguments, variables)
-    drives = given.own_drives(option_value(terminal.environ, "OBJSTORE_PEER_NAME"))
+    named = given.own_drives(option_value(terminal.environ, "OBJSTORE_PEER_NAME"))
+    drives, pending_import = takeover.plan(named, terminal, has_peers=bool(given.peers))
     place = None if arguments.dir else directory_place.place_for(drives, terminal.environ)
     directory = place.directory if place else ClusterDirectory.named(arguments.dir)
 
@@ -120,7 +126,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if place and "encryption.encrypt" in declaration.settings:
         warn("warning: the drives also hold the key of the encrypted objects; keep it on another volume with --dir")
     openid.declare(variables, declaration, warn)
-    folders = map(InitialBucket, volumes.folder_buckets(drives, warn, has_peers=bool(given.peers)))
+    folders = map(InitialBucket, volumes.folder_buckets(named, warn, has_peers=bool(given.peers)))
     buckets = [*folders, *settings.default_buckets(variables, declaration), *options.buckets]
     options.buckets = tuple({each.name: each for each in buckets}.values())
     # MinIO logs no requests, so its users have no rotation for a container's log.
@@ -130,7 +136,11 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         warn(warning_for(name))
     if default := option_value(terminal.environ, "OBJSTORE_CLUSTER"):
         directory_place.publish(directory, Path(default))
-    return up.run(options, replace(terminal, environ=environ), declaration)
+    terminal = replace(terminal, environ=environ)
+    if pending_import is not None:
+        pending_import.run(directory, options, terminal, declaration)
+        current.release_memory()  # This process becomes the supervisor, and all servers inherit its heap.
+    return up.run(options, terminal, declaration)
 
 
 def _keys(variables: MinioVariables, environ: Mapping[str, str], warn: Warn, *, has_peers: bool) -> dict[str, str]:

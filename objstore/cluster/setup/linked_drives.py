@@ -22,7 +22,7 @@ from objstore.consistency.sync_state import mark_stale
 from objstore.core.hashing import HashSecrets
 from objstore.runtime.disk.devices import LINKED_DATA, is_safe_name
 from objstore.runtime.disk.fs import Fs
-from objstore.runtime.disk.minio_drives import minio_refusal
+from objstore.runtime.disk.minio_drives import OWN_FOLDER, minio_refusal
 
 _DRIVES_MAX = 1000
 _NO_CLUSTER = HashSecrets(b"no cluster", b"has these secrets")
@@ -90,8 +90,10 @@ def adopt_replacement(link: Path) -> bool:
     """Does the same for one drive, and returns whether it was replaced. Other paths than links are left alone."""
     with suppress(OSError):
         data = link.readlink()
-        is_empty = data.name == LINKED_DATA and os.path.ismount(data.parent) and not os.path.lexists(data)
-        if is_empty and not minio_refusal(data):
+        mount_point = data.parent.parent if data.parent.name == OWN_FOLDER else data.parent
+        is_empty = data.name == LINKED_DATA and os.path.ismount(mount_point) and not os.path.lexists(data)
+        if is_empty and not minio_refusal(mount_point):
+            Fs().make_directories(str(data.parent))
             create_stale(data, Fs())
             return True
     return False

@@ -1,11 +1,17 @@
-"""Recognizes a drive that MinIO has formatted. objstore cannot read such a drive, and must never write to it."""
+"""Recognizes a drive that MinIO has formatted. objstore writes to such a drive only below one hidden folder."""
 
 from __future__ import annotations
 
 import os
 from pathlib import Path
 
-_MARKER = ".minio.sys"
+SYSTEM_FOLDER = ".minio.sys"
+OWN_FOLDER = ".objstore-drive"
+"""The folder that `objstore server` uses as its drive after an import. MinIO ignores it, as no bucket has this name."""
+
+
+def is_minio_drive(path: Path) -> bool:
+    return os.path.isdir(path / SYSTEM_FOLDER)
 
 
 def minio_refusal(path: Path) -> str:
@@ -15,12 +21,11 @@ def minio_refusal(path: Path) -> str:
     """
     real = Path(os.path.realpath(path.expanduser()))
     for folder in (real, *real.parents):
-        if os.path.isdir(folder / _MARKER):
+        if is_minio_drive(folder):
             return (
-                f"{folder}: holds MinIO's data ({_MARKER}), which objstore cannot read and has not touched; start "
-                "objstore on an empty drive, run MinIO on this one, give it the alias old in mc, and copy the buckets "
-                "with: objstore import mc:old"
+                f"{folder}: holds MinIO's data ({SYSTEM_FOLDER}), which objstore has not touched; start objstore on an "
+                f"empty drive, and copy the data with: objstore import {folder}"
             )
-        if os.path.ismount(folder):
+        if folder.name == OWN_FOLDER or os.path.ismount(folder):
             break
     return ""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 
 from objstore.admin.importing.identities.copying import IdentityImport
 from objstore.admin.importing.identities.entries import StoreIdentities
@@ -13,6 +14,7 @@ from objstore.admin.importing.minio_admin import MinioAdmin
 from objstore.admin.importing.passes import ImportPass
 from objstore.admin.importing.report import ImportCounts, ImportProblem
 from objstore.client.errors import ClientError, RequestRefused, Stopped
+from objstore.copying.errors import NotCopyable
 from objstore.http.status import HTTPStatus
 
 LEFT_OUT = "users, groups, their policies and service accounts are not copied"
@@ -24,11 +26,22 @@ def import_identities(source: MinioAdmin, destination: MinioAdmin, one_pass: Imp
 
     is_required: It is a problem, and not only worth a notice, if the source does not show its identities.
     """
-    observer, ledger = one_pass.observer, IdentityLedger(one_pass.journal, source.s3.credentials.secret)
+
+    def read() -> StoreIdentities | None:
+        return source_identities(source, time.time()) if is_required else _exported(source, one_pass)
+
+    return copy_identities(read, source.s3.credentials.secret, destination, one_pass)
+
+
+def copy_identities(
+    read: Callable[[], StoreIdentities | None], secret: str, destination: MinioAdmin, one_pass: ImportPass
+) -> int:
+    """Like import_identities(), for the result of read(). `secret` protects the ledger's fingerprints."""
+    observer, ledger = one_pass.observer, IdentityLedger(one_pass.journal, secret)
     counts = ImportCounts()
     try:
         if not ledger.is_finished:
-            wanted = source_identities(source, time.time()) if is_required else _exported(source, one_pass)
+            wanted = read()
             if wanted is None:
                 return 0
             for notice in wanted.notices:
@@ -43,9 +56,14 @@ def import_identities(source: MinioAdmin, destination: MinioAdmin, one_pass: Imp
         raise
     except ClientError as error:
         counts.problems += 1
-        observer.problem(ImportProblem("", "identities", "", f"{error}; to leave them out, add --identities no"))
+        observer.problem(identities_problem(error))
     observer.identities_done(counts, is_finished=ledger.is_finished)
     return counts.problems
+
+
+def identities_problem(error: ClientError) -> ImportProblem:
+    advice = "" if isinstance(error, NotCopyable) else "; to leave them out, add --identities no"
+    return ImportProblem("", "identities", "", f"{error}{advice}")
 
 
 def _exported(source: MinioAdmin, one_pass: ImportPass) -> StoreIdentities | None:

@@ -60,27 +60,32 @@ def source_identities(admin: MinioAdmin, now_s: float) -> StoreIdentities:
 def parse_export(archive: bytes, key_id: str, now_s: float) -> StoreIdentities:
     """key_id: The access key that has made the export."""
     with parsing("the source's export of its identities"):
-        tables, found = _tables(archive), StoreIdentities()
-        found.policies = {name: _policy(identity_policy(each)) for name, each in tables["policies"].items()}
+        return identities_in(_tables(archive), key_id, now_s)
 
-        def attached(table: str, name: str) -> tuple[str, ...]:
-            names = _names(tables[table].get(name, {}).get("policy"))
-            return tuple(each for each in names if each in found.policies)
 
-        memberships = defaultdict(list)
-        for name, group in sorted(tables["groups"].items()):
-            found.groups[name] = ImportedGroup(_is_on(group["status"]), attached("group_mappings", name))
-            for member in set(group.get("members") or ()):
-                memberships[member].append(name)
-        for name, user in tables["users"].items():
-            policies, groups = attached("user_mappings", name), tuple(memberships[name])
-            found.users[name] = ImportedUser(_is_on(user["status"]), policies, groups, _text(user["secretKey"]))
-        mappings = {"user_mappings": USER, "stsuser_mappings": USER, "group_mappings": GROUP}
-        for table, kind in mappings.items():
-            for name in tables[table]:
-                if found.entry(kind, name) is None and (policies := attached(table, name)):
-                    found.refused[kind, name] = _EXTERNAL.format(", ".join(policies))
-        _add_service_accounts(found, tables["svcaccts"], key_id, now_s)
+def identities_in(tables: Mapping[str, Any], key_id: str, now_s: float) -> StoreIdentities:
+    """Interprets the tables of an export. The caller must be inside parsing()."""
+    found = StoreIdentities()
+    found.policies = {name: _policy(identity_policy(each)) for name, each in tables["policies"].items()}
+
+    def attached(table: str, name: str) -> tuple[str, ...]:
+        names = _names(tables[table].get(name, {}).get("policy"))
+        return tuple(each for each in names if each in found.policies)
+
+    memberships = defaultdict(list)
+    for name, group in sorted(tables["groups"].items()):
+        found.groups[name] = ImportedGroup(_is_on(group["status"]), attached("group_mappings", name))
+        for member in set(group.get("members") or ()):
+            memberships[member].append(name)
+    for name, user in tables["users"].items():
+        policies, groups = attached("user_mappings", name), tuple(memberships[name])
+        found.users[name] = ImportedUser(_is_on(user["status"]), policies, groups, _text(user["secretKey"]))
+    mappings = {"user_mappings": USER, "stsuser_mappings": USER, "group_mappings": GROUP}
+    for table, kind in mappings.items():
+        for name in tables[table]:
+            if found.entry(kind, name) is None and (policies := attached(table, name)):
+                found.refused[kind, name] = _EXTERNAL.format(", ".join(policies))
+    _add_service_accounts(found, tables["svcaccts"], key_id, now_s)
     return found
 
 

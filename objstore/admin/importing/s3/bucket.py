@@ -104,7 +104,7 @@ class S3BucketSettings:
         self._source.request("GET", self._source_name, {"max-keys": "1"})
         is_minio = self._minio is not None
         is_source_versioned = bool(_versioning(self._source, self._source_name))
-        self._report_unsupported(reasons)
+        reasons += unsupported_settings(self._source, self._source_name)
         if self._destination.account.head(f"/{self._name}") is None:
             self._destination.request("PUT", self._name)
         state = _versioning(self._destination, self._name)
@@ -234,19 +234,8 @@ class S3BucketSettings:
         text = self._wanted("acl")
         return grants_of(text.encode()) if text else ("", "")
 
-    def _report_unsupported(self, reasons: list[str]) -> None:
-        for name, (root, advice) in _NOT_COPIED.items():
-            with reporting(name, self._source_name, reasons):
-                text = self._wanted(name)
-                if text and len(response_document(text.encode(), root)):
-                    raise ClientError(advice)
-
     def _wanted(self, name: str) -> str:
-        try:
-            text = _read(self._source, self._source_name, name)
-        except S3Refused as error:
-            reason = str(error).removeprefix(f"{self._source_name}: ")
-            raise S3Refused(f"the source does not show it: {reason}", error.status, error.code) from None
+        text = _read_source(self._source, self._source_name, name)
         if name == _LOCK and "Enabled</" not in text:
             return ""
         if name == POLICY and text and self._minio is not None:
@@ -277,6 +266,25 @@ class S3BucketSettings:
 def withheld(missing: Iterable[str]) -> str:
     """Returns the reason why something that grants access is not copied."""
     return f"it grants access, so it is withheld until these settings have been copied: {', '.join(missing)}"
+
+
+def unsupported_settings(source: S3Client, bucket: str) -> list[str]:
+    """Returns a reason for each setting of a bucket that the import never copies."""
+    reasons: list[str] = []
+    for name, (root, advice) in _NOT_COPIED.items():
+        with reporting(name, bucket, reasons):
+            text = _read_source(source, bucket, name)
+            if text and len(response_document(text.encode(), root)):
+                raise ClientError(advice)
+    return reasons
+
+
+def _read_source(source: S3Client, bucket: str, name: str) -> str:
+    try:
+        return _read(source, bucket, name)
+    except S3Refused as error:
+        reason = str(error).removeprefix(f"{bucket}: ")
+        raise S3Refused(f"the source does not show it: {reason}", error.status, error.code) from None
 
 
 def _versioning(s3: S3Client, bucket: str) -> str:

@@ -39,6 +39,8 @@ class BodyTransfer:
 
     query: Selects the version in the source.
     conditions: The headers of the request that makes the version visible.
+    layout: The parts, if the source need not be asked for them.
+    trusts_etag: An ETag that looks like an MD5 is one.
 
     The methods that store the version call announce() with its ETag before that request.
     """
@@ -52,6 +54,8 @@ class BodyTransfer:
     version: ListedObject
     query: Mapping[str, str]
     conditions: Mapping[str, str]
+    layout: PartLayout | None = None
+    trusts_etag: bool = True
 
     @property
     def is_multipart(self) -> bool:
@@ -91,7 +95,7 @@ class BodyTransfer:
         """Stores the body of `response` with one request, and returns the version id."""
         upload, found = self._upload(headers, announce), response.headers
         checksum = next(({name: found[name]} for name in _CHECKSUMS if "-" not in found.get(name, "-")), {})
-        if is_md5(self.version.etag) and has_plain_etag(found):
+        if self.trusts_etag and is_md5(self.version.etag) and has_plain_etag(found):
             return upload.put(self._relayed(response), self.version.etag, checksum).id or NULL
         md5 = RelayedBody.of(response).digest()
         with self.open() as again:
@@ -99,7 +103,7 @@ class BodyTransfer:
 
     def upload(self, found: Mapping[str, str], headers: Mapping[str, str], announce: Callable[[str], None]) -> str:
         """Stores the version with the source's part sizes, and returns its id. `found` has the source's headers."""
-        parts, is_exact = self._layout()
+        parts, is_exact = self.layout or self._layout()
         layout = PartLayout(parts, is_exact and ENCRYPTION not in found)
         source = PartSource(layout, self.version.etag, self._open_part, self.workers.pieces)
         return self._upload(headers, announce).put_parts(source, self._note_upload).id

@@ -1,0 +1,74 @@
+"""Reads all metadata on MinIO's drives before an import, to find its size and whatever it will not be able to read."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from objstore.admin.importing.drives.client import DriveS3
+from objstore.admin.importing.identities.entries import StoreIdentities
+from objstore.admin.importing.identities.passes import identities_problem
+from objstore.admin.importing.passes import ImportObserver
+from objstore.admin.importing.report import ImportProblem
+from objstore.admin.importing.s3.bucket import unsupported_settings
+from objstore.client.errors import ClientError
+from objstore.s3.protocol.target import is_bucket_name, is_reserved
+
+_REMNANTS_NAMED = 10
+_OTHER_NAME = "objstore does not allow this name for a bucket; objstore import can rename it with {}=NEW"
+
+
+@dataclass(slots=True)
+class VolumeSurvey:
+    """The versions and bytes that can be read, and the number of problems that report() has received."""
+
+    source: DriveS3
+    observer: ImportObserver
+    report: Callable[[ImportProblem], None]
+    versions: int = 0
+    size_bytes: int = 0
+    problems: int = 0
+
+    def add_identities(self, read: Callable[[], StoreIdentities]) -> None:
+        try:
+            for (kind, name), reason in sorted(read().refused.items()):
+                self._report(ImportProblem("", f"{kind} {name}", "", reason))
+        except ClientError as error:
+            self._report(identities_problem(error))
+
+    def add_buckets(self, buckets: Sequence[tuple[str, str]]) -> None:
+        """buckets: The names on the drives and in the destination."""
+        for source_name, name in buckets:
+            try:
+                if not is_bucket_name(name) or is_reserved(name):
+                    raise ClientError(_OTHER_NAME.format(source_name))
+                self.source.request("GET", source_name)
+            except ClientError as error:
+                self._report(ImportProblem(name, "", "", str(error)))
+                continue
+            for reason in unsupported_settings(self.source, source_name):
+                self._report(ImportProblem(name, "", "", reason))
+            self._add_keys(source_name, name)
+
+    def _add_keys(self, source_name: str, name: str) -> None:
+        remnants, named = 0, []
+        for count, key in enumerate(self.source.volume.keys(source_name)):
+            self.observer.listing(name, count)
+            remnants += key.has_remnant
+            if key.has_remnant and remnants <= _REMNANTS_NAMED:
+                named.append(key.name)
+            for version, _ in key.versions:
+                if version.refusal:
+                    self._report(ImportProblem(name, key.name, version.id, version.refusal))
+                else:
+                    self.versions += 1
+                    self.size_bytes += version.size_bytes
+        if remnants:
+            self.observer.notice(
+                f"{name}: {remnants} key(s) have remnants of deleted or unfinished writes on too few drives, which "
+                f"MinIO does not serve either: {', '.join(sorted(named))}{', …' * (remnants > len(named))}"
+            )
+
+    def _report(self, problem: ImportProblem) -> None:
+        self.problems += 1
+        self.report(problem)

@@ -1,0 +1,222 @@
+"""The buckets, keys and versions on all drives of one installation of MinIO.
+
+    DRIVE/BUCKET/KEY/xl.meta                          a key; __XLDIR__ takes the place of a final slash
+    DRIVE/.minio.sys/buckets/BUCKET/.metadata.bin/    the bucket's settings, as an object
+    DRIVE/.minio.sys/pool.bin/                        the list of the pools, as an object
+
+A key belongs to one erasure set of a pool, but all sets are searched, so the rule for its placement is not needed.
+"""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from objstore.admin.importing.drives.bodies import DriveVersion, ShardPlace, read_body
+from objstore.admin.importing.drives.erasure_sets import ErasureSet, deployment_on, half_of
+from objstore.admin.importing.drives.quorum import agreed_versions, unknown_versions
+from objstore.admin.importing.drives.xl_meta import (
+    FILE_NAME,
+    OLD_FILE_NAME,
+    OLD_FORMAT,
+    XlMeta,
+    read_xl_meta,
+    unpacked,
+)
+from objstore.admin.importing.minio_admin import parsing
+from objstore.client.errors import ClientError
+from objstore.copying.errors import NotCopyable
+from objstore.runtime.disk.minio_drives import SYSTEM_FOLDER
+from objstore.s3.protocol.target import is_bucket_name
+
+_FINAL_SLASH = "__XLDIR__"
+_HEADER_BYTES = 4
+"""The format and its version precede the MessagePack of a bucket's settings and of the list of pools."""
+_SYSTEM_OBJECT_BYTES_MAX = 64 << 20
+_ABSENT = (FileNotFoundError, NotADirectoryError, IsADirectoryError)
+
+
+class DriveKey(NamedTuple):
+    """versions: Newest first. has_remnant: Some drives have a version that MinIO has deleted or not acknowledged."""
+
+    name: str
+    versions: Sequence[DriveVersion]
+    has_remnant: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class MinioVolume:
+    """A version that cannot be read has a refusal. The methods that return anything else raise ClientError."""
+
+    id: str
+    sets: Sequence[ErasureSet]
+
+    @classmethod
+    def open(cls, paths: Sequence[Path], notice: Callable[[str], None]) -> MinioVolume:
+        deployment = deployment_on(paths, notice)
+        volume = cls(deployment.id, deployment.sets)
+        try:
+            with parsing("the file"):
+                pools = volume._settings("pool.bin").get("pls") or ()
+                in_use = [pool["cl"] for pool in pools if not (pool.get("dec") or {}).get("cmp")]
+        except ClientError as error:
+            notice(f"make sure that you have named the drives of all pools, because their list is unknown: {error}")
+            return volume
+        if deployment.pool_count < len(in_use):
+            raise NotCopyable(f"MinIO has {len(in_use)} pools ({' '.join(in_use)}); name the drives of all of them")
+        return volume
+
+    def buckets(self) -> list[str]:
+        """Returns the buckets that at least half of the drives of some set have or may have."""
+        found: set[str] = set()
+        for members in self.sets:
+            listable = [drive for drive in members if drive is not None and _is_listable(drive)]
+            if len(listable) < half_of(members):
+                raise NotCopyable(f"too few drives can be read: {', '.join(map(str, listable)) or 'none'}")
+            counts = Counter(name for drive in listable for name in _folders_in(drive))
+            unknown = len(members) - len(listable)
+            found |= {name for name, count in counts.items() if count + unknown >= half_of(members)}
+        return sorted(name for name in found if is_bucket_name(name) or self._has_settings(name))
+
+    def bucket_settings(self, bucket: str) -> Mapping[str, Any]:
+        """Returns the documents of a bucket, as MinIO has received them. A folder that it did not create has none."""
+        with parsing("the file with the bucket's settings"):
+            return self._settings(_settings_key(bucket))
+
+    def keys(self, bucket: str, folder: str = "") -> Iterator[DriveKey]:
+        """Yields the keys below a folder, in no order. Its memory does not grow with their number.
+
+        folder: '', or a path that ends with a slash.
+        """
+        walks = [self._subfolders(bucket, folder)]
+        while walks:
+            try:
+                path = next(walks[-1], None)
+            except _UnlistableFolder as error:
+                yield _unreadable(error.folder or "/", f"the keys in this folder cannot be listed ({error.reason})")
+                path = None
+            if path is None:
+                walks.pop()
+                continue
+            key = self.key(bucket, f"{path.removesuffix(_FINAL_SLASH)}/" if path.endswith(_FINAL_SLASH) else path)
+            if key.versions or key.has_remnant:
+                yield key
+            walks.append(self._subfolders(bucket, f"{path}/"))
+
+    def key(self, bucket: str, name: str) -> DriveKey:
+        path = _file_name(f"{bucket}/{name[:-1]}{_FINAL_SLASH}" if name.endswith("/") else f"{bucket}/{name}")
+        found: list[DriveVersion] = []
+        has_remnant = False
+        for members in self.sets:
+            files = [_read(drive / path) if drive else "too many drives are missing" for drive in members]
+            agreed = agreed_versions([each if isinstance(each, str) else each.versions for each in files])
+            has_remnant |= agreed.has_remnant
+            for version, positions in agreed.positions.items():
+                shards = {}
+                for position in positions if version.layout else ():
+                    drive, file = members[position], files[position]
+                    if drive and version.layout and isinstance(file, XlMeta) and position < len(version.layout.indexes):
+                        shards[version.layout.indexes[position]] = ShardPlace(drive / path, file.inline.get(version.id))
+                found.append(DriveVersion(version, shards))
+        found.sort(key=lambda each: (-each.described.time_ns, bool(each.described.refusal)))
+        newest: dict[str, DriveVersion] = {}
+        for each in found:  # While MinIO moves a key to another pool, both have it.
+            newest.setdefault(each.described.id, each)
+        if newest and name != (printable := name.encode(errors="replace").decode()):
+            return _unreadable(printable, "its name is not UTF-8")
+        return DriveKey(name, list(newest.values()), has_remnant)
+
+    def content(self, key: DriveKey) -> bytes | None:
+        """Returns the verified body of one of MinIO's own objects, or None if there is none."""
+        if not key.versions:
+            return None
+        try:
+            if key.versions[0].described.size_bytes > _SYSTEM_OBJECT_BYTES_MAX:
+                raise NotCopyable(f"it exceeds {_SYSTEM_OBJECT_BYTES_MAX >> 20} MiB")
+            return b"".join(read_body(key.versions[0], is_strict=True))
+        except NotCopyable as error:
+            raise NotCopyable(f"{SYSTEM_FOLDER}/{key.name} cannot be read: {error}") from None
+
+    def _settings(self, name: str) -> dict[str, Any]:
+        content = self.content(self.key(SYSTEM_FOLDER, name))
+        return dict(unpacked(content[_HEADER_BYTES:])) if content else {}
+
+    def _has_settings(self, bucket: str) -> bool:
+        return not bucket.startswith(".") and bool(self.key(SYSTEM_FOLDER, _settings_key(bucket)).versions)
+
+    def _subfolders(self, bucket: str, folder: str) -> Iterator[str]:
+        """Yields the path of each folder that any drive has in a folder, once. Raises _UnlistableFolder."""
+        path = _file_name(f"{bucket}/{folder}")
+        places: list[Path] = []
+        for members in self.sets:
+            listable = [drive / path for drive in members if drive is not None and _is_listable(drive / path)]
+            if len(listable) < half_of(members):
+                raise _UnlistableFolder(folder, "too many drives fail or refuse access")
+            places += listable
+        for position, place in enumerate(places):
+            try:
+                for name in _folders_in(place):
+                    # Remembering the names instead would take memory for each key of a flat bucket.
+                    if not any(_is_folder(earlier / name) for earlier in reversed(places[:position])):
+                        yield folder + os.fsencode(name).decode(errors="surrogateescape")
+            except OSError as error:
+                raise _UnlistableFolder(folder, error.strerror or str(error)) from None
+
+
+class _UnlistableFolder(Exception):
+    def __init__(self, folder: str, reason: str) -> None:
+        super().__init__(folder, reason)
+        self.folder, self.reason = folder, reason
+
+
+def _unreadable(name: str, reason: str) -> DriveKey:
+    return DriveKey(name.encode(errors="replace").decode(), [DriveVersion(unknown_versions(reason), {})])
+
+
+def _settings_key(bucket: str) -> str:
+    return f"buckets/{bucket}/.metadata.bin"
+
+
+def _file_name(text: str) -> str:
+    """MinIO's names are UTF-8, whatever the locale of this process is."""
+    return os.fsdecode(text.encode(errors="surrogateescape"))
+
+
+def _read(folder: Path) -> XlMeta | str:
+    """Returns a drive's versions of a key, or the reason why they cannot be read."""
+    try:
+        with open(folder / FILE_NAME, "rb") as file:
+            return read_xl_meta(file)
+    except _ABSENT:
+        return OLD_FORMAT if os.path.isfile(folder / OLD_FILE_NAME) else XlMeta([], {})
+    except OSError as error:
+        return f"its {FILE_NAME} cannot be read ({error.strerror})"
+    except NotCopyable as error:
+        return str(error)
+
+
+def _folders_in(folder: Path) -> Iterator[str]:
+    """Raises OSError, unless the folder is missing."""
+    try:
+        with os.scandir(folder) as entries:
+            yield from (entry.name for entry in entries if entry.is_dir(follow_symlinks=False))
+    except _ABSENT:
+        return
+
+
+def _is_listable(folder: Path) -> bool:
+    """A folder is read to its end first, because a failure halfway would leave open which names are still due."""
+    try:
+        for _ in _folders_in(folder):
+            pass
+    except OSError:
+        return False
+    return True
+
+
+def _is_folder(path: Path) -> bool:
+    return os.path.isdir(path) and not os.path.islink(path)

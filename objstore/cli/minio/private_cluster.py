@@ -1,0 +1,86 @@
+"""Runs a cluster in a child process, at an address that no client knows, so that none sees a half-finished import."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import signal
+import time
+import traceback
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager, suppress
+from functools import partial
+
+from objstore.cli.cluster import up
+from objstore.cli.cluster.options.declared import Declaration
+from objstore.cli.main import run_command
+from objstore.cli.terminal import FAILED, CommandError, Terminal
+from objstore.cluster.directory import ClusterDirectory
+from objstore.runtime.net.listen import listen
+from objstore.runtime.process import control, current, lock
+
+_LOOPBACK = "127.0.0.1"
+_POLL_S = 0.1
+_AUDIT_TARGET = "objstore.audit_target"
+
+
+@contextmanager
+def private_cluster(
+    directory: ClusterDirectory, options: argparse.Namespace, terminal: Terminal, declaration: Declaration
+) -> Iterator[None]:
+    """Creates the cluster if necessary, and runs it during the block. It ends with this process. Raises CommandError.
+
+    options, terminal, declaration: The arguments of the real start, which moves the proxy to its real address.
+    """
+    if directory.exists and lock.is_held(directory.run):
+        raise CommandError(f"{directory.root}: already running; stop it with: objstore down {directory.root}")
+    start = partial(up.run, _private_options(options), terminal, _private_declaration(directory, declaration))
+    pid = _fork(partial(run_command, start, terminal))
+    earlier = signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        while not _is_ready(directory):
+            if os.waitid(os.P_PID, pid, os.WEXITED | os.WNOHANG | os.WNOWAIT):
+                raise CommandError("the cluster for the import has not started", code=FAILED)
+            time.sleep(_POLL_S)
+        yield
+    finally:
+        signal.signal(signal.SIGTERM, earlier)
+        os.kill(pid, signal.SIGTERM)
+        os.waitpid(pid, 0)
+
+
+def _private_options(options: argparse.Namespace) -> argparse.Namespace:
+    with closing(listen((_LOOPBACK, 0), backlog=1)) as sock:
+        address = {"bind": _LOOPBACK, "port": sock.getsockname()[1], "in_environment": {"bind", "port"}}
+    without = {"no_console": True, "console_bind": "", "console_port": 0, "buckets": (), "quiet": True, "detach": False}
+    return argparse.Namespace(**vars(options) | address | without)
+
+
+def _private_declaration(directory: ClusterDirectory, declaration: Declaration) -> Declaration:
+    """Leaves out the event targets, and makes the probes fail, because a container's health check finds any port."""
+    settings = {name: value for name, value in declaration.settings.items() if name != _AUDIT_TARGET}
+    settings["healthcheck.pending_path"] = str(directory.etc)
+    return Declaration(settings, declaration.defaults, declaration.secrets, prepare=declaration.prepare)
+
+
+def _fork(run: Callable[[], int]) -> int:
+    parent_pid = os.getpid()
+    current.flush_output()
+    if pid := current.fork():
+        return pid
+    code = FAILED
+    try:
+        current.die_with_parent(parent_pid)
+        os.environ.pop("NOTIFY_SOCKET", None)  # For systemd, the service is not ready yet.
+        code = run()
+    except BaseException:  # The process boundary: the parent notices the exit.
+        traceback.print_exc()
+    finally:
+        current.flush_output()
+        os._exit(code)
+
+
+def _is_ready(directory: ClusterDirectory) -> bool:
+    with suppress(control.NotRunning):
+        return bool(control.send_command(directory.run, {"do": "status"}).get("state") == "ready")
+    return False

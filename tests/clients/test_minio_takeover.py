@@ -1,0 +1,158 @@
+"""`objstore server` with OBJSTORE_IMPORT_MINIO, on drives that a real MinIO has written."""
+
+import shutil
+import signal
+import subprocess
+from contextlib import contextmanager
+
+import pytest
+
+from objstore.admin.importing import keys
+from objstore.cli.minio import takeover
+from objstore.client.errors import RequestRefused
+from objstore.cluster.directory import ClusterDirectory
+from objstore.copying.s3.upload import S3Upload
+from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.minio_drives import OWN_FOLDER
+from objstore.runtime.process import lock
+from tests.clients.test_import_identities import Store
+from tests.support.cluster import PATIENCE_S, objstore, until
+from tests.support.importing import KEY, lock_of, ok
+from tests.support.minio_drives import FOUR, ONE, Volume, fill, flip, histories
+from tests.support.minio_start import IMAGE, Container, quietly
+
+pytestmark = [pytest.mark.cluster, pytest.mark.long]
+ROOT = {"MINIO_ROOT_USER": "root", "MINIO_ROOT_PASSWORD": KEY}
+VARIABLE = "OBJSTORE_IMPORT_MINIO"
+
+
+@pytest.fixture(scope="module")
+def originals(tmp_path_factory):
+    found = {}
+    for pattern in (ONE, FOUR):
+        volume = Volume(tmp_path_factory.mktemp("minio"), pattern)
+        with volume.served() as minio:
+            store = Store(minio.address, "root", volume.folder / "mc")
+            store.add_user("ann", "readonly")
+            store.add_key("root", "roots-key")
+            found[pattern] = volume, fill(minio)
+    return found
+
+
+@pytest.fixture
+def container(tmp_path):
+    with Container("objstore", tmp_path) as found:
+        yield found
+
+
+@contextmanager
+def started(container, volume, mode):
+    """Yields the process of a start, and kills it afterwards."""
+    command = [IMAGE / "docker-entrypoint.sh", "server", volume.source, "--address", "{}:{}".format(*container.address)]
+    environ = container.environ | ROOT | {VARIABLE: mode}
+    with (
+        (container.folder / "output").open("wb") as output,
+        subprocess.Popen(command, env=environ, stdin=subprocess.DEVNULL, stdout=output, stderr=output) as process,
+    ):
+        try:
+            yield process
+        finally:
+            process.kill()
+    until(lambda: not lock.is_held(ClusterDirectory.named(volume.drives[0]).run), "the end of the cluster")
+
+
+def replace_container(container):
+    shutil.rmtree(container.folder / ".local", ignore_errors=True)
+
+
+def in_process(volume, tmp_path, mode):
+    environ = ROOT | {"MINIO_ADDRESS": "127.0.0.1:0", "HOME": str(tmp_path), VARIABLE: mode}
+    return objstore("server", volume.source, environ=environ)
+
+
+@pytest.mark.parametrize("pattern", [ONE, FOUR])
+def test_an_import_survives_kills_and_leaves_the_way_back_to_minio(originals, container, tmp_path, pattern):
+    volume, served = originals[pattern][0].copied_to(tmp_path / "volume"), originals[pattern][1]
+    before, first = volume.fingerprint(), volume.drives[0]
+    with started(container, volume, "true"):
+        until((first / OWN_FOLDER).exists, "the hidden folder")
+    replace_container(container)
+    with started(container, volume, "true") as process:
+        until(lambda: "locks: 3 copied" in container.output or process.poll() is not None, "the first bucket")
+        process.send_signal(signal.SIGSTOP)
+        assert "Total:" not in container.output and process.poll() is None, container.output
+        assert not quietly(lambda: container.client().get("/minio/health/live"))
+        assert "cannot read data" in objstore("ready", first, "--readable")[2]
+    replace_container(container)
+    code, _, error = in_process(volume, tmp_path, "")
+    assert code != 0 and "import has not ended" in error
+
+    with container.running("server", volume.source, **ROOT, **{VARIABLE: "true"}):
+        root, store = container.client("root", KEY), Store(container.address, "root", None)
+        assert histories(root) == served and lock_of(root, "/locks/held")[2]
+        assert store.reads("ann", "/plain/sha1") and store.reads("roots-key", "/plain/sha1")
+        assert objstore("ready", first)[0] == 0
+        ok(root.delete("/plain/sha1"))
+        ok(root.put("/plain/new", b"written to objstore"))
+        changed = histories(root)
+    assert volume.fingerprint(OWN_FOLDER) == before
+
+    own = {path: state for path, state in volume.fingerprint().items() if OWN_FOLDER in path.parts}
+    with volume.served(MINIO_SCANNER_SPEED="fastest") as minio:
+        assert minio.get("/").texts("Buckets/Bucket/Name") == sorted(served) and histories(minio) == served
+        ok(minio.put("/plain/later", b"written to MinIO"))
+    assert own.items() <= volume.fingerprint().items()
+
+    replace_container(container)
+    with container.running("server", volume.source, **ROOT, **{VARIABLE: "true"}):
+        assert histories(container.client("root", KEY)) == changed and "have been imported" in container.output
+    for drive in volume.drives:
+        subprocess.run(f"rm -r {drive}/.minio.sys {drive}/*", shell=True, check=True)
+    replace_container(container)
+    with container.running("server", volume.source, **ROOT):
+        assert histories(container.client("root", KEY)) == changed and "MinIO's files" not in container.output
+
+
+def test_nothing_is_written_without_consent_or_without_space(originals, tmp_path, monkeypatch):
+    volume = originals[FOUR][0]
+    before = volume.fingerprint()
+    code, _, error = in_process(volume, tmp_path, "")
+    assert code != 0 and f"{VARIABLE}=true" in error and len(error.splitlines()) == 4
+    assert "expected true, partial or false" in in_process(volume, tmp_path, "perhaps")[2]
+    # The objects have 9 MiB, of which 2+2 stores twice as much.
+    monkeypatch.setattr(Fs, "free_space", lambda self, path: (16 << 20, 32 << 20))
+    code, _, error = in_process(volume, tmp_path, "true")
+    assert code == 1 and "the import needs" in error and "16 MiB are free" in error
+    assert volume.fingerprint() == before
+
+
+def test_unreadable_objects_prevent_the_start_until_their_loss_is_accepted(originals, container, tmp_path):
+    volume, served = originals[ONE][0].copied_to(tmp_path / "volume"), originals[ONE][1]
+    bucket = volume.drives[0] / "plain"
+    flip(bucket / "sha1/xl.meta", 60)
+    code, _, error = in_process(volume, tmp_path, "true")
+    assert code == 3 and "plain/sha1: its xl.meta is damaged" in error and f"{VARIABLE}=partial" in error
+    assert not (volume.drives[0] / OWN_FOLDER).exists()
+
+    flip(bucket / "sha1/xl.meta", 60)
+    flip(bucket / "sha1/xl.meta")  # Damage to a body shows only when it is copied.
+    with started(container, volume, "true") as process:
+        assert process.wait(PATIENCE_S) == 3 and "plain/sha1: the body does not match" in container.output
+    with container.running("server", volume.source, **ROOT, **{VARIABLE: "partial"}):
+        served = served | {"plain": [row for row in served["plain"] if row["key"] != "sha1"]}
+        assert histories(container.client("root", KEY)) == served
+        assert "plain/sha1" in container.output and "the import was partial" in container.output
+
+
+def test_failing_writes_never_pass_for_unreadable_objects(originals, container, tmp_path, monkeypatch):
+    def refuse(*_):
+        raise RequestRefused("the drives are full", 507)
+
+    monkeypatch.setattr(S3Upload, "put_parts", refuse)
+    monkeypatch.setattr(keys, "_PAUSES_S", (0.0,))
+    monkeypatch.setattr(takeover, "_ATTEMPTS", 1)
+    volume = originals[ONE][0].copied_to(tmp_path / "volume")
+    environ = container.environ | ROOT | {VARIABLE: "partial", "OBJSTORE_LOG": "files"}
+    code, _, error = objstore("server", volume.source, "--address", "{}:{}".format(*container.address), environ=environ)
+    assert code == 1 and "plain/parts: the drives are full" in error and "requests keep failing" in error
+    assert "import has not ended" in in_process(volume, tmp_path, "")[2]
