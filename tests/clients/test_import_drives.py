@@ -5,6 +5,7 @@ import itertools
 import json
 import shutil
 import time
+import tracemalloc
 from contextlib import closing
 from dataclasses import astuple, replace
 
@@ -329,6 +330,20 @@ def test_all_sets_of_all_pools_are_read_and_none_may_be_left_out(run, tmp_path):
     run(replace(volume, pattern="b{4...7} a{4...11}"), "spread")
     assert [row for row in run.history("spread") if row["key"] != "0/0/hidden"] == served
     assert run.get("spread", "/0/0/hidden").body == b"MinIO does not list this"
+
+
+def test_the_memory_of_a_listing_does_not_grow_with_a_flat_bucket(four, tmp_path):
+    volume, count = four[0].copied_to(tmp_path / "copy"), 3000
+    for drive, number in itertools.product(volume.drives, range(count)):
+        (folder := drive / "flat" / f"{number:0200}").mkdir(parents=True)
+        (folder / "xl.meta").hardlink_to(drive / "plain/sha1/xl.meta")
+    keys = MinioVolume.open(volume.drives, pytest.fail).keys("flat")
+    tracemalloc.start()
+    try:
+        assert sum(int(key.name) + 1 for key in keys) == count * (count + 1) // 2
+        assert tracemalloc.get_traced_memory()[1] < count * 200
+    finally:
+        tracemalloc.stop()
 
 
 def test_wrong_drives_and_buckets_are_refused(one, four, run, tmp_path):

@@ -12,7 +12,6 @@ import os
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from itertools import chain, islice
-from pathlib import Path
 from typing import NamedTuple
 
 from objstore.admin.importing.drives.highway_hash import HASH_BYTES, shard_hash
@@ -24,7 +23,7 @@ from objstore.copying.errors import NotCopyable
 class ShardPlace(NamedTuple):
     """folder: The key's folder on one drive. inline_offset: Where the shard begins in xl.meta, if it is there."""
 
-    folder: Path
+    folder: str
     inline_offset: int | None
 
 
@@ -109,7 +108,7 @@ class _PartShards:
         if shard not in self._fds:
             folder, inline_offset = self._places[shard]
             name = f"{self._layout.folder}/part.{self._number}" if inline_offset is None else FILE_NAME
-            self._fds[shard] = os.open(folder / name, os.O_RDONLY | os.O_CLOEXEC)
+            self._fds[shard] = os.open(f"{folder}/{name}", os.O_RDONLY | os.O_CLOEXEC)
         return self._fds[shard]
 
 

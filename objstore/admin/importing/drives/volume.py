@@ -5,6 +5,7 @@
     DRIVE/.minio.sys/pool.bin/                        the list of the pools, as an object
 
 A key belongs to one erasure set of a pool, but all sets are searched, so the rule for its placement is not needed.
+The paths of keys are strings, because Python 3.12 never frees the names in a Path.
 """
 
 from __future__ import annotations
@@ -74,9 +75,9 @@ class MinioVolume:
         """Returns the buckets that at least half of the drives of some set have or may have."""
         found: set[str] = set()
         for members in self.sets:
-            listable = [drive for drive in members if drive is not None and _is_listable(drive)]
+            listable = [str(drive) for drive in members if drive is not None and _is_listable(str(drive))]
             if len(listable) < half_of(members):
-                raise NotCopyable(f"too few drives can be read: {', '.join(map(str, listable)) or 'none'}")
+                raise NotCopyable(f"too few drives can be read: {', '.join(listable) or 'none'}")
             counts = Counter(name for drive in listable for name in _folders_in(drive))
             unknown = len(members) - len(listable)
             found |= {name for name, count in counts.items() if count + unknown >= half_of(members)}
@@ -112,15 +113,16 @@ class MinioVolume:
         found: list[DriveVersion] = []
         has_remnant = False
         for members in self.sets:
-            files = [_read(drive / path) if drive else "too many drives are missing" for drive in members]
+            files = [_read(f"{drive}/{path}") if drive else "too many drives are missing" for drive in members]
             agreed = agreed_versions([each if isinstance(each, str) else each.versions for each in files])
             has_remnant |= agreed.has_remnant
             for version, positions in agreed.positions.items():
-                shards = {}
-                for position in positions if version.layout else ():
-                    drive, file = members[position], files[position]
-                    if drive and version.layout and isinstance(file, XlMeta) and position < len(version.layout.indexes):
-                        shards[version.layout.indexes[position]] = ShardPlace(drive / path, file.inline.get(version.id))
+                indexes = dict(enumerate(version.layout.indexes if version.layout else ()))
+                shards = {
+                    indexes[at]: ShardPlace(f"{members[at]}/{path}", file.inline.get(version.id))
+                    for at in positions
+                    if at in indexes and isinstance(file := files[at], XlMeta)
+                }
                 found.append(DriveVersion(version, shards))
         found.sort(key=lambda each: (-each.described.time_ns, bool(each.described.refusal)))
         newest: dict[str, DriveVersion] = {}
@@ -151,9 +153,9 @@ class MinioVolume:
     def _subfolders(self, bucket: str, folder: str) -> Iterator[str]:
         """Yields the path of each folder that any drive has in a folder, once. Raises _UnlistableFolder."""
         path = _file_name(f"{bucket}/{folder}")
-        places: list[Path] = []
+        places: list[str] = []
         for members in self.sets:
-            listable = [drive / path for drive in members if drive is not None and _is_listable(drive / path)]
+            listable = list(filter(_is_listable, (f"{drive}/{path}" for drive in members if drive is not None)))
             if len(listable) < half_of(members):
                 raise _UnlistableFolder(folder, "too many drives fail or refuse access")
             places += listable
@@ -161,7 +163,7 @@ class MinioVolume:
             try:
                 for name in _folders_in(place):
                     # Remembering the names instead would take memory for each key of a flat bucket.
-                    if not any(_is_folder(earlier / name) for earlier in reversed(places[:position])):
+                    if not any(_is_folder(f"{earlier}/{name}") for earlier in reversed(places[:position])):
                         yield folder + os.fsencode(name).decode(errors="surrogateescape")
             except OSError as error:
                 raise _UnlistableFolder(folder, error.strerror or str(error)) from None
@@ -186,20 +188,20 @@ def _file_name(text: str) -> str:
     return os.fsdecode(text.encode(errors="surrogateescape"))
 
 
-def _read(folder: Path) -> XlMeta | str:
+def _read(folder: str) -> XlMeta | str:
     """Returns a drive's versions of a key, or the reason why they cannot be read."""
     try:
-        with open(folder / FILE_NAME, "rb") as file:
+        with open(f"{folder}/{FILE_NAME}", "rb") as file:
             return read_xl_meta(file)
     except _ABSENT:
-        return OLD_FORMAT if os.path.isfile(folder / OLD_FILE_NAME) else XlMeta([], {})
+        return OLD_FORMAT if os.path.isfile(f"{folder}/{OLD_FILE_NAME}") else XlMeta([], {})
     except OSError as error:
         return f"its {FILE_NAME} cannot be read ({error.strerror})"
     except NotCopyable as error:
         return str(error)
 
 
-def _folders_in(folder: Path) -> Iterator[str]:
+def _folders_in(folder: str) -> Iterator[str]:
     """Raises OSError, unless the folder is missing."""
     try:
         with os.scandir(folder) as entries:
@@ -208,7 +210,7 @@ def _folders_in(folder: Path) -> Iterator[str]:
         return
 
 
-def _is_listable(folder: Path) -> bool:
+def _is_listable(folder: str) -> bool:
     """A folder is read to its end first, because a failure halfway would leave open which names are still due."""
     try:
         for _ in _folders_in(folder):
@@ -218,5 +220,5 @@ def _is_listable(folder: Path) -> bool:
     return True
 
 
-def _is_folder(path: Path) -> bool:
+def _is_folder(path: str) -> bool:
     return os.path.isdir(path) and not os.path.islink(path)
