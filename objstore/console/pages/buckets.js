@@ -2,7 +2,7 @@
 
 import { badgesOf } from "./badges.js";
 import { aws, isS3Name, objstore, quoted } from "./commands.js";
-import { commandNote, confirmRemoval, openForm } from "./dialogs.js";
+import { commandNote, confirmRemoval, openForm, unlessEntered } from "./dialogs.js";
 import { element, icon, iconButton, nameOf, searchField } from "./dom.js";
 import { addressOf } from "./objects.js";
 import { removeContainer, removeLockableVersions } from "./removal.js";
@@ -150,14 +150,15 @@ function openNewBucket(account, created) {
         title: "New bucket",
         content: [element("label", {}, "Name", field), advice, policyLabel, versionsLabel, lock.node, command.node],
         action: "Create",
-        isReady() {
+        whyDisabled() {
             const isOdd = name() !== "" && !isS3Name(name());
             advice.className = isOdd ? "doubtful" : "faint";
             advice.textContent = `${isOdd ? "S3 clients may refuse this name. " : ""}Use 3 to 63 lower-case letters, digits, hyphens and dots.`;
             versions.checked ||= lock.isOn();
             versions.disabled = lock.isOn();
             command.update();
-            return lock.isReady() && name() !== "";
+            const unconfirmed = lock.whyDisabled();
+            return unlessEntered(name(), "a name") || unconfirmed;
         },
         async run() {
             if (name().includes("/")) {

@@ -81,7 +81,7 @@ export function checkView(administration) {
                 command.node,
             ],
             action: "Start",
-            isReady: () => (command.update(), true),
+            whyDisabled: () => (command.update(), ""),
             run: async () => draw(await administration.ask("POST", "check", { ...(bucket.value ? { bucket: bucket.value } : {}), read_percent: Number(percent.value), repair: repair.checked })),
         });
     }

@@ -1,7 +1,7 @@
 // The administration page for the cluster's settings. The server never sends a secret.
 
 import { administrationView } from "./administration.js";
-import { commandNote, openDialog, openForm } from "./dialogs.js";
+import { commandNote, openDialog, openForm, unlessEntered } from "./dialogs.js";
 import { announce, element, icon, nameOf, searchField } from "./dom.js";
 import { RowList } from "./row_list.js";
 
@@ -70,7 +70,7 @@ export function configurationView(administration) {
             title: "Change setting",
             content: [...about, element("label", {}, "Value", value), hint, command.node],
             action: "Apply",
-            isReady: () => (command.update(), !row.is_secret || value.value !== ""),
+            whyDisabled: () => (command.update(), row.is_secret ? unlessEntered(value.value, "the secret") : ""),
             run: (say) => send(say, "settings", { values: { [row.name]: value.value } }),
         });
     }
@@ -95,7 +95,7 @@ export function configurationView(administration) {
             title: "New encryption key",
             content: [element("label", {}, "ID", id), element("p", {}, warning), command.node],
             action: "Create",
-            isReady: () => (command.update(), id.value !== ""),
+            whyDisabled: () => (command.update(), unlessEntered(id.value, "an ID")),
             run: (say) => send(say, "encryption-keys", { id: id.value }),
         });
     }

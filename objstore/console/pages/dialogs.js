@@ -4,6 +4,12 @@ import { element, iconButton, nameOf } from "./dom.js";
 
 const FIELDS = "input:enabled, select:enabled, textarea:enabled";
 
+/** Returns why a form that edits something cannot be submitted, or "". @param {boolean} isChanged */
+export const unlessChanged = (isChanged) => (isChanged ? "" : "Nothing has been changed yet.");
+
+/** Returns why a form cannot be submitted without a text, or "". @param {string} text @param {string} noun */
+export const unlessEntered = (text, noun) => (text ? "" : `Enter ${noun}.`);
+
 /**
  * Shows a dialog, which is removed from the document when it closes. Its first field gets the keyboard focus.
  *
@@ -31,18 +37,24 @@ export function openDialog(title, ...content) {
  * @param {string} options.action the label of the submit button
  * @param {boolean} [options.isDangerous]
  * @param {(say: (text: string) => void) => Promise<void>} options.run the action; it can report its progress through say()
- * @param {() => boolean} [options.isReady] whether the form can be submitted; called on each input
+ * @param {() => string} [options.whyDisabled] returns the reason that is shown beside the disabled submit button, or ""
+ *     if the form can be submitted; called on each input
  */
-export function openForm({ title, content, action, isDangerous = false, run, isReady = () => true }) {
+export function openForm({ title, content, action, isDangerous = false, run, whyDisabled = () => "" }) {
     const message = element("p", { role: "status" });
+    const reason = element("p", { class: "faint", "aria-live": "polite" });
     const submit = element("button", { type: "submit", class: isDangerous ? "danger" : "main" }, action);
     const cancel = element("button", { type: "button", click: () => dialog.close() }, "Cancel");
     const form = element("form", { submit: done, input: check, change: check }, ...content, message);
-    form.append(element("footer", {}, cancel, submit));
+    form.append(element("footer", {}, reason, cancel, submit));
     const dialog = openDialog(title, form);
 
     function check() {
-        submit.disabled = !isReady();
+        const text = whyDisabled();
+        if (text !== reason.textContent) {
+            reason.textContent = text;
+        }
+        submit.disabled = text !== "";
     }
 
     /** @param {SubmitEvent} event */
@@ -99,7 +111,7 @@ export function confirmRemoval({ title, name, shown = name, explanation, holdsSo
         ],
         action,
         isDangerous: true,
-        isReady: () => !holdsSomething || typed.value === name,
+        whyDisabled: () => (!holdsSomething || typed.value === name ? "" : typed.value ? "The text does not match." : "Confirm in the field above."),
         run,
     });
 }

@@ -1,6 +1,6 @@
 // The dialogs for a drive's details and for changes of drives, which show a plan before anything moves.
 
-import { commandText, openDialog, openForm } from "./dialogs.js";
+import { commandText, openDialog, openForm, unlessEntered } from "./dialogs.js";
 import { element, nameOf } from "./dom.js";
 import { progressView } from "./progress.js";
 import { countText, numberText, durationText, sizeText } from "./text.js";
@@ -52,7 +52,7 @@ export function openDrive(administration, node, drive, changed) {
             title: `Replace ${node}/${name}`,
             content: [element("p", {}, "Another drive of the same node takes over all its partitions."), element("label", {}, "New drive", by), lost.node],
             action: "Show the plan",
-            isReady: () => by.value !== "",
+            whyDisabled: () => unlessEntered(by.value, "the new drive"),
             run: () => openPlan(administration, "Replace this drive?", { action: "replace", node, drive: name, by: by.value, is_lost: lost.box.checked }, changed),
         });
     }
@@ -69,7 +69,7 @@ export function addDrive(administration, node, changed) {
         title: `Add a drive to ${node}`,
         content: [element("p", {}, "The new drive receives its share of all partitions."), element("label", {}, "New drive", drive)],
         action: "Show the plan",
-        isReady: () => drive.value !== "",
+        whyDisabled: () => unlessEntered(drive.value, "the new drive"),
         run: () => openPlan(administration, "Add this drive?", { action: "add", node, drive: drive.value }, changed),
     });
 }

@@ -127,7 +127,7 @@ function openRestore(account, container, folder, at, restored) {
             commandText(command(at)),
         ],
         action: "Restore",
-        isReady: () => isPlanned && steps.length > 0,
+        whyDisabled: () => (!isPlanned ? "There is no plan yet." : steps.length > 0 ? "" : "The plan is empty."),
         async run(say) {
             began ||= (await nextRows(account, container, { at: "now", prefix: folder, limit: "0" }, "")).at;
             await execute(account, container, steps, leftOut, () => dialog.open, say);

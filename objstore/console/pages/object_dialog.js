@@ -151,7 +151,7 @@ function openExpiry(account, container, name) {
         title: "Expire",
         content: [element("p", {}, nameOf(name, "whole")), element("label", {}, "Delete the object", when), command.node],
         action: "Save",
-        isReady: () => (command.update(), true),
+        whyDisabled: () => (command.update(), ""),
         run: () => account.expire(container, name, Number(when.value)),
     });
 }

@@ -4,7 +4,7 @@ import { openAccess } from "./access_dialog.js";
 import { badgesOf, moveText } from "./badges.js";
 import { aws, objstore } from "./commands.js";
 import { deletedList, deletedObjects } from "./deleted_objects.js";
-import { commandNote, confirmRemoval, openForm } from "./dialogs.js";
+import { commandNote, confirmRemoval, openForm, unlessEntered } from "./dialogs.js";
 import { element, icon, iconButton, nameOf, searchField } from "./dom.js";
 import { downloadArchive, downloadObject } from "./downloads.js";
 import { earlierState } from "./earlier_state.js";
@@ -329,7 +329,7 @@ function openNewFolder(account, container, parent) {
         title: "New folder",
         content: [element("label", {}, "Name", field), command.node],
         action: "Create",
-        isReady: () => (command.update(), names().length > 0),
+        whyDisabled: () => (command.update(), unlessEntered(names().join(""), "a name")),
         async run() {
             if (names().some((name) => name === "." || name === "..")) {
                 throw new Error("A folder cannot be named “.” or “..”.");

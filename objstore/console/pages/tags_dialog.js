@@ -1,7 +1,7 @@
 // The dialog for the tags of an object or container, which S3 clients see as well.
 
 import { aws, objstore } from "./commands.js";
-import { commandNote, openForm } from "./dialogs.js";
+import { commandNote, openForm, unlessChanged } from "./dialogs.js";
 import { element, iconButton, nameOf } from "./dom.js";
 
 const OF_OBJECT_MAX = 10;
@@ -77,7 +77,7 @@ export async function openTags(account, container, name = "", changed = () => {}
         title: "Tags",
         content: [element("p", {}, nameOf(place, "whole")), list, element("p", {}, add), command.node],
         action: "Save",
-        isReady: () => (command.update(), changes().length > 0),
+        whyDisabled: () => (command.update(), unlessChanged(changes().length > 0)),
         async run() {
             const wanted = pairs();
             if (new Set(wanted.map(([key]) => key)).size < wanted.length) {

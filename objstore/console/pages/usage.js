@@ -1,7 +1,7 @@
 // The administration page for the usage of buckets and users, and for their limits.
 
 import { administrationView } from "./administration.js";
-import { commandNote, openForm } from "./dialogs.js";
+import { commandNote, openForm, unlessEntered } from "./dialogs.js";
 import { announce, element, icon, nameOf, searchField } from "./dom.js";
 import { countText, numberText, sizeText } from "./text.js";
 
@@ -85,7 +85,7 @@ export function usageView(administration) {
                 command.node,
             ],
             action: "Apply",
-            isReady: () => (command.update(), name.value !== ""),
+            whyDisabled: () => (command.update(), unlessEntered(name.value, "a name")),
             run: async () => {
                 /** @type {{nodes: {name: string, text: string}[], warnings: string[]}} */
                 const { nodes, warnings } = await administration.ask("POST", "limits", { kind: kind.value, name: name.value.trim(), ...rates() });

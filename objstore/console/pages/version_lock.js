@@ -1,7 +1,7 @@
 // The retention and the legal hold of one version, and the deletion of a version that they may protect.
 
 import { aws } from "./commands.js";
-import { commandNote, openForm } from "./dialogs.js";
+import { commandNote, openForm, unlessChanged } from "./dialogs.js";
 import { element, nameOf } from "./dom.js";
 import { BYPASS, deleteVersion } from "./removal.js";
 import { orIfForbidden } from "./requests.js";
@@ -14,6 +14,7 @@ import { dateText } from "./text.js";
 /** @typedef {import("./account.js").VersionRow} VersionRow */
 /** @typedef {{mode: string, until: Date, isRetained: boolean, isHeld: boolean}} Lock mode is "" without a retention */
 
+const NEEDS_BYPASS = "Tick the box to bypass the retention.";
 const BYPASS_LABEL = "Bypass the governance retention";
 const BYPASS_OPTION = "--bypass-governance-retention";
 
@@ -80,13 +81,13 @@ export async function openLock(account, bucket, version, changed) {
         title: "Retention and legal hold",
         content: [...heading(version), mode.node, untilLabel, note, bypass.node, confirmation.node, hold.node, command.node],
         action: "Save",
-        isReady() {
+        whyDisabled() {
             untilLabel.hidden = until.disabled = !mode.value();
             const date = end();
             bypass.node.hidden = modeBefore !== GOVERNANCE || (mode.value() === GOVERNANCE && (date === null || date >= lock.until));
-            const isConfirmed = confirmation.isGiven(date && mode.value() === COMPLIANCE && changesRetention() ? `this version before ${timeText(date)}` : "");
+            const unconfirmed = confirmation.whyDisabled(date && mode.value() === COMPLIANCE && changesRetention() ? `this version before ${timeText(date)}` : "");
             command.update();
-            return (changesRetention() || changesHold()) && isConfirmed && (bypass.node.hidden || bypass.isOn());
+            return unlessChanged(changesRetention() || changesHold()) || unconfirmed || (bypass.node.hidden || bypass.isOn() ? "" : NEEDS_BYPASS);
         },
         async run() {
             const target = { key: version.name, versionId: version.version_id };
@@ -132,7 +133,7 @@ export async function openVersionRemoval(account, bucket, version, mayBeLocked, 
         content: [...heading(version), ...reasons.map((text) => element("p", { class: "doubtful" }, text)), element("p", { hidden: isRefused }, effect), bypass.node, command.node],
         action: "Delete",
         isDangerous: true,
-        isReady: () => (command.update(), !isRefused && (bypass.node.hidden || bypass.isOn())),
+        whyDisabled: () => (command.update(), isRefused ? "The version is locked." : bypass.node.hidden || bypass.isOn() ? "" : NEEDS_BYPASS),
         async run() {
             await deleteVersion(account, bucket, version, bypass.isOn());
             deleted();

@@ -74,7 +74,7 @@ export function openNewUser(administration, changed) {
         title: "New user",
         content: [element("label", {}, "Name", name), ...rights.nodes, command.node],
         action: "Create",
-        isReady: () => (command.update(), /^[^:]+:./.test(name.value)),
+        whyDisabled: () => (command.update(), /^[^:]+:./.test(name.value) ? "" : "Enter the name as account:user."),
         async run() {
             const [user, groups] = [name.value, rights.checkedGroups()];
             const hasGrants = groups.some(isGrant);
@@ -194,7 +194,7 @@ export function openUser(administration, { user, groups, keys }, changed) {
             title: `Change permissions of ${user}`,
             content: [...rights.nodes, command.node],
             action: "Change",
-            isReady: () => (command.update(), true),
+            whyDisabled: () => (command.update(), ""),
             async run() {
                 showMissedNodes(await administration.ask("PUT", path, { groups: rights.checkedGroups() }));
                 changed();
@@ -230,7 +230,7 @@ export function openUser(administration, { user, groups, keys }, changed) {
             title: `New access key for ${user}`,
             content: [element("label", {}, "Description", name), element("label", {}, "Valid for", lifetime), command.node],
             action: "Create",
-            isReady: () => (command.update(), true),
+            whyDisabled: () => (command.update(), ""),
             async run() {
                 const seconds = Number(lifetime.value);
                 const expires = seconds ? Math.floor(Date.now() / 1000) + seconds : null;

@@ -1,7 +1,7 @@
 // The dialogs that create, show and delete a user, a group or a role.
 
 import { replaceContent } from "../administration.js";
-import { commandNote, confirmRemoval, openDialog, openForm } from "../dialogs.js";
+import { commandNote, confirmRemoval, openDialog, openForm, unlessEntered } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { grantFields, grantPolicy } from "./bucket_rights.js";
 import { withRepair } from "./iam.js";
@@ -66,7 +66,7 @@ export function openNewIdentity(iam, kind, changed) {
         title: `New ${lower}`,
         content: [element("label", {}, "Name", field), buckets, equivalent.node],
         action: "Create",
-        isReady: () => (equivalent.update(), field.value.trim() !== ""),
+        whyDisabled: () => (equivalent.update(), unlessEntered(field.value.trim(), "a name")),
         run: () => create(field.value.trim(), {}, grants().size > 0 ? grantPolicy(grants()) : ""),
     });
 }

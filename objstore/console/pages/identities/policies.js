@@ -1,6 +1,6 @@
 // The editor of IAM's policy documents, and the actions on managed policies. The server validates every document.
 
-import { commandNote, confirmRemoval, openDialog, openForm } from "../dialogs.js";
+import { commandNote, confirmRemoval, openDialog, openForm, unlessChanged, unlessEntered } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { withRepair } from "./iam.js";
 
@@ -49,7 +49,7 @@ export function openEditor({ title, name, text, label = "Policy", note = "", com
         title,
         content: [heading, element("label", {}, label, editor), ...(note ? [element("p", { class: "faint" }, note)] : []), equivalent.node],
         action: name ? "Save" : "Create",
-        isReady: () => (equivalent.update(), name ? editor.value !== text : wanted() !== ""),
+        whyDisabled: () => (equivalent.update(), name ? unlessChanged(editor.value !== text) : unlessEntered(wanted(), "a name")),
         async run() {
             if (/:::BUCKET["/]/.test(editor.value)) {
                 throw new Error("Replace BUCKET with the name of a bucket.");

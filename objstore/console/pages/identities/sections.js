@@ -187,5 +187,5 @@ function inlinePolicies(iam, kind, name, changed) {
 function openChoice(title, label, options, action, run) {
     const prompt = element("option", { value: "" }, options.length > 0 ? "Choose …" : `There is no further ${label.toLowerCase()}`);
     const select = element("select", {}, prompt, ...options.map(([value, text]) => element("option", { value }, text)));
-    openForm({ title, content: [element("label", {}, label, select)], action, isReady: () => select.value !== "", run: () => run(select.value) });
+    openForm({ title, content: [element("label", {}, label, select)], action, whyDisabled: () => (select.value ? "" : `Choose a ${label.toLowerCase()}.`), run: () => run(select.value) });
 }

@@ -1,7 +1,7 @@
 // A bucket's default encryption, and the description of an object's encryption.
 
 import { objstore } from "../commands.js";
-import { commandNote, openForm } from "../dialogs.js";
+import { commandNote, openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { escaped, orIfAbsent, s3Request, serialized, tag } from "../s3.js";
 
@@ -68,10 +68,10 @@ export async function edit(account, bucket, changed) {
         title: "Default encryption",
         content: [element("p", {}, nameOf(bucket, "whole")), element("label", {}, "Encryption", mode), keyLabel, note, command.node],
         action: "Save",
-        isReady() {
+        whyDisabled() {
             keyLabel.hidden = mode.value !== KMS;
             command.update();
-            return isChanged();
+            return unlessChanged(isChanged());
         },
         async run() {
             // The form does not show the rest of the rule, such as a block on SSE-C, which must be kept.

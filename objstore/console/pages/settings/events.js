@@ -1,7 +1,7 @@
 // The editor of a bucket's notification rules. A rule chooses among the targets that the operator has defined.
 
 import { aws } from "../commands.js";
-import { commandNote, commandText, openForm } from "../dialogs.js";
+import { commandNote, commandText, openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { escaped, s3Request, tag } from "../s3.js";
 import { countText } from "../text.js";
@@ -42,7 +42,7 @@ export async function edit(account, bucket, saved) {
         title: "Event rules",
         content: [element("p", {}, nameOf(bucket, "whole")), ...notes, rules.node, command.node],
         action: "Save",
-        isReady: () => (command.update(), rules.xml() !== before),
+        whyDisabled: () => (command.update(), unlessChanged(rules.xml() !== before)),
         async run() {
             if (!rules.forms().every((rule) => rule.hasEvent())) {
                 throw new Error("Each rule needs at least one type of event.");

@@ -2,7 +2,7 @@
 
 import { textOf } from "../account.js";
 import { quoted } from "../commands.js";
-import { commandNote, openForm } from "../dialogs.js";
+import { commandNote, openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 
 /**
@@ -39,7 +39,7 @@ export function openHeaderForm(account, bucket, { title, fields, wanted, command
         title,
         content: [element("p", {}, nameOf(bucket, "whole")), ...fields, command.node],
         action: "Save",
-        isReady: () => (command.update(), changes().length > 0),
+        whyDisabled: () => (command.update(), unlessChanged(changes().length > 0)),
         run: async () => saved(await account.change(bucket, Object.fromEntries(changes()))),
     });
 }

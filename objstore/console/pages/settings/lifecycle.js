@@ -1,7 +1,7 @@
 // The editor of a bucket's lifecycle rules. A rule that has more than the form can show is saved unchanged.
 
 import { aws } from "../commands.js";
-import { commandNote, openForm } from "../dialogs.js";
+import { commandNote, openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { escaped, orIfAbsent, s3Request, serialized, tag } from "../s3.js";
 import { countText } from "../text.js";
@@ -46,7 +46,7 @@ export async function edit(account, bucket, saved) {
         title: "Lifecycle rules",
         content: [element("p", {}, nameOf(bucket, "whole")), note, rules.node, command.node],
         action: "Save",
-        isReady: () => (command.update(), rules.xml() !== before),
+        whyDisabled: () => (command.update(), unlessChanged(rules.xml() !== before)),
         async run() {
             if (!rules.forms().every((rule) => rule.hasAction())) {
                 throw new Error("Each rule needs at least one number of days.");

@@ -1,7 +1,7 @@
 // A bucket's object lock and its default retention. The locks of single versions are in ../version_lock.js.
 
 import { objstore } from "../commands.js";
-import { commandNote, openForm } from "../dialogs.js";
+import { commandNote, openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { orIfAbsent, s3Request, tag } from "../s3.js";
 import { countText } from "../text.js";
@@ -32,14 +32,14 @@ export async function edit(account, bucket, changed) {
         title: "Object lock",
         content: [element("p", {}, nameOf(bucket, "whole")), fields.node, command.node],
         action: "Save",
-        isReady: () => (command.update(), fields.isReady() && fields.isChanged()),
+        whyDisabled: () => (command.update(), fields.whyDisabled() || unlessChanged(fields.isChanged())),
         // Versioning may have been enabled even if the lock was refused.
         run: () => fields.save(account, bucket).finally(changed),
     });
 }
 
 /**
- * Creates the fields for a bucket's object lock. The form must call isReady() on each input.
+ * Creates the fields for a bucket's object lock. The form must call whyDisabled() on each input.
  *
  * @param {DefaultRetention | null} stored null if the bucket has no object lock
  */
@@ -60,11 +60,11 @@ export function lockFields(stored) {
     const optionBefore = option();
     const isChanged = () => option() !== optionBefore;
 
-    function isReady() {
+    function whyDisabled() {
         details.hidden = !enabled.isOn();
         period.hidden = count.disabled = details.hidden || !mode.value();
         const needsConfirmation = enabled.isOn() && mode.value() === COMPLIANCE && isChanged();
-        return confirmation.isGiven(needsConfirmation ? `a new version for ${periodText(wanted())}` : "");
+        return confirmation.whyDisabled(needsConfirmation ? `a new version for ${periodText(wanted())}` : "");
     }
 
     /** Enables versioning and object lock. Throws S3Error. @type {(account: Account, bucket: string) => Promise<void>} */
@@ -76,7 +76,7 @@ export function lockFields(stored) {
         await s3Request(account, "PUT", bucket, "object-lock", { body: tag("ObjectLockConfiguration", tag("ObjectLockEnabled", "Enabled") + rule) });
     }
 
-    return { node: element("div", { class: "fields" }, enabled.node, details), isOn: enabled.isOn, option, isChanged, isReady, save };
+    return { node: element("div", { class: "fields" }, enabled.node, details), isOn: enabled.isOn, option, isChanged, whyDisabled, save };
 }
 
 /** Creates the warning and the checkbox with which the user accepts compliance mode. */
@@ -87,20 +87,20 @@ export function complianceConfirmation() {
     let shown = "";
 
     /**
-     * Shows the warning and returns whether it is accepted. A different warning must be accepted again.
+     * Shows the warning and returns "" if it is accepted. A different warning must be accepted again.
      *
      * @param {string} subject what cannot be deleted, and for how long; "" if no confirmation is needed
      */
-    function isGiven(subject) {
+    function whyDisabled(subject) {
         if (subject !== shown) {
             [shown, accepted.input.checked] = [subject, false];
             warning.textContent = `Nobody, not even an administrator, will be able to delete ${subject}.`;
         }
         node.hidden = !subject;
-        return !subject || accepted.isOn();
+        return !subject || accepted.isOn() ? "" : "Tick the box to confirm compliance mode.";
     }
 
-    return { node, isGiven };
+    return { node, whyDisabled };
 }
 
 /**

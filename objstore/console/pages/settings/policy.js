@@ -1,7 +1,7 @@
 // The editor of a bucket's policy. The server validates the policy when it is saved, and stores only a valid one.
 
 import { aws } from "../commands.js";
-import { commandNote, openForm } from "../dialogs.js";
+import { commandNote, openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { orIfAbsent, s3Request } from "../s3.js";
 import { countText } from "../text.js";
@@ -56,7 +56,7 @@ export async function edit(account, bucket, changed) {
         title: "Bucket policy",
         content: [element("p", {}, nameOf(bucket, "whole")), element("label", {}, "Policy", editor), element("label", {}, "Add an example statement", example), note, command.node],
         action: "Save",
-        isReady: () => (command.update(), wanted() !== before),
+        whyDisabled: () => (command.update(), unlessChanged(wanted() !== before)),
         async run() {
             if (wanted().includes(USER.AWS)) {
                 throw new Error("Replace ACCOUNT and USER with the two parts of the user's name.");

@@ -1,7 +1,7 @@
 // What anonymous clients may do, whether a policy or an ACL allows it. The levels are those of `objstore bucket set --public`.
 
 import { objstore } from "../commands.js";
-import { commandNote, openForm } from "../dialogs.js";
+import { commandNote, openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { s3Request } from "../s3.js";
 
@@ -47,7 +47,7 @@ export async function edit(account, bucket, changed) {
         title: "Public access",
         content: [element("p", {}, nameOf(bucket, "whole")), element("label", {}, "Access without a login", wanted), element("p", { class: "faint" }, notes.join(" ")), command.node],
         action: "Save",
-        isReady: () => (command.update(), wanted.value !== level),
+        whyDisabled: () => (command.update(), unlessChanged(wanted.value !== level)),
         async run() {
             await s3Request(account, "PUT", bucket, "publicLevel", { body: wanted.value });
             changed();

@@ -2,7 +2,7 @@
 
 import { keepFresh, replaceContent } from "../administration.js";
 import { objstore } from "../commands.js";
-import { commandText, openForm } from "../dialogs.js";
+import { commandText, openForm, unlessChanged } from "../dialogs.js";
 import { announce, element, nameOf } from "../dom.js";
 import { orIfForbidden } from "../requests.js";
 import { escaped, orIfAbsent, s3Request, serialized, tag } from "../s3.js";
@@ -49,7 +49,7 @@ export async function edit(account, bucket, saved) {
         title: "Replication rules",
         content: [element("p", {}, nameOf(bucket, "whole")), ...(targets.length > 0 ? [] : [note]), statuses, rules.node, commandText(objstore(account, "replicate", "list", bucket))],
         action: "Save",
-        isReady: () => rules.xml() !== before,
+        whyDisabled: () => unlessChanged(rules.xml() !== before),
         async run(say) {
             say("Checking the destinations …");
             const body = tag("ReplicationConfiguration", tag("Role", escaped(textIn(stored, "Role"))) + rules.xml());

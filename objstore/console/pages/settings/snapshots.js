@@ -1,7 +1,7 @@
 // The snapshots of a bucket and their schedule (s3/operations/snapshots.py).
 
 import { objstore } from "../commands.js";
-import { commandNote, openDialog, openForm } from "../dialogs.js";
+import { commandNote, openDialog, openForm, unlessEntered } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { s3Request } from "../s3.js";
 import { countText } from "../text.js";
@@ -60,7 +60,7 @@ function openCreation(account, bucket, changed) {
         title: "New snapshot",
         content: [name.node, command.node],
         action: "Create",
-        isReady: () => (command.update(), name.value() !== ""),
+        whyDisabled: () => (command.update(), unlessEntered(name.value(), "a name")),
         run: () => s3Request(account, "PUT", bucket, "snapshots", { name: name.value() }).then(changed),
     });
 }
@@ -88,7 +88,7 @@ function openSchedule(account, bucket, before, changed) {
         title: "Schedule of snapshots",
         content: [every.node, limits],
         action: "Save",
-        isReady: () => ((limits.hidden = isOff()), isOff() || count.value !== "" || days.value !== ""),
+        whyDisabled: () => ((limits.hidden = isOff()), isOff() ? "" : unlessEntered(count.value + days.value, "a number of snapshots or of days")),
         run: () => s3Request(account, isOff() ? "DELETE" : "PUT", bucket, "snapshot-schedule", wanted()).then(changed),
     });
 }

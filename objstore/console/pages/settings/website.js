@@ -1,7 +1,7 @@
 // The editor of a bucket's website: its index and error documents, and its redirects.
 
 import { aws, isS3Name } from "../commands.js";
-import { commandNote, openForm } from "../dialogs.js";
+import { commandNote, openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { escaped, orIfAbsent, s3Request, tag } from "../s3.js";
 import { choiceField, ruleBox, ruleList, textField, textIn } from "./fields.js";
@@ -58,12 +58,12 @@ export async function edit(account, bucket, changed) {
         title: "Static website",
         content: [element("p", {}, nameOf(bucket, "whole")), mode.node, serving, redirecting, loss, command.node],
         action: "Save",
-        isReady() {
+        whyDisabled() {
             serving.hidden = mode.value() !== "serve";
             redirecting.hidden = mode.value() !== "redirect";
             loss.hidden = !stored || Boolean(redirectAll) || mode.value() === "serve";
             command.update();
-            return wanted() !== before;
+            return unlessChanged(wanted() !== before);
         },
         async run() {
             if (mode.value() && !isS3Name(bucket)) {
