@@ -1,5 +1,6 @@
 // The session, and the client of the Swift API at the proxy's address.
 
+import { resellerPrefix } from "./account_names.js";
 import { RequestError, fetchOk } from "./requests.js";
 
 /**
@@ -132,7 +133,7 @@ export class Account {
 
     /** The name without the reseller prefix, as in user names. */
     get shortName() {
-        return this.name.replace(/^[^_]*_(?=.)/, "");
+        return this.name.slice(resellerPrefix(this.session).length);
     }
 
     /** Returns false, and ends the session in the page, if the proxy no longer accepts the token. */

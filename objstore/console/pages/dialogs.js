@@ -167,5 +167,5 @@ export function openSecrets(title, values) {
         const field = element("input", { readonly: true, value, focus: () => field.select() });
         return element("div", { class: "copied" }, element("label", {}, label, field), copyButton(field, message, `Copy ${label}`));
     });
-    openDialog(title, ...fields, message);
+    return openDialog(title, ...fields, message);
 }

@@ -43,12 +43,17 @@ function decodedName(name) {
 /** @param {Grants} grants */
 export const grantGroups = (grants) => [...grants].map(([bucket, right]) => `.${right}:${encodeURIComponent(bucket)}`);
 
-/** Returns the IAM policy. Throws an Error for a name that an ARN cannot express. @param {Grants} grants */
-export function grantPolicy(grants) {
+/** Returns why grantGroups() would not grant what it seems to, or "". @param {Grants} grants */
+export const grantsProblem = (grants) => ([...grants.keys()].some((name) => /[*/]/.test(name)) ? "Name each bucket. Wildcards and folders are not supported." : "");
+
+/** Returns why grantPolicy() cannot express the rights, or "". @param {Grants} grants */
+export function policyProblem(grants) {
     const odd = [...grants.keys()].find((bucket) => !isS3Name(bucket));
-    if (odd !== undefined) {
-        throw new Error(`“${odd}” is not the name of an S3 bucket.`);
-    }
+    return odd === undefined ? "" : `“${odd}” is not the name of an S3 bucket.`;
+}
+
+/** Returns the IAM policy. @param {Grants} grants without a policyProblem() */
+export function grantPolicy(grants) {
     /** @type {(actions: string[], buckets: string[]) => object[]} */
     const allow = (actions, buckets) => {
         const names = buckets.flatMap((bucket) => [bucket, `${bucket}/*`, `${bucket}_segments`, `${bucket}_segments/*`]);

@@ -3,10 +3,11 @@
 
 import { openAccessOf } from "../access_dialog.js";
 import { Account } from "../account.js";
+import { resellerPrefix } from "../account_names.js";
 import { commandNote, confirmRemoval, openDialog, openForm, openSecrets } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { countText, dateText } from "../text.js";
-import { grantFields, grantGroups, grantsIn, isGrant } from "./bucket_rights.js";
+import { grantFields, grantGroups, grantsIn, grantsProblem, isGrant } from "./bucket_rights.js";
 
 /**
  * @typedef {{id: string, user: string, name: string, until: string | null, is_valid: boolean}} AccessKey
@@ -36,11 +37,10 @@ export async function clusterUsers(administration) {
  * Returns the account of a user, accessed as the administrator.
  *
  * @param {Administration} administration
- * @param {string} user as account:user
+ * @param {string} user as account:user, or only the account
  */
 export function accountOf(administration, user) {
-    const own = new Account(administration.session, () => {});
-    return own.other(own.name.slice(0, -own.shortName.length) + user.split(":")[0]);
+    return new Account(administration.session, () => {}).other(resellerPrefix(administration.session) + user.split(":")[0]);
 }
 
 /**
@@ -62,36 +62,6 @@ export async function removeUser(administration, user, changed) {
     });
 }
 
-/**
- * @param {Administration} administration
- * @param {() => void} changed
- */
-export function openNewUser(administration, changed) {
-    const name = element("input", { autocomplete: "off", autocapitalize: "none", spellcheck: "false", required: true, placeholder: "account:user" });
-    const rights = rightsFields([".admin"], () => accountOf(administration, name.value));
-    const command = commandNote(() => administration.command("user add", name.value || "ACCOUNT:USER", ...groupWords(rights.groups())));
-    openForm({
-        title: "New user",
-        content: [element("label", {}, "Name", name), ...rights.nodes, command.node],
-        action: "Create",
-        whyDisabled: () => (command.update(), /^[^:]+:./.test(name.value) ? "" : "Enter the name as account:user."),
-        async run() {
-            const [user, groups] = [name.value, rights.checkedGroups()];
-            const hasGrants = groups.some(isGrant);
-            const accounts = new Set((await clusterUsers(administration)).map((row) => row.user.split(":")[0]));
-            if (hasGrants && !accounts.has(user.split(":")[0])) {
-                throw new Error(`There is no account “${user.split(":")[0]}”. The buckets must belong to the user's own account, such as “${[...accounts][0]}”.`);
-            }
-            const made = await administration.ask("POST", "users", { user, groups });
-            // The user exists, so its key is shown even if the second request fails.
-            const pair = hasGrants ? await administration.ask("POST", "access-keys", { user, name: "", expires: null }).catch(() => null) : null;
-            openSecrets(`Key of ${user}`, { User: user, Key: made.key, ...(pair && { "Access key": pair.id, "Secret key": pair.secret }) });
-            showMissedNodes(made);
-            changed();
-        },
-    });
-}
-
 /** @param {string[]} groups */
 export function shortRights(groups) {
     if (groups.includes(".reseller_admin")) {
@@ -103,7 +73,7 @@ export function shortRights(groups) {
 }
 
 /** @param {string[]} groups */
-function groupWords(groups) {
+export function groupWords(groups) {
     const grants = [...grantsIn(groups)].flatMap(([bucket, right]) => [`--${right}`, bucket]);
     return groups.length > 0 ? [...groups.filter((group) => !isGrant(group)).flatMap((group) => ["--group", group]), ...grants] : ["--no-groups"];
 }
@@ -127,19 +97,13 @@ function rightsFields(initial, owner) {
     const broad = () => boxes.filter(({ box }) => box.checked).map(({ box }) => box.name);
     const groups = () => [...broad(), ...more.value.split(/\s+/).filter(Boolean), ...grantGroups(buckets.grants())];
 
-    /** Returns groups(), or throws an Error if they would not do what they seem to. */
-    function checkedGroups() {
-        const names = [...buckets.grants().keys()];
-        if (names.some((name) => /[*/]/.test(name))) {
-            throw new Error("Name each bucket. Wildcards and folders are not supported.");
-        }
-        if (names.length > 0 && broad().length > 0) {
-            throw new Error("The ticked permission grants more than the rights in buckets. Use one or the other.");
-        }
-        return groups();
+    /** Returns why groups() would not do what it seems to, or "". */
+    function problem() {
+        const isMixed = buckets.grants().size > 0 && broad().length > 0;
+        return grantsProblem(buckets.grants()) || (isMixed ? "The ticked permission grants more than the rights in buckets. Use one or the other." : "");
     }
 
-    return { nodes: [...boxes.map(({ node }) => node), buckets.node, element("label", {}, "Other groups, for use in ACLs", more)], groups, checkedGroups };
+    return { nodes: [...boxes.map(({ node }) => node), buckets.node, element("label", {}, "Other groups, for use in ACLs", more)], groups, problem };
 }
 
 /**
@@ -153,7 +117,7 @@ export function openUser(administration, { user, groups, keys }, changed) {
     const path = `users/${encodeURIComponent(user)}`;
     const items = element("ul", { class: "versions" }, ...keys.map(keyItem));
     const button = (/** @type {string} */ text, /** @type {() => void} */ click) => element("button", { type: "button", click }, text);
-    const footer = element("footer", {}, button("Change permissions", changeRights), button("New key", newKey), button("New access key", newAccessKey), button("Access", access));
+    const footer = element("footer", {}, button("Change permissions", changeRights), button("New password", newKey), button("New access key", newAccessKey), button("Access", access));
     const heading = element("h3", {}, "S3 access keys");
     const dialog = openDialog("User", element("p", {}, nameOf(user, "whole")), element("p", {}, rightsText(groups)), heading, items, footer);
 
@@ -194,9 +158,9 @@ export function openUser(administration, { user, groups, keys }, changed) {
             title: `Change permissions of ${user}`,
             content: [...rights.nodes, command.node],
             action: "Change",
-            whyDisabled: () => (command.update(), ""),
+            whyDisabled: () => (command.update(), rights.problem()),
             async run() {
-                showMissedNodes(await administration.ask("PUT", path, { groups: rights.checkedGroups() }));
+                showMissedNodes(await administration.ask("PUT", path, { groups: rights.groups() }));
                 changed();
             },
         });
@@ -207,12 +171,12 @@ export function openUser(administration, { user, groups, keys }, changed) {
         const command = commandNote(() => administration.command("user passwd", user));
         command.update();
         openForm({
-            title: `New key for ${user}`,
-            content: [element("p", {}, "The old key stops working immediately, as do all sessions and the first access key, which are derived from it."), command.node],
-            action: "Create new key",
+            title: `New password for ${user}`,
+            content: [element("p", {}, "The old password stops working immediately, as do all sessions and the first access key, which are derived from it."), command.node],
+            action: "Create new password",
             async run() {
                 const made = await administration.ask("POST", path);
-                openSecrets(`Key of ${user}`, { User: user, Key: made.key });
+                openSecrets(`Password of ${user}`, { User: user, Password: made.key });
                 showMissedNodes(made);
                 changed();
             },
@@ -257,7 +221,7 @@ function rightsText(groups) {
  *
  * @param {{notes: string[]}} response
  */
-function showMissedNodes({ notes }) {
+export function showMissedNodes({ notes }) {
     if (notes.length > 0) {
         openDialog("Some nodes have not received the change", ...notes.map((note) => element("p", {}, note)));
     }

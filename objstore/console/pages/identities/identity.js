@@ -1,9 +1,9 @@
-// The dialogs that create, show and delete a user, a group or a role.
+// The dialogs that show and delete an IAM user, group or role, and that create a group or a role.
 
 import { replaceContent } from "../administration.js";
 import { commandNote, confirmRemoval, openDialog, openForm, unlessEntered } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
-import { grantFields, grantPolicy } from "./bucket_rights.js";
+import { grantFields, grantPolicy, policyProblem } from "./bucket_rights.js";
 import { withRepair } from "./iam.js";
 import { nameField, openEditor, policyText } from "./policies.js";
 import { sectionsOf } from "./sections.js";
@@ -14,7 +14,7 @@ import { sectionsOf } from "./sections.js";
  */
 
 const TRUST = policyText({ Effect: "Allow", Principal: { AWS: "arn:aws:iam:::root" }, Action: "sts:AssumeRole" });
-const GRANTS = "bucket-rights";
+export const GRANTS = "bucket-rights";
 const LOSSES = {
     User: "The user's access keys are revoked, and the user's inline policies are deleted. The account's data is kept.",
     Group: "Its users lose the group's permissions, and its inline policies are deleted.",
@@ -23,7 +23,7 @@ const LOSSES = {
 
 /**
  * @param {Iam} iam
- * @param {Kind} kind
+ * @param {"Group" | "Role"} kind
  * @param {() => void} changed
  */
 export function openNewIdentity(iam, kind, changed) {
@@ -40,7 +40,7 @@ export function openNewIdentity(iam, kind, changed) {
         } finally {
             changed();
         }
-        // A new identity has no keys or members, so its dialog follows as soon as the form has closed.
+        // A new identity has no policies or members, so its dialog follows as soon as the form has closed.
         window.setTimeout(() => openIdentity(iam, kind, name));
     }
 
@@ -66,7 +66,7 @@ export function openNewIdentity(iam, kind, changed) {
         title: `New ${lower}`,
         content: [element("label", {}, "Name", field), buckets, equivalent.node],
         action: "Create",
-        whyDisabled: () => (equivalent.update(), unlessEntered(field.value.trim(), "a name")),
+        whyDisabled: () => (equivalent.update(), unlessEntered(field.value.trim(), "a name") || policyProblem(grants())),
         run: () => create(field.value.trim(), {}, grants().size > 0 ? grantPolicy(grants()) : ""),
     });
 }

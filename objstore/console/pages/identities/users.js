@@ -6,9 +6,10 @@ import { RequestError } from "../requests.js";
 import { RowList } from "../row_list.js";
 import { S3Error } from "../s3.js";
 import { countText } from "../text.js";
-import { accountOf, clusterUsers, openNewUser, openUser, removeUser, shortRights } from "./cluster_users.js";
+import { accountOf, clusterUsers, openUser, removeUser, shortRights } from "./cluster_users.js";
 import { Iam } from "./iam.js";
-import { openIdentity, openNewIdentity, removeIdentity } from "./identity.js";
+import { openIdentity, removeIdentity } from "./identity.js";
+import { openNewUser } from "./new_user.js";
 
 /** @typedef {{name: string, keys: string[] | null, rights: string, open: () => void, remove?: () => unknown}} ListedUser */
 
@@ -30,8 +31,7 @@ export function userList(iam, administration) {
     const search = searchField("Search by name or access key", () => void list.load());
     const again = () => ((all = null), void list.load({ isSame: true }));
     const note = element("p", { class: "faint", hidden: true });
-    const addUser = element("button", { type: "button", class: "main", hidden: true, click: () => openNewUser(administration, again) }, icon("add"), "New user");
-    const addIam = element("button", { type: "button", hidden: true, click: () => openNewIdentity(iam, "User", again) });
+    const add = element("button", { type: "button", class: "main", hidden: true }, icon("add"), "New user");
 
     /** @type {RowList<ListedUser>} */
     const list = new RowList({
@@ -49,7 +49,7 @@ export function userList(iam, administration) {
             return rows.filter(({ name, keys }) => name.toLowerCase().includes(wanted.toLowerCase()) || keys?.includes(wanted));
         },
         empty() {
-            const none = "No IAM users yet. Create one to give a person or an application its own keys.";
+            const none = "No users yet. Create one to give a person or an application its own keys.";
             return element("div", { class: "nothing" }, icon("user"), element("p", {}, search.input.value ? "No user or access key matches." : none));
         },
     });
@@ -66,7 +66,7 @@ export function userList(iam, administration) {
     async function ofAccount(isLimited) {
         try {
             const rows = await iamUsers(iam, "");
-            offerIam("New user", "main");
+            offerNewUser(null, true);
             say(isLimited ? "These are the IAM users of your account. Only a cluster administrator sees the users in the cluster's configuration, such as the account's owners." : "");
             return rows;
         } catch (error) {
@@ -90,10 +90,7 @@ export function userList(iam, administration) {
         unlisted = new Map(accounts.slice(asked.length).map((name) => [name, null]));
         const advice = unlisted.size > 0 ? " To see those of one account, search for its name followed by a colon." : "";
         say(missing > 0 ? `The IAM users of ${countText(missing, "account")} are not listed.${advice}` : "");
-        addUser.hidden = false;
-        if (results[0].status === "fulfilled") {
-            offerIam("New IAM user", "");
-        }
+        offerNewUser(accounts, results[0].status === "fulfilled");
         const configured = users.map((row) => ({
             name: row.user,
             keys: row.keys.map(({ id }) => id),
@@ -135,10 +132,10 @@ export function userList(iam, administration) {
         }));
     }
 
-    /** @param {string} text @param {string} style a CSS class */
-    function offerIam(text, style) {
-        addIam.replaceChildren(icon("add"), text);
-        Object.assign(addIam, { className: style, hidden: false });
+    /** @param {string[] | null} accounts @param {boolean} hasIam */
+    function offerNewUser(accounts, hasIam) {
+        add.onclick = () => openNewUser({ iam, hasIam, administration, accounts }, again);
+        add.hidden = false;
     }
 
     /** @param {string} text */
@@ -147,7 +144,7 @@ export function userList(iam, administration) {
     }
 
     void list.load();
-    return [element("div", { class: "bar tools" }, search.node, addIam, addUser), note, list.node];
+    return [element("div", { class: "bar tools" }, search.node, add), note, list.node];
 }
 
 /** @param {ListedUser} one @param {ListedUser} other */
