@@ -15,7 +15,7 @@ def _yes_no_or_both(value: str) -> bool | None:
     return parsed
 
 
-_reserve = SettingType(Reserve.parse, "bytes, or a percentage such as 1%")
+_reserve = SettingType(Reserve.parse, "bytes, or a percentage such as 1%", is_plain=True)
 _serving = SettingType(_yes_no_or_both, "yes, no, or empty")
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from objstore.config.settings import Settings, SettingType, boolean, decimal, number, setting, text
 from objstore.runtime.disk.devices import Reserve
 
-_reserve = SettingType(Reserve.parse, "bytes, or a percentage such as 1%")
+_reserve = SettingType(Reserve.parse, "bytes, or a percentage such as 1%", is_plain=True)
 _header_names = SettingType(
     lambda value: tuple(dict.fromkeys(name.strip().lower() for name in value.split(",") if name.strip())),
     "header names separated by commas",

@@ -34,9 +34,11 @@ from objstore.config.site import SITE_ENTRY
 from objstore.middleware.encryption.root_secrets import SECRET_BYTES_MIN
 from objstore.proxy.register import RegisterUnavailable
 from objstore.runtime.process import lock
+from objstore.s3.settings import MINIO_DEFAULTS
 
 HIDDEN = "(secret)"
 _VALUE_MAX = 4096
+_MINIO_SWITCH = "s3api.minio_defaults"
 _KEY_ID = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,63}")
 
 
@@ -219,6 +221,16 @@ def _effective(name: str, value: str | None) -> str:
     return value if value is not None else "" if definition is None else str(definition.metadata["default"])
 
 
+def _default(name: str, node: NodeCatalog) -> str:
+    """Returns the value of a setting that is not set. For some of the S3 API, it depends on minio_defaults."""
+    component, _, key = name.rpartition(".")
+    if component == "s3api" and key in MINIO_DEFAULTS:
+        switches = (_effective(_MINIO_SWITCH, node.value(each.place)) for each in node.places(_MINIO_SWITCH))
+        if any(_meaning(_MINIO_SWITCH, text) == repr(True) for text in switches):
+            return MINIO_DEFAULTS[key]
+    return _effective(name, None)
+
+
 def _meaning(name: str, text: str) -> str:
     """Returns the same text for equal values, such as yes and true."""
     definition = catalog.field_of(name)
@@ -231,8 +243,8 @@ def _meaning(name: str, text: str) -> str:
 def _row(name: str, node: NodeCatalog, config: ClusterConfig) -> dict[str, Any]:
     definition, entry = catalog.field_of(name), config.entries.get(name)
     assert definition is not None, "the name was resolved"
-    found = [node.value(each.place) for each in node.places(name)]
-    values = list(dict.fromkeys(_effective(name, value) for value in found or [config.value(name)]))
+    found, default = [node.value(each.place) for each in node.places(name)], _default(name, node)
+    values = list(dict.fromkeys(default if value is None else value for value in found or [config.value(name)]))
     entry = entry if entry and entry.value is not None and not is_credential(name) else None
     is_hidden = any(catalog.is_hidden(name, value) for value in values)
     is_stored = entry is not None and values == [entry.value]
@@ -241,7 +253,7 @@ def _row(name: str, node: NodeCatalog, config: ClusterConfig) -> dict[str, Any]:
         "value": HIDDEN if is_hidden and any(values) else " | ".join(values),
         "source": "cluster" if is_stored else "file" if any(each is not None for each in found) else "default",
         "is_secret": is_hidden,
-        "default": definition.metadata["default"],
+        "default": default,
         "expected": definition.metadata["kind"].expected,
         "description": definition.metadata["doc"],
         "change": entry and {"version": entry.version, "author": entry.author, "time": entry.time},

@@ -7,6 +7,7 @@ from typing import Any
 
 from objstore.admin.configuration import settings
 from objstore.cluster.strict_json import BadFields
+from objstore.console.api.common_settings import topics_for
 from objstore.console.api.request import AdminRequest
 
 _NAMES_MAX = 100
@@ -14,7 +15,8 @@ _VALUE_MAX = 8192
 
 
 def list_settings(asked: AdminRequest) -> Mapping[str, Any]:
-    return settings.list_settings(asked.directory, asked.name, is_remote=True)
+    found = settings.list_settings(asked.directory, asked.name, is_remote=True)
+    return found if asked.name else found | {"topics": topics_for({row["name"] for row in found["settings"]})}
 
 
 def change(asked: AdminRequest) -> Mapping[str, Any]:
