@@ -3,6 +3,8 @@
 The supervisor runs one pass when it starts, reloads or stops. In between, a thread runs them in the process of which
 every directory has exactly one: the agent, or the steps of ring changes.
 
+A pass also records the hardware of each usable drive (cluster/status/hardware.py).
+
 A configuration that could not be started is not copied. In particular, the copies outlive a deletion of DIR.
 """
 
@@ -23,13 +25,14 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.formation.secret import read_key
 from objstore.cluster.health.preflight import ring_problems
 from objstore.cluster.local.identity import inspecting_guards
-from objstore.cluster.local.servers import read_servers
+from objstore.cluster.local.servers import read_servers, recon_directories
 from objstore.cluster.recovery.drive_copies import CopyWriter, EtcSnapshot
 from objstore.cluster.recovery.drive_places import node_places, remember_links
 from objstore.cluster.recovery.etc_files import EtcSignature, NotCopied, signature_of
 from objstore.cluster.recovery.recovery_key import read_recovery_key, recovery_secret
 from objstore.cluster.recovery.sealed_copy import SealingSecret
 from objstore.cluster.setup.linked_drives import adopt_replacement
+from objstore.cluster.status.hardware import HardwareRecorder
 from objstore.cluster.trust.live_traffic import read_policy
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
@@ -129,11 +132,13 @@ class DriveKeeper:
         _require_usable(directory)
         secrets = list(directory_secrets(directory))
         writer = CopyWriter(directory, EtcSnapshot.take(directory.etc, signature), secrets, Fs())
-        self._drives = {}
+        self._drives, caches = {}, recon_directories(directory)
         for node in nodes:
             guards = inspecting_guards(node.servers)
             mount_check = any(server.settings.mount_check for server in node.servers)
-            self._drives |= {path: partial(_is_usable, path, mount_check, guards) for path in node.paths}
+            for path in node.paths:
+                recorder = HardwareRecorder(path, caches.get(node.name, directory.cache(node.name)))
+                self._drives[path] = partial(_is_usable, path, mount_check, guards, recorder)
         self._signature, self._writer = signature, writer
         return writer
 
@@ -150,8 +155,10 @@ def _require_usable(directory: ClusterDirectory) -> None:
         raise NotCopied(problems[0])
 
 
-def _is_usable(drive: Path, mount_check: bool, guards: list[DriveGuard]) -> bool:
+def _is_usable(drive: Path, mount_check: bool, guards: list[DriveGuard], recorder: HardwareRecorder) -> bool:
     if adopt_replacement(drive):
         _log.info("device=%s: an empty file system is mounted in the drive's place, and will be filled", drive.name)
     is_present = is_mounted(drive) if mount_check else drive.is_dir()
-    return is_present and not any(guard.problem(drive.name) for guard in guards)
+    is_usable = is_present and not any(guard.problem(drive.name) for guard in guards)
+    recorder.observe(is_usable=is_usable)
+    return is_usable

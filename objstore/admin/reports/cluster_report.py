@@ -61,7 +61,7 @@ class _Finding:
 
 def cluster_report(directory: ClusterDirectory) -> dict[str, Any]:
     """Returns a report with the keys `health`, `verdict`, `reasons`, `causes`, `requests`, `consistency`, `totals`,
-    `nodes`, `policies`, `reconstruction`, `progress`, `verification` and `engines`.
+    `nodes`, `policies`, `reconstruction`, `progress`, `failed_drives`, `verification` and `engines`.
 
     An unresponsive node has the state "silent", and its `problem` gives the cause. The call blocks for at most
     RESPONSE_TIMEOUT_S longer than node_report(). Raises control.NotRunning.
@@ -128,6 +128,12 @@ def merge_reports(
         "totals": _totals(nodes, len(unresponsive)),
         **policy_status(directory, unavailable, stale, repair, is_upper_bound=is_upper_bound),
         "progress": progress_rows(dict(each for report in reports for each in _progress(report))),
+        "failed_drives": [
+            {"node": node["name"], "drive": drive["name"], "hardware": drive.get("hardware")}
+            for node in nodes
+            for drive in node["drives"]
+            if drive["problem"]
+        ],
         "verification": _verification(directory, here, others).to_json(),
         "nodes": sorted([*nodes, *unresponsive], key=lambda node: (len(node["name"]), node["name"])),
     }

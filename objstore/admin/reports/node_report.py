@@ -21,6 +21,7 @@ from objstore.cluster.health.rules import DriveSnapshot, HealthProblem, ProcessS
 from objstore.cluster.local.servers import recon_directories
 from objstore.cluster.state.members import read as read_members
 from objstore.cluster.status.collect import ProbedDrives
+from objstore.cluster.status.hardware import hardware_to_json
 from objstore.cluster.status.progress import FillProgress
 from objstore.cluster.status.report import Status, affects_node_state, cluster_status
 from objstore.cluster.status.verification import local_verification
@@ -162,6 +163,7 @@ def _drives(
             "is_drained": disk.is_drained,
             "stale_partitions": disk.stale_partitions,
             "progress": None if (found := progress.get((node, disk.device))) is None else found._asdict(),
+            "hardware": hardware_to_json(disk.hardware),
         }
         for disk in disks
         if disk.node == node

@@ -20,6 +20,7 @@ from objstore.cli.terminal import FAILED, OK, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.rules import ClusterHealth, HealthProblem
 from objstore.cluster.status.engines import engine_lines
+from objstore.cluster.status.hardware import failed_drive_lines
 from objstore.cluster.status.policies import policy_lines
 from objstore.cluster.status.progress import progress_lines
 from objstore.cluster.status.report import status_json
@@ -276,6 +277,7 @@ def _summary_lines(found: Mapping[str, Any], is_verbose: bool) -> list[str]:
     ]
     return [
         *verdict,
+        *failed_drive_lines(found),
         *progress_lines(found),
         *inventory_lines(found),
         *verification_lines(found),

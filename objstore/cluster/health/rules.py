@@ -31,6 +31,7 @@ from objstore.daemon.reconstruction_report import ReconstructionReport
 from objstore.daemon.replication_lags import ReplicationLag
 from objstore.daemon.sharding_reports import ShardingReport
 from objstore.ring.model import Ring
+from objstore.runtime.host.block_devices import DriveHardware
 from objstore.runtime.net.listen import Address
 
 NEAR_FULL = 0.90
@@ -135,6 +136,7 @@ class DriveSnapshot:
     rings: The names of the rings that have the drive.
     labelled_s: The time at which its servers last labelled it, as they do when they take it into use, or None.
     verification: The oldest verification of its data, or None if it has no data.
+    hardware: Its mount point and disks when it was last usable, or None if it has never been.
     """
 
     node: str
@@ -156,6 +158,7 @@ class DriveSnapshot:
     rings: frozenset[str] = frozenset()
     labelled_s: float | None = None
     verification: Verification | None = None
+    hardware: DriveHardware | None = None
 
     @property
     def is_full(self) -> bool:

@@ -37,6 +37,7 @@ from objstore.cluster.local.identity import drive_problem, identity_of, inspecti
 from objstore.cluster.local.servers import ServerFile, recon_directories, scan_servers
 from objstore.cluster.state.members import read as read_members
 from objstore.cluster.status.drive_probes import probe_drives
+from objstore.cluster.status.hardware import recorded_hardware
 from objstore.cluster.status.policies import configured_policies, fewest_serving, unavailable_ids
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
@@ -313,7 +314,7 @@ def _inspect_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_
         if horizon_s := _number(entries.get(recon.RECLAIM_HORIZON)):
             found.horizons[kind] = horizon_s
     guards = inspecting_guards(files)
-    failed, weights = failed_drives.read(cache), _weights(files, rings)
+    failed, weights, hardware = failed_drives.read(cache), _weights(files, rings), recorded_hardware(cache)
 
     def look(path: Path, mount_check: bool) -> DriveSnapshot:
         fact = inspect_drive(node, path, mount_check, may_estimate=True)
@@ -344,6 +345,7 @@ def _inspect_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_
                 found.unknown.append(f"drive {node}/{name} did not respond within {drive_deadline_s:g} s")
                 found.uninspected.append(f"{node}/{name}")
             else:
+                fact = replace(fact, hardware=hardware.get(name))
                 found.disks.append(replace(fact, is_drained=not any(by_ring.values()), rings=frozenset(by_ring)))
     return found
 

@@ -30,6 +30,7 @@ from objstore.cluster.local.servers import recon_directories
 from objstore.cluster.status.collect import ProbedDrives, gather, load_rings_in
 from objstore.cluster.status.consistency import consistency
 from objstore.cluster.status.engines import engine_rows
+from objstore.cluster.status.hardware import failed_drive_rows
 from objstore.cluster.status.policies import configured_policies, fragment_problems, hides_stale_replicas, policy_status
 from objstore.cluster.status.progress import FillProgress, drive_progress, progress_rows
 from objstore.cluster.status.site import site_problems, site_summary
@@ -119,6 +120,7 @@ class Status:
             "replicated_buckets": [{**lag._asdict(), "node": node} for node, lag in self.lags],
             "bucket_moves": [move._asdict() for move in self.moves],
             "progress": progress_rows(self.progress),
+            "failed_drives": failed_drive_rows(self.facts.disks),
             "verification": local_verification(self.facts).to_json(),
         }
 
