@@ -1,5 +1,6 @@
 // The dialogs that show a user's effective permissions and the rule that decides each one.
 
+import { fullName } from "./account_names.js";
 import { quoted } from "./commands.js";
 import { commandNote, openDialog } from "./dialogs.js";
 import { element, nameOf, searchField } from "./dom.js";
@@ -38,7 +39,7 @@ export function openAccess(account, container, name = "") {
  */
 export function openAccessOf(own, user) {
     const plain = { autocomplete: "off", autocapitalize: "none", spellcheck: "false", dir: "auto", change: () => void show() };
-    const account = element("input", { ...plain, value: own.name });
+    const account = element("input", { ...plain, value: own.shortName });
     const place = element("input", { ...plain, placeholder: "bucket/object" });
     const report = accessReport();
     openDialog(`Permissions of ${user}`, element("label", {}, "Account", account), element("label", {}, "Bucket or object", place), report.node);
@@ -46,7 +47,7 @@ export function openAccessOf(own, user) {
     async function show() {
         const [container, ...names] = place.value.split("/");
         if (container) {
-            await report.show(own.other(account.value.trim()), container, names.join("/"), user, ["--account", account.value.trim()]);
+            await report.show(own.other(fullName(own.session, account.value.trim())), container, names.join("/"), user, ["--account", account.value.trim()]);
         }
     }
 }

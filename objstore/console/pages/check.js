@@ -1,5 +1,6 @@
 // The administration page for the check: whether all data is there, and what uses the space on the drives.
 
+import { fullBucketName, shownName } from "./account_names.js";
 import { administrationView, keepFresh, replaceContent } from "./administration.js";
 import { verdictMark } from "./cluster.js";
 import { commandNote, openForm } from "./dialogs.js";
@@ -43,6 +44,7 @@ export function checkView(administration) {
     const content = element("div", { class: "sheet usage" }, element("p", { class: "faint" }, "Loading …"));
     /** @type {number | undefined | null} The end of the report that is shown. Drawing it again would lose its scrolling. */
     let shown = null;
+    const shortened = (/** @type {string} */ path) => (path.includes("/") ? shownName(administration.session, path) : path);
     const refresh = keepFresh(content, REFRESH_MS, async () => draw(await administration.ask("GET", "check")));
 
     /** @param {Status} status */
@@ -59,13 +61,13 @@ export function checkView(administration) {
         replaceContent(running, [...progressLines(isRunning, progress), element("div", { class: "bar tools" }, ...buttons)]);
         if (shown !== report?.finished_s) {
             shown = report?.finished_s;
-            result.replaceChildren(...(report ? reportSections(report) : [element("p", { class: "faint" }, "No check has finished on this node yet.")]));
+            result.replaceChildren(...(report ? reportSections(report, shortened) : [element("p", { class: "faint" }, "No check has finished on this node yet.")]));
         }
     }
 
     /** @param {Options | null} earlier the options of an interrupted check */
     function start(earlier) {
-        const bucket = element("input", { autocomplete: "off", spellcheck: "false", placeholder: "all buckets", value: earlier?.bucket ?? "" });
+        const bucket = element("input", { autocomplete: "off", spellcheck: "false", placeholder: "all buckets", value: shortened(earlier?.bucket ?? "") });
         const percent = element("input", { type: "number", min: 0, max: 100, required: true, value: String(Math.round(earlier?.read_percent ?? 0)) });
         const repair = element("input", { type: "checkbox", checked: earlier?.repair ?? false });
         const command = commandNote(() => {
@@ -82,7 +84,7 @@ export function checkView(administration) {
             ],
             action: "Start",
             whyDisabled: () => (command.update(), ""),
-            run: async () => draw(await administration.ask("POST", "check", { ...(bucket.value ? { bucket: bucket.value } : {}), read_percent: Number(percent.value), repair: repair.checked })),
+            run: async () => draw(await administration.ask("POST", "check", { ...(bucket.value ? { bucket: fullBucketName(administration.session, bucket.value) } : {}), read_percent: Number(percent.value), repair: repair.checked })),
         });
     }
 
@@ -104,20 +106,20 @@ function progressLines(isRunning, progress) {
     return progress ? [element("p", {}, `A check was interrupted at ${progress.text}.`)] : [];
 }
 
-/** @param {Report} report */
-function reportSections(report) {
+/** @param {Report} report @param {(path: string) => string} shortened */
+function reportSections(report, shortened) {
     const { checked, findings } = report;
     const total = report.space.reduce((sum, { bytes }) => sum + bytes, 0);
     const hidden = report.problems.reduce((sum, { count }) => sum + count, 0) - findings.length;
     const read = report.read_percent ? `It read and verified ${sizeText(checked.read_bytes)}.` : "It did not verify their bytes.";
     const titles = Object.fromEntries(report.space.map(({ use, title }) => [use, capitalized(title)]));
     const space = report.space.map(({ use, bytes }) => [titles[use], sizeText(bytes), element("meter", { "aria-label": `Share of ${titles[use]}`, value: total && bytes / total })]);
-    const buckets = report.buckets.map((each) => [nameOf(`${each.account}/${each.bucket}`), ...[each.bytes, ...BUCKET_USES.map((use) => each.space[use] ?? 0)].map((bytes) => sizeText(bytes))]);
+    const buckets = report.buckets.map((each) => [nameOf(shortened(`${each.account}/${each.bucket}`)), ...[each.bytes, ...BUCKET_USES.map((use) => each.space[use] ?? 0)].map((bytes) => sizeText(bytes))]);
     return [
         element("p", { class: "verdict" }, verdictMark(report.verdict === "incomplete" ? "DEGRADED" : report.verdict.toUpperCase(), report.verdict.toUpperCase()), VERDICTS[report.verdict]),
-        element("p", { class: "faint" }, `The check of ${new Date(report.finished_s * 1000).toLocaleDateString()}, ${timeText(report.finished_s)}, covered ${countText(checked.objects, "stored object")} in `, report.bucket ? nameOf(report.bucket) : countText(checked.buckets, "bucket"), `. ${read}`),
+        element("p", { class: "faint" }, `The check of ${new Date(report.finished_s * 1000).toLocaleDateString()}, ${timeText(report.finished_s)}, covered ${countText(checked.objects, "stored object")} in `, report.bucket ? nameOf(shortened(report.bucket)) : countText(checked.buckets, "bucket"), `. ${read}`),
         ...section("Not checked", ["Drive", "Reason"], report.silent.map(({ drive, reason }) => [drive, reason])),
-        ...section("Findings", ["Name", "Kind", "Problem"], findings.map(findingCells), "findings"),
+        ...section("Findings", ["Name", "Kind", "Problem"], findings.map((each) => findingCells(each, shortened)), "findings"),
         ...(hidden > 0 ? [element("p", { class: "faint" }, `The command lists the other ${countText(hidden, "finding")} with --json.`)] : []),
         ...(report.repairable > 0 && !report.repair ? [element("p", {}, `A check with repair can fix ${numberText(report.repairable)} of the findings.`)] : []),
         ...section("Space", ["Use, with all copies", "Size", "Share"], [...space, ["Total", sizeText(total), ""]]),
@@ -125,9 +127,9 @@ function reportSections(report) {
     ];
 }
 
-/** @param {Finding} finding */
-function findingCells({ severity, kind, account, bucket, key, version_id: version, item, detail, drives, is_repaired: isRepaired }) {
-    const name = [[account, bucket, key].filter(Boolean).join("/"), version && `version ${version}`, item].filter(Boolean).join(", ");
+/** @param {Finding} finding @param {(path: string) => string} shortened */
+function findingCells({ severity, kind, account, bucket, key, version_id: version, item, detail, drives, is_repaired: isRepaired }, shortened) {
+    const name = [shortened([account, bucket, key].filter(Boolean).join("/")), version && `version ${version}`, item].filter(Boolean).join(", ");
     const mark = verdictMark(isRepaired ? "OK" : severity === "damaged" ? "DAMAGED" : "DEGRADED", kind.replaceAll("_", " ") + (isRepaired ? ", repaired" : ""));
     return [nameOf(name), mark, nameOf(capitalized(detail) + (drives.length > 0 ? `; see ${drives.join(", ")}` : ""))];
 }

@@ -4,9 +4,9 @@ import { administrationView, keepFresh, replaceContent } from "./administration.
 import { commandText, openDialog, openForm, openSecrets } from "./dialogs.js";
 import { logsLink } from "./logs.js";
 import { element, icon, iconButton, nameOf } from "./dom.js";
-import { addDrive, openDrive } from "./drives.js";
+import { addDrive, factList, hardwareFacts, openDrive } from "./drives.js";
 import { activityOf, progressView } from "./progress.js";
-import { countText, durationText, numberText, sizeText, timeText } from "./text.js";
+import { countText, durationText, sizeText, timeText } from "./text.js";
 import { toleranceSection } from "./tolerance.js";
 
 /**
@@ -14,7 +14,8 @@ import { toleranceSection } from "./tolerance.js";
  *
  * @typedef {{name: string, problem: string, size_bytes: number, free_bytes: number, partitions: number,
  *     quarantined: number, errors: number, leaving: number, is_drained: boolean, sharing?: number,
- *     stale_partitions?: number, progress?: Transfer | null, assigned?: Record<string, number>}} Drive
+ *     stale_partitions?: number, progress?: Transfer | null, assigned?: Record<string, number>, hardware?: Hardware | null}} Drive
+ * @typedef {{mount_point: string, disks: {device: string, model: string, serial: string}[]}} Hardware
  * @typedef {{kind: string, done_bytes: number, total_bytes: number | null, bytes_per_s: number | null,
  *     left_s: number | null}} Transfer The progress of a "rebuild" or a "rebalance". Unknown figures are null.
  * @typedef {{name: string, state: string, began_s: number | null, took_s: number | null, failures: number | null}} Daemon
@@ -99,7 +100,7 @@ export function clusterView(administration) {
         if (problem) {
             return element("li", {}, element("header", {}, element("h3", {}, nameOf(name)), mark), element("p", { class: "wrong" }, problem));
         }
-        const open = element("button", { type: "button", class: "link", "aria-label": `Daemons of ${name}`, click: () => openDaemons(name, daemons) }, nameOf(name));
+        const open = element("button", { type: "button", class: "link", "aria-label": `Background tasks of ${name}`, click: () => openDaemons(name, daemons) }, nameOf(name));
         const add = iconButton("add", `Add a drive to ${name}`, () => addDrive(administration, name, refresh));
         const head = element("header", {}, element("h3", {}, open), element("span", { class: "line" }, mark, add));
         return element("li", {}, head, ...drives.map((drive) => driveItem(drive, name, state, () => openDrive(administration, name, drive, refresh))));
@@ -142,7 +143,7 @@ async function addNode(administration) {
  */
 function movingText({ partitions, left_s: left, steps }, hasProgress) {
     const when = left === null || hasProgress ? "" : `, about ${durationText(left)} remaining`;
-    const moving = partitions > 0 ? [`Moving ${countText(partitions, "partition")} to other drives${when}.`] : [];
+    const moving = partitions > 0 ? [`Moving data to other drives${when}.`] : [];
     return steps ? [...moving, `Next step of the last change: ${steps}.`] : moving;
 }
 
@@ -160,13 +161,13 @@ function reasonItem({ severity, text, step, machine }) {
  * @param {Daemon[]} daemons
  */
 function openDaemons(node, daemons) {
-    const head = ["Daemon", "State", "Last pass", "Duration", "Failures"].map((text) => element("th", { scope: "col" }, text));
+    const head = ["Task", "State", "Last pass", "Duration", "Failures"].map((text) => element("th", { scope: "col" }, text));
     const rows = daemons.map(({ name, state, began_s: began, took_s: took, failures }) => {
         const cells = [state, began === null ? "none yet" : timeText(began), took === null ? "–" : `${took.toFixed(1)} s`, String(failures ?? "–")];
         return element("tr", {}, element("th", { scope: "row" }, name), ...cells.map((text) => element("td", {}, text)));
     });
     const table = element("table", {}, element("thead", {}, element("tr", {}, ...head)), element("tbody", {}, ...rows));
-    openDialog("Daemons", element("p", {}, nameOf(node, "whole")), element("div", { class: "scrolled" }, table));
+    openDialog("Background tasks", element("p", {}, nameOf(node, "whole")), element("div", { class: "scrolled" }, table));
 }
 
 /**
@@ -176,24 +177,22 @@ function openDaemons(node, daemons) {
  * @param {() => void} open
  */
 function driveItem(drive, node, state, open) {
-    const { name, problem, size_bytes, free_bytes, partitions, assigned = {}, leaving, is_drained } = drive;
+    const { name, problem, size_bytes, free_bytes, leaving, is_drained } = drive;
     const title = element("button", { type: "button", class: "link", "aria-label": `Drive ${node}/${name}`, click: open }, nameOf(name));
     if (problem) {
-        return element("div", { class: "drive" }, element("div", { class: "line" }, title), element("p", { class: "wrong" }, problem));
+        return element("div", { class: "drive" }, element("div", { class: "line" }, title), element("p", { class: "wrong" }, problem), drive.hardware ? factList(hardwareFacts(drive)) : null);
     }
     const percent = driveUsage(drive);
-    const replicas = Object.values(assigned).reduce((sum, count) => sum + count, 0);
     const meter = element("meter", { min: 0, max: 100, high: 90, optimum: 0, value: percent, "aria-label": `Space used on ${name}` });
     const activity = state === "ready" ? activityOf(drive) : "";
-    const moving = leaving > 0 ? `${countText(leaving, "partition")} left to move` : "empty";
+    const moving = leaving > 0 ? `${is_drained ? "Draining: data" : "Some data"} is left to move` : is_drained ? "Drained: empty" : "";
     return element(
         "div",
         { class: "drive" },
         element("div", { class: "line" }, title, element("span", {}, `${percent} % used`)),
         meter,
         element("p", { class: "faint" }, `${sizeText(free_bytes)} free of ${sizeText(size_bytes)}`),
-        element("p", { class: "faint" }, `${countText(replicas, "partition")} assigned, ${numberText(partitions)} with data`),
         activity ? element("p", { class: "doubtful" }, `${activity[0].toUpperCase()}${activity.slice(1)}`) : null,
-        is_drained || leaving > 0 ? element("p", {}, is_drained ? `Drained: ${moving}` : moving) : null,
+        moving ? element("p", {}, moving) : null,
     );
 }

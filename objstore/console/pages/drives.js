@@ -16,6 +16,8 @@ import { countText, numberText, durationText, sizeText } from "./text.js";
  */
 
 const ROWS_MAX = 100;
+const RECORDED = "The node recorded the hardware while the drive worked. Go by the serial number, because device names can change.";
+const UNRECORDED = "The hardware is not known, because the node has not recorded it while the drive worked.";
 
 /**
  * @param {Administration} administration
@@ -26,14 +28,16 @@ const ROWS_MAX = 100;
 export function openDrive(administration, node, drive, changed) {
     const { name, problem, size_bytes: size, free_bytes: free, partitions, assigned = {}, quarantined, errors, leaving, is_drained: isDrained } = drive;
     const shares = Object.entries(assigned).map(([ring, count]) => `${numberText(count)} in the ${ring} ring`);
-    const known = problem
+    const state = problem
         ? { Problem: problem }
-        : { Size: sizeText(size), Free: sizeText(free), "Assigned partitions": shares.join(", ") || "none", "Partitions with data": numberText(partitions), "Left to move": leaving ? countText(leaving, "partition") : "none", Quarantine: quarantined ? countText(quarantined, "item") : "empty", "Drive errors": errors ? String(errors) : "none known" };
-    const facts = Object.entries(known).flatMap(([key, value]) => [element("dt", {}, key), element("dd", {}, value)]);
+        : { Size: sizeText(size), Free: sizeText(free), Quarantine: quarantined ? countText(quarantined, "item") : "empty", "Drive errors": errors ? String(errors) : "none known" };
+    const placement = { "Assigned partitions": shares.join(", ") || "none", "Partitions with data": numberText(partitions), "Left to move": leaving ? countText(leaving, "partition") : "none" };
+    const facts = factList([...Object.entries(state), ...hardwareFacts(drive)]);
+    const note = problem ? element("p", { class: "faint" }, drive.hardware ? RECORDED : UNRECORDED) : element("details", {}, element("summary", {}, "Placement in the rings"), factList(Object.entries(placement)));
     const button = (/** @type {string} */ text, /** @type {() => void} */ click) => element("button", { type: "button", click: () => (dialog.close(), click()) }, text);
     const drain = button("Drain", () => void openPlan(administration, "Drain this drive?", { action: "drain", node, drive: name }, changed));
     const footer = element("footer", {}, button("Remove", remove), button("Replace", replace), ...(isDrained ? [] : [drain]));
-    const dialog = openDialog("Drive", element("p", {}, nameOf(`${node}/${name}`, "whole")), element("dl", {}, ...facts), drive.progress ? progressView(drive.progress, []) : null, footer);
+    const dialog = openDialog("Drive", element("p", {}, nameOf(`${node}/${name}`, "whole")), facts, drive.progress ? progressView(drive.progress, []) : null, note, footer);
 
     function remove() {
         const lost = lostBox(problem !== "");
@@ -50,12 +54,27 @@ export function openDrive(administration, node, drive, changed) {
         const lost = lostBox(problem !== "");
         openForm({
             title: `Replace ${node}/${name}`,
-            content: [element("p", {}, "Another drive of the same node takes over all its partitions."), element("label", {}, "New drive", by), lost.node],
+            content: [element("p", {}, "Another drive of the same node takes over all its data."), element("label", {}, "New drive", by), lost.node],
             action: "Show the plan",
             whyDisabled: () => unlessEntered(by.value, "the new drive"),
             run: () => openPlan(administration, "Replace this drive?", { action: "replace", node, drive: name, by: by.value, is_lost: lost.box.checked }, changed),
         });
     }
+}
+
+/**
+ * Returns the labels and values by which an operator finds a drive. A RAID or a logical volume has several disks.
+ *
+ * @param {import("./cluster.js").Drive} drive
+ */
+export function hardwareFacts({ hardware }) {
+    const disks = hardware?.disks.flatMap(({ device, model, serial }) => [["Device", device], ["Model", model || "not reported"], ["Serial number", serial || "not reported"]]);
+    return hardware && disks ? [["Mount point", hardware.mount_point], ...disks] : [];
+}
+
+/** @param {string[][]} facts pairs of a label and a value */
+export function factList(facts) {
+    return element("dl", {}, ...facts.flatMap(([label, value]) => [element("dt", {}, label), element("dd", {}, value)]));
 }
 
 /**
@@ -67,7 +86,7 @@ export function addDrive(administration, node, changed) {
     const drive = driveField();
     openForm({
         title: `Add a drive to ${node}`,
-        content: [element("p", {}, "The new drive receives its share of all partitions."), element("label", {}, "New drive", drive)],
+        content: [element("p", {}, "The new drive receives its share of all data."), element("label", {}, "New drive", drive)],
         action: "Show the plan",
         whyDisabled: () => unlessEntered(drive.value, "the new drive"),
         run: () => openPlan(administration, "Add this drive?", { action: "add", node, drive: drive.value }, changed),
@@ -119,16 +138,17 @@ function costText({ moves, bytes, steps, is_more: isMore, copying_s: copying }) 
         return "No data has to move.";
     }
     const more = isMore ? " or more" : "";
-    const copied = bytes > 0 ? `, ${sizeText(bytes)}: about ${durationText(copying)} of copying` : "";
-    const later = steps > 1 ? ` One replica of each partition moves at a time, in ${steps}${more} steps. Each step starts automatically when replication has finished.` : "";
-    return `${countText(moves, "partition replica")}${more} will move${copied}.${later}`;
+    const copied = bytes > 0 ? `About ${sizeText(bytes)}${more} will move, which takes about ${durationText(copying)} of copying.` : "Data will move between these drives.";
+    const later = steps > 1 ? ` One copy of the data moves at a time, in ${steps}${more} steps. Each step starts automatically when replication has finished.` : "";
+    return copied + later;
 }
 
 /** @param {PlannedDrive[]} drives */
 function drivesTable(drives) {
-    const cell = (/** @type {string | number} */ text) => element("td", {}, String(text));
-    const rows = drives.slice(0, ROWS_MAX).map(({ name, gains, gives, bytes }) => element("tr", {}, element("th", { scope: "row" }, nameOf(name)), cell(gains), cell(gives), cell(sizeText(bytes))));
-    const head = ["Drive", "Gains", "Loses", "Bytes"].map((text) => element("th", { scope: "col" }, text));
+    // `bytes` covers both directions, whose shares are `gains` and `gives`.
+    const cell = (/** @type {number} */ share, /** @type {PlannedDrive} */ { gains, gives, bytes }) => element("td", {}, share === 0 ? "–" : bytes > 0 ? sizeText(Math.round((bytes * share) / (gains + gives))) : "yes");
+    const rows = drives.slice(0, ROWS_MAX).map((each) => element("tr", {}, element("th", { scope: "row" }, nameOf(each.name)), cell(each.gains, each), cell(each.gives, each)));
+    const head = ["Drive", "Receives", "Gives up"].map((text) => element("th", { scope: "col" }, text));
     const more = drives.length > ROWS_MAX ? element("p", { class: "faint" }, `and ${drives.length - ROWS_MAX} more`) : null;
     return element("div", { class: "scrolled" }, element("table", {}, element("thead", {}, element("tr", {}, ...head)), element("tbody", {}, ...rows)), more);
 }

@@ -1,6 +1,7 @@
 // The list of a bucket's objects and folders. A folder is a common name prefix that ends with a slash.
 
 import { openAccess } from "./access_dialog.js";
+import { shownName } from "./account_names.js";
 import { badgesOf, moveText } from "./badges.js";
 import { aws, objstore } from "./commands.js";
 import { deletedList, deletedObjects } from "./deleted_objects.js";
@@ -36,7 +37,7 @@ const HIDDEN_ONLY = "The bucket has object lock. Deleting an object hides it beh
  * @param {string} [folder] with a trailing slash
  */
 export function addressOf(account, container, folder = "") {
-    return `#/${account.isOwn ? "in" : `of/${encodeURIComponent(account.name)}`}/${[container, ...folder.split("/")].map(encodeURIComponent).join("/")}`;
+    return `#/${account.isOwn ? "in" : `of/${encodeURIComponent(shownName(account.session, account.name))}`}/${[container, ...folder.split("/")].map(encodeURIComponent).join("/")}`;
 }
 
 /**

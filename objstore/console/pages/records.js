@@ -1,5 +1,6 @@
 // The administration page that searches the recent records of requests on all nodes, and follows new ones.
 
+import { shownName } from "./account_names.js";
 import { administrationView } from "./administration.js";
 import { openDialog } from "./dialogs.js";
 import { element, nameOf, searchField } from "./dom.js";
@@ -60,7 +61,7 @@ export function recordsView(administration) {
         if (isNew) {
             rows.replaceChildren();
         }
-        rows.prepend(...page.records.slice(-ROWS_MAX).reverse().map(recordRow));
+        rows.prepend(...page.records.slice(-ROWS_MAX).reverse().map((record) => recordRow({ ...record, account: shownName(administration.session, String(record.account ?? "")) })));
         [...rows.children].slice(ROWS_MAX).forEach((row) => row.remove());
         const texts = Object.entries(page.problems).map(([node, problem]) => `The requests of ${node} are not included: ${problem}`);
         texts.push(...(rows.children.length === 0 ? ["No record matches."] : []), ...(page.is_audited ? [] : [UNAUDITED]));

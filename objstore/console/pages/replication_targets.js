@@ -1,5 +1,6 @@
 // The administration page for the stores to which buckets may be replicated. The proxy never sends a secret.
 
+import { fullName, shownName } from "./account_names.js";
 import { administrationView } from "./administration.js";
 import { quoted } from "./commands.js";
 import { commandText, confirmRemoval, openForm } from "./dialogs.js";
@@ -41,13 +42,16 @@ export function targetsView({ session }) {
     const change = (action, fields) => request(action, fields).then(() => list.load({ isSame: true }));
 
     /** @param {Target} target */
+    const accountsText = ({ accounts }) => accounts.map((name) => shownName(session, name)).join(", ");
+
+    /** @param {Target} target */
     function cells(target) {
         const open = element("button", { type: "button", class: "link", click: () => edit(target) }, nameOf(target.name));
         const where = target.bucket ? `${target.source_bucket} to ${target.endpoint}/${target.bucket}` : target.endpoint;
         return [
             element("span", { class: "main-cell" }, open, element("span", { class: "faint" }, nameOf(`${where} (${target.kind})`))),
             element("span", { class: "number" }, target.bytes_per_s ? `${sizeText(target.bytes_per_s)}/s` : "No limit"),
-            element("span", { class: "date" }, nameOf(target.accounts.join(", "))),
+            element("span", { class: "date" }, nameOf(accountsText(target))),
             element("span", { class: "actions" }, element("button", { type: "button", class: "quiet", "aria-label": `Remove ${target.name}`, click: () => remove(target) }, icon("remove"))),
         ];
     }
@@ -58,7 +62,7 @@ export function targetsView({ session }) {
         const texts = { access_key: textField("Access key or user", stored?.access_key ?? ""), region: textField("Region", stored?.region ?? "", "any") };
         const secret = element("input", { type: "password", autocomplete: "new-password", required: !stored, placeholder: stored && "unchanged" });
         const authorities = element("textarea", { rows: 2, spellcheck: "false", placeholder: stored ? "unchanged" : "those of the system" });
-        const accounts = textField("Accounts that may use it", stored?.accounts.join(", ") ?? "", "AUTH_photos, AUTH_logs");
+        const accounts = textField("Accounts that may use it", stored ? accountsText(stored) : "", "admin, photos");
         const storedLimit = stored?.bytes_per_s ? String(stored.bytes_per_s / MIB) : "";
         const limit = element("input", { type: "number", min: 0.001, step: "any", placeholder: "no limit", value: storedLimit });
         const plaintext = checkField("Store encrypted objects there without encryption", Boolean(stored?.options.plaintext));
@@ -84,7 +88,7 @@ export function targetsView({ session }) {
                     ...values(texts),
                     ...(secret.value && { secret: secret.value }),
                     ...(authorities.value.trim() && { authorities: authorities.value }),
-                    accounts: accounts.value().split(/[\s,]+/).filter(Boolean),
+                    accounts: accounts.value().split(/[\s,]+/).filter(Boolean).map((name) => fullName(session, name)),
                     bytes_per_s: Math.round(Number(limit.value) * MIB),
                     options: { plaintext: plaintext.isOn() ? "yes" : "" },
                 }),

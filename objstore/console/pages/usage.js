@@ -1,5 +1,6 @@
 // The administration page for the usage of buckets and users, and for their limits.
 
+import { fullBucketName, shownName } from "./account_names.js";
 import { administrationView } from "./administration.js";
 import { commandNote, openForm, unlessEntered } from "./dialogs.js";
 import { announce, element, icon, nameOf, searchField } from "./dom.js";
@@ -46,7 +47,10 @@ export function usageView(administration) {
         if (loaded === null) {
             return;
         }
-        const [{ buckets, users, classes, notes }, { limits }] = loaded;
+        const [{ users, classes, notes }] = loaded;
+        const shortened = (/** @type {string} */ name) => shownName(administration.session, name);
+        const buckets = loaded[0].buckets.map((row) => ({ ...row, name: shortened(row.name) }));
+        const limits = loaded[1].limits.map((row) => (row.kind === "bucket" ? { ...row, name: shortened(row.name) } : row));
         const wanted = search.input.value.trim().toLowerCase();
         const matches = (/** @type {{name: string}} */ { name }) => name.toLowerCase().includes(wanted);
         content.replaceChildren(
@@ -72,6 +76,7 @@ export function usageView(administration) {
         const requests = element("input", { type: "number", min: 0, placeholder: "no limit", value: limit?.requests || "" });
         const bandwidth = element("input", { type: "number", min: 0, step: "any", placeholder: "no limit", value: limit?.bandwidth ? limit.bandwidth / MIB : "" });
         const rates = () => ({ requests: Number(requests.value), bandwidth: Math.round(Number(bandwidth.value) * MIB) });
+        const subject = () => (kind.value === "bucket" ? fullBucketName(administration.session, name.value.trim()) : name.value.trim());
         const command = commandNote(() => administration.command("limit set", `--${kind.value}`, name.value || "NAME", "--requests", String(rates().requests), "--bandwidth", String(rates().bandwidth)));
         const hint = "Name a user as account:user. Each node applies the limit separately. Empty rates remove the limit.";
         openForm({
@@ -88,7 +93,7 @@ export function usageView(administration) {
             whyDisabled: () => (command.update(), unlessEntered(name.value, "a name")),
             run: async () => {
                 /** @type {{nodes: {name: string, text: string}[], warnings: string[]}} */
-                const { nodes, warnings } = await administration.ask("POST", "limits", { kind: kind.value, name: name.value.trim(), ...rates() });
+                const { nodes, warnings } = await administration.ask("POST", "limits", { kind: kind.value, name: subject(), ...rates() });
                 announce("The limit is stored.");
                 await refresh();
                 content.prepend(...nodes.filter(({ text }) => text).map((node) => element("p", { class: "wrong" }, `${node.name}: ${node.text}`)));

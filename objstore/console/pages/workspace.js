@@ -7,6 +7,7 @@
 //   #/cluster, #/cluster/…            the cluster, for its administrators
 
 import { Account, forgetSession } from "./account.js";
+import { fullName } from "./account_names.js";
 import { Administration } from "./administration.js";
 import { bucketsView } from "./buckets.js";
 import { checkView } from "./check.js";
@@ -146,7 +147,7 @@ function toMain(event) {
  */
 function viewOf(hash, account, uploads) {
     const [kind, ...names] = namesOf(hash);
-    const owner = kind === "of" ? account.other(names.shift() ?? "") : account;
+    const owner = kind === "of" ? account.other(fullName(account.session, names.shift() ?? "")) : account;
     const [container, ...folders] = names;
     return ["in", "of"].includes(kind) && container ? objectsView(owner, uploads, container, folders.join("/")) : bucketsView(account);
 }

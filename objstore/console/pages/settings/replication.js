@@ -85,7 +85,7 @@ function statusBox(status, compare) {
     const notes = [
         point === null ? "There is no recovery point yet." : `Everything acknowledged before ${moment.format(point * 1000)} is at the target.`,
         status.is_paused && "The rules are disabled, so changes wait.",
-        !status.has_daemon && "No daemon has reported recently.",
+        !status.has_daemon && "No node has reported on the replication recently.",
         status.copying && `The ${status.copying} is running.`,
         status.pending_count > 0 && `Pending: ${countText(status.pending_count, "change")}, ${sizeText(status.pending_bytes)}.`,
         verification && (verification.ended_s === null ? "The verification is running." : `Verified at ${moment.format(verification.ended_s * 1000)}: ${numberText(verification.missing_count)} of ${countText(verification.checked_count, "version")} missing.`),
