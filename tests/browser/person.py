@@ -85,7 +85,7 @@ class Person:
         self.types("Access key or user", user)
         self.types("Secret key or password", key)
         self.presses("Log in")
-        self.sees("Log out")
+        self.sees("Skip to the content")
 
     # Hands
 
@@ -99,7 +99,7 @@ class Person:
         self._does(lambda: self.driver.execute_script(script), f"press {beginning!r}")
 
     def ticks(self, label: str) -> None:
-        self._does(lambda: self._one("input[type=checkbox]", label).click(), f"tick {label!r}")
+        self._does(lambda: self._one("input[type=checkbox], input[type=radio]", label).click(), f"tick {label!r}")
 
     def chooses_option(self, label: str, text: str) -> None:
         self._does(lambda: Select(self._one("select", label)).select_by_visible_text(text), f"choose {text!r}")

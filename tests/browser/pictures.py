@@ -3,7 +3,7 @@
     python -m tests.browser.pictures FOLDER [PAGE ...]
     python -m tests.browser.pictures --doc
 
-Each page is captured for a phone, a laptop and a large screen, in light and dark mode, as
+Each page is captured for a phone, a laptop and a large screen, and for the laptop also in dark mode, as
 FOLDER/<page>-<width>-<light|dark>.png. PAGE selects pages. --doc updates the images of the README and doc/ in place.
 Requires Chromium.
 """
@@ -27,7 +27,7 @@ from tests.support.cluster import Cluster, until
 
 SCREENS = ((360, 740), (1280, 800), (2560, 1300))
 DOC = Path(__file__).parents[2] / "doc" / "pictures"
-SHOWN = {"buckets": 420, "objects": 560, "overview": 780, "cluster": 450, "requests": 760}
+SHOWN = {"buckets": 700, "objects": 700, "overview": 780, "cluster": 700, "requests": 760, "configuration": 760}
 """In DOC, each as <page>.png, and as high as what is on it."""
 _FILES = {
     "photos/2026/harbour.png": 0,
@@ -204,7 +204,7 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
 
     def cluster_() -> None:
         person.follows("Status")
-        person.sees("with data")
+        person.sees(" free of ")
 
     def drive() -> None:
         person.presses("Drive n1/d1")
@@ -226,6 +226,48 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
         person.follows("Rings")
         person.sees("Dispersion")
 
+    def follows(link: str, text: str) -> Callable[[], None]:
+        return lambda: (person.follows(link), person.sees(text))
+
+    def check() -> None:
+        person.follows("Check")
+        person.presses("Start a check")
+        person.presses("Start")
+        person.sees("Largest buckets")
+
+    def activity() -> None:
+        person.follows("Activity")
+        until(lambda: cluster.request("GET", "/photos/notes.txt", user="studio:ann") and "notes" in person.page(), "it")
+
+    def setting() -> None:
+        person.presses("Change Priority on a busy node")
+        person.chooses_option("Value", "repair")
+        person.sees("objstore.prefer=repair")
+
+    def all_settings() -> None:
+        person.presses("Apply")
+        person.sees_no("Change setting")
+        person.presses("All settings")
+        person.sees("Unset")
+
+    def failed_drive() -> None:
+        person.presses("Cancel")
+        cluster.device_path("n2").rename(scratch / "pulled")
+        person.follows("Status")
+        person.sees("Mount point")
+
+    def menu() -> None:
+        person.presses("Close")
+        person.fits(*SCREENS[0])
+        person.presses("Menu")
+
+    def bucket_actions() -> None:
+        person.follows("Buckets")
+        person.follows("photos")
+        person.fits(*SCREENS[0])
+        person.presses("More actions")
+        person.sees("Show deleted objects")
+
     def users() -> None:
         person.follows("Users")
         until(lambda: "studio:ann" in person.names(), "users are listed")
@@ -237,8 +279,8 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
     def new_user() -> None:
         person.presses("Close")
         person.presses("New user")
-        person.types("Name", "studio:bob")
-        person.sees("studio:bob --group")
+        person.types("Name", "bob")
+        person.sees("Name a bucket")
 
     def access_of_user() -> None:
         person.presses("Close")
@@ -276,11 +318,23 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
         "plan": plan,
         "requests": requests,
         "rings": rings,
+        "usage": follows("Usage", "studio/photos"),
+        "check": check,
+        "activity": activity,
+        "site": follows("Second site", "Add a standby"),
+        "replication": follows("Replication", "There are no targets"),
+        "configuration": follows("Configuration", "Region"),
+        "setting": setting,
+        "all-settings": all_settings,
         "users": users,
         "user": user,
         "new-user": new_user,
         "access-of-user": access_of_user,
         "removal": removal,
+        "failed-drive": failed_drive,
+        "failed-drive-dialog": lambda: person.presses("Drive n2/d1"),
+        "menu": menu,
+        "bucket-actions": bucket_actions,
     }
 
 
@@ -290,10 +344,9 @@ def _for_doc(person: Person, folder: Path, page: str) -> None:  # noqa: F821
 
 
 def _on_all_screens(person: Person, folder: Path, page: str) -> None:  # noqa: F821
-    for width, height in SCREENS:
-        for scheme in ("light", "dark"):
-            person.fits(width, height, is_dark=scheme == "dark")
-            person.driver.save_screenshot(str(folder / f"{page}-{width}-{scheme}.png"))
+    for (width, height), scheme in (*((screen, "light") for screen in SCREENS), (SCREENS[1], "dark")):
+        person.fits(width, height, is_dark=scheme == "dark")
+        person.driver.save_screenshot(str(folder / f"{page}-{width}-{scheme}.png"))
 
 
 def _png(width: int, height: int) -> bytes:

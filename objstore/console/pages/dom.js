@@ -61,6 +61,8 @@ const ICONS = {
     upload: "M12 16V4.5M7.5 9 12 4.5 16.5 9M4.5 15v4.5h15V15",
     download: "M12 4.5V16M7.5 11.5 12 16l4.5-4.5M4.5 15v4.5h15V15",
     add: "M12 5v14M5 12h14",
+    menu: "M4 7h16M4 12h16M4 17h16",
+    more: "M5.5 11.3a.7.7 0 1 0 0 1.4.7.7 0 0 0 0-1.4M12 11.3a.7.7 0 1 0 0 1.4.7.7 0 0 0 0-1.4M18.5 11.3a.7.7 0 1 0 0 1.4.7.7 0 0 0 0-1.4",
     close: "m6 6 12 12M18 6 6 18",
     search: "M10.5 4a6.5 6.5 0 1 0 0 13 6.5 6.5 0 0 0 0-13M15.3 15.3 20 20",
     user: "M12 4a4 4 0 1 0 0 8 4 4 0 0 0 0-8M4.5 20c.6-4 3.6-6 7.5-6s6.9 2 7.5 6",
@@ -98,6 +100,20 @@ export function nameOf(name, kind = "") {
  */
 export function iconButton(picture, label, click) {
     return element("button", { type: "button", class: "quiet", "aria-label": label, title: label, click }, icon(picture));
+}
+
+/**
+ * Creates an icon button that reveals what a small screen has no room for. The style sheet decides what that is, by
+ * the button's aria-expanded, and hides the button on larger screens.
+ *
+ * @param {keyof typeof ICONS} picture
+ * @param {string} label
+ */
+export function revealButton(picture, label) {
+    const button = iconButton(picture, label, () => (button.ariaExpanded = String(button.ariaExpanded !== "true")));
+    button.classList.add("reveal");
+    button.ariaExpanded = "false";
+    return button;
 }
 
 const TYPING_MS = 200;

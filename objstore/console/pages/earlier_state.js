@@ -73,7 +73,7 @@ export function earlierState(account, container, folder, { filter, addressOf, ch
     return {
         list,
         restore,
-        field: element("label", { class: "check", hidden: true }, "As of", input),
+        field: element("label", { class: "check secondary", hidden: true }, "As of", input),
         back: element("button", { type: "button", click: leave }, "Back to now"),
         isChosen: () => input.value !== "",
     };

@@ -6,7 +6,7 @@ import { badgesOf, moveText } from "./badges.js";
 import { aws, objstore } from "./commands.js";
 import { deletedList, deletedObjects } from "./deleted_objects.js";
 import { commandNote, confirmRemoval, openForm, unlessEntered } from "./dialogs.js";
-import { element, icon, iconButton, nameOf, searchField } from "./dom.js";
+import { element, icon, iconButton, nameOf, revealButton, searchField } from "./dom.js";
 import { downloadArchive, downloadObject } from "./downloads.js";
 import { earlierState } from "./earlier_state.js";
 import { openObject } from "./object_dialog.js";
@@ -55,7 +55,7 @@ export function objectsView(account, uploads, container, folder) {
     const may = { own: false, sign: false, write: true, remove: true, lock: false };
     const move = element("p", { role: "status", hidden: true });
     const showsDeleted = element("input", { type: "checkbox", change: showList });
-    const ofVersions = element("label", { class: "check", hidden: true }, showsDeleted, "Show deleted objects");
+    const ofVersions = element("label", { class: "check secondary", hidden: true }, showsDeleted, "Show deleted objects");
     const deleted = deletedList(account, container, folder, () => search.input.value, may);
     const earlier = earlierState(account, container, folder, { filter: () => search.input.value, addressOf: (name) => addressOf(account, container, name), changed: showList });
     const ofEarlier = element("div", { class: "buttons", hidden: true }, earlier.back, earlier.restore);
@@ -254,7 +254,7 @@ export function objectsView(account, uploads, container, folder) {
             input.value = "";
         }
 
-        return element("span", { class: "chooser" }, input, button);
+        return element("span", { class: isFolder ? "chooser secondary" : "chooser" }, input, button);
     }
 
     /** @param {DragEvent} event */
@@ -275,11 +275,11 @@ export function objectsView(account, uploads, container, folder) {
     const access = element("button", { type: "button", click: () => openAccess(account, container) }, "Access");
     const ofBucket = element(
         "div",
-        { class: "buttons", hidden: true },
+        { class: "buttons secondary", hidden: true },
         access,
         element("button", { type: "button", click: () => openSettings(account, container, describe) }, "Settings"),
     );
-    const newFolder = element("button", { type: "button", click: () => openNewFolder(account, container, folder) }, icon("add"), "New folder");
+    const newFolder = element("button", { type: "button", class: "secondary", click: () => openNewFolder(account, container, folder) }, icon("add"), "New folder");
     const ofWriters = [newFolder, chooser("Upload folder", true), chooser("Upload files", false)];
     const tools = element("div", { class: "bar tools" }, search.node, ofVersions, earlier.field, ofEarlier, ...ofWriters);
     const selectedCount = element("p", { role: "status" });
@@ -295,7 +295,7 @@ export function objectsView(account, uploads, container, folder) {
     const node = element(
         "div",
         { class: "view", drop, dragover: over, dragleave: () => node.classList.remove("target") },
-        element("div", { class: "bar" }, element("div", { class: "title" }, path(account, container, folder), badges), folder ? null : ofBucket),
+        element("div", { class: "bar" }, element("div", { class: "title" }, path(account, container, folder), badges), revealButton("more", "More actions"), folder ? null : ofBucket),
         move,
         tools,
         selected,

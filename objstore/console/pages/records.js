@@ -68,7 +68,7 @@ export function recordsView(administration) {
         notes.replaceChildren(...texts.map((text) => element("p", {}, text)));
     }
 
-    const options = [element("label", { class: "line" }, errorsOnly, "Errors only"), element("label", { class: "line" }, isFollowing, "Follow")];
+    const options = [element("label", { class: "check" }, errorsOnly, "Errors only"), element("label", { class: "check" }, isFollowing, "Follow")];
     const head = element("thead", {}, element("tr", {}, ...COLUMNS.map((text) => element("th", { scope: "col" }, text))));
     const table = element("div", { class: "list records", tabindex: 0, role: "region", "aria-label": "Records" }, element("table", {}, head, rows));
     restart();

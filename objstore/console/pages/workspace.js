@@ -14,7 +14,7 @@ import { checkView } from "./check.js";
 import { clusterView, verdictMark } from "./cluster.js";
 import { configurationView } from "./configuration.js";
 import { openDialog } from "./dialogs.js";
-import { element, icon, nameOf } from "./dom.js";
+import { element, icon, nameOf, revealButton } from "./dom.js";
 import { historyView } from "./history.js";
 import { Iam } from "./identities/iam.js";
 import { ADDRESS as IDENTITIES, identitiesView } from "./identities/view.js";
@@ -80,6 +80,8 @@ export function showAccount(session, left) {
     /** Adds the cluster's pages to the navigation. @param {import("./cluster.js").ClusterReport} report */
     function showCluster({ health: verdict, has_users: hasUsers }) {
         health.replaceChildren("Cluster", verdictMark(verdict));
+        alarm.replaceChildren(verdictMark(verdict));
+        alarm.hidden = verdict === "OK";
         identities.hidden &&= !hasUsers;
         if (!health.isConnected) {
             links.append(health, ...PAGES.map(({ href, text, picture }) => element("a", { href }, icon(picture), text)));
@@ -109,11 +111,18 @@ export function showAccount(session, left) {
     const health = element("p", { class: "group" });
     const identities = element("a", { href: IDENTITIES, hidden: true }, icon("user"), "Users");
     const links = element("nav", { "aria-label": "Pages" }, element("a", { href: "#/" }, icon("bucket"), "Buckets"), identities);
+    // On a small screen, the menu hides the links and the health beside them.
+    const menu = revealButton("menu", "Menu");
+    const alarm = element("a", { href: "#/cluster", class: "alarm", hidden: true });
+    const closeMenu = () => (menu.ariaExpanded = "false");
     const logOut = element("button", { type: "button", class: "quiet", click: () => leave() }, "Log out");
     const home = element("a", { href: "#/", class: "brand" }, icon("logo"), "objstore");
     const skip = element("a", { href: "#main", class: "skip", click: toMain }, "Skip to the content");
     const who = element("div", { class: "who" }, nameOf(session.user), logOut);
-    document.body.replaceChildren(skip, element("header", { class: "side" }, home, links, who), element("div", { class: "work" }, main, uploads.node));
+    const side = element("header", { class: "side" }, home, alarm, menu, links, who);
+    side.onclick = ({ target }) => void (/** @type {Element} */ (target).closest("a") && closeMenu());
+    side.onkeydown = ({ key }) => void (key === "Escape" && (closeMenu(), menu.focus()));
+    document.body.replaceChildren(skip, side, element("div", { class: "work" }, main, uploads.node));
     window.onhashchange = show;
     window.onunhandledrejection = ({ reason }) => {
         // A button's request failed before it opened a dialog that could show the error.

@@ -34,8 +34,9 @@ class DriveHardware(NamedTuple):
 
 
 def hardware_of(path: Path, root: Path = Path("/")) -> DriveHardware:
-    """Inspects the file system of `path`. Raises OSError, and blocks for as long as the drive stalls.
+    """Inspects the file system of `path`. Blocks for as long as the drive stalls.
 
+    Raises OSError, also if a disk has vanished while its file system is still mounted.
     root: The directory that has proc, sys and run.
     """
     real, number = Path(os.path.realpath(path)), os.stat(path).st_dev
@@ -43,9 +44,11 @@ def hardware_of(path: Path, root: Path = Path("/")) -> DriveHardware:
     # Of several mounts at one point, the last hides the others.
     source, point = max(reversed(mounts), key=lambda mount: len(mount[1]), default=("", "/"))
     block = root / "sys/dev/block" / f"{os.major(number)}:{os.minor(number)}"
-    if not block.exists() and source.startswith("/dev/"):  # The device number of btrfs belongs to no block device.
+    if not os.major(number):  # Such a number belongs to no block device, but btrfs names one as its source.
         block = root / "sys/class/block" / Path(os.path.realpath(source)).name
-    disks = dict.fromkeys(_whole_disks(block.resolve())) if block.exists() else {}
+        if not (source.startswith("/dev/") and block.exists()):
+            return DriveHardware(point, ())
+    disks = dict.fromkeys(_whole_disks(block.resolve(strict=True))) if block.parent.exists() else {}
     return DriveHardware(point, tuple(_described(disk, root) for disk in disks))
 
 
@@ -55,7 +58,7 @@ def _whole_disks(block: Path) -> Iterator[Path]:
         yield from _whole_disks(block.parent)
     elif members := sorted(block.glob("slaves/*")):
         for member in members:
-            yield from _whole_disks(member.resolve())
+            yield from _whole_disks(member.resolve(strict=True))
     else:
         yield block
 
