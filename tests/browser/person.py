@@ -104,6 +104,9 @@ class Person:
     def chooses_option(self, label: str, text: str) -> None:
         self._does(lambda: Select(self._one("select", label)).select_by_visible_text(text), f"choose {text!r}")
 
+    def expands(self, name: str) -> None:
+        self._does(lambda: self._one("summary", name).click(), f"expand {name!r}")
+
     def follows(self, name: str) -> None:
         self._does(lambda: self._one("a", name).click(), f"follow {name!r}")
 
@@ -155,6 +158,14 @@ class Person:
     def page(self) -> str:
         """All text that can be seen, names to their last character."""
         return str(self.driver.execute_script("return document.body.innerText"))
+
+    def why_disabled(self) -> str:
+        """Returns the reason beside the submit button of the form in front, which must be disabled exactly then."""
+        script = "const last = [...document.querySelectorAll('dialog [type=submit]')].at(-1);"
+        script += "return [last.disabled, last.parentElement.querySelector('p').innerText]"
+        is_disabled, reason = self.driver.execute_script(script)
+        assert is_disabled == bool(reason), reason
+        return str(reason)
 
     def names(self) -> list[str]:
         """In the list on the page, as they are: a browser's innerText joins white space."""

@@ -27,7 +27,7 @@ from tests.support.cluster import Cluster, until
 
 SCREENS = ((360, 740), (1280, 800), (2560, 1300))
 DOC = Path(__file__).parents[2] / "doc" / "pictures"
-SHOWN = {"buckets": 700, "objects": 700, "overview": 780, "cluster": 700, "requests": 760, "configuration": 760}
+SHOWN = {"buckets": 700, "objects": 700, "overview": 780, "configuration": 760, "new-user": 760, "failed-drive": 900}
 """In DOC, each as <page>.png, and as high as what is on it."""
 _FILES = {
     "photos/2026/harbour.png": 0,

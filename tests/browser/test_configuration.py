@@ -16,7 +16,7 @@ def test_settings_are_changed_compared_and_unset_and_secrets_stay_hidden(person,
             return json.loads(cluster.raw_request("GET", "/info")[2])["swift"]["max_meta_count"]
 
         def opens(name):
-            person.types("Search by name or description", name)
+            person.types("Search all settings", name)
             until(lambda: person.names()[:1] == [name], "the setting is listed first")
             person.presses(name)
 
@@ -39,10 +39,11 @@ def test_settings_are_changed_compared_and_unset_and_secrets_stay_hidden(person,
         person.presses("Apply")
         person.sees("(secret)")
         person.sees_no("Change setting")
+        person.presses("Common settings")
         person.presses("New encryption key")
         person.types("ID", "finance")
         person.presses("Create")
-        person.sees("Named encryption keys: finance")
+        person.sees("default.\n\nfinance")
         assert "top-secret-value" not in person.page() + cluster.logs()
 
         remote = {"OBJSTORE_CLUSTER": cluster.console_url, "ST_USER": "cluster:admin"}
@@ -54,8 +55,40 @@ def test_settings_are_changed_compared_and_unset_and_secrets_stay_hidden(person,
         cluster.configure_cluster("swift-constraints", "max_meta_count", 9)
         person.reloads()
         person.sees("max_meta_count must be the same everywhere, but is 7 in the cluster's configuration; 9 on")
+        person.presses("All settings")
         person.presses("Unset swift-constraints.max_meta_count")
         person.presses("Apply")
         person.sees_no("must be the same everywhere")
         assert limit() == 90
         assert [each for each in person.complaints() if "409" not in each] == []
+
+
+@pytest.mark.long
+def test_a_common_setting_is_changed_in_all_servers_and_unset(person, tmp_path):
+    with Cluster(tmp_path / "c", nodes=1, replicas=1, has_console=True) as cluster:
+        root = cluster.directory.root
+
+        def levels():
+            return [
+                objstore("config", "get", root, f"{role}-server.log_level")[1].lower() for role in ("proxy", "object")
+            ]
+
+        before = levels()
+        person.opens(cluster.console_url)
+        person.logs_in("cluster:admin", cluster.key("cluster:admin"))
+        person.follows("Configuration")
+        person.sees("The region that clients are told for every bucket.\n\nus-east-1")
+        person.presses("Change Audit log")
+        person.sees(f"objstore config set {root} objstore.audit_file=VALUE")
+        person.presses("Close")
+        person.presses("Change Log level")
+        person.chooses_option("Value", "warning")
+        person.sees(f"objstore config set {root} log_level=warning")
+        person.presses("Apply")
+        person.sees_no("Change setting")
+        assert levels() == ["warning\n"] * 2 != before
+        person.presses("Unset Log level")
+        person.presses("Apply")
+        person.sees_no("Unset")
+        assert levels() == before
+        assert person.complaints() == []

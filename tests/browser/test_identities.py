@@ -36,16 +36,33 @@ def creates(person, kind, name):
     person.presses("Create")
 
 
+def shown_keys(person):
+    """Returns the key pair of a new user, and closes its dialog."""
+    person.sees("It will not be shown again.")
+    keys = person.runs("return [...document.querySelectorAll('input[readonly]')].map((each) => each.value)")
+    person.presses("Close")
+    return keys
+
+
+def token_for(cluster, key, secret):
+    login = {"X-Auth-User": key, "X-Auth-Key": secret}
+    return until(lambda: cluster.raw_request("GET", "/auth/v1.0", headers=login)[1].get("x-auth-token"), "a login")
+
+
 def test_an_owner_creates_a_user_who_can_use_one_bucket(owner, stranger, cluster, ask, tmp_path):
     bucket = f"allowed-{owner.number}"
     ask("PUT", f"/{bucket}")
     ask("PUT", "/hidden")
     owner.follows("Users")
-    owner.sees("No IAM users yet.")
-    creates(owner, "user", "<b>app</b>")
-    owner.sees("UserName must have 1 to 64 letters, digits or the characters _+=.@-; it is '<b>app</b>'.")
+    owner.sees("No users yet.")
+    owner.presses("New user")
+    owner.types("Name", "<b>app</b>")
+    assert "up to 64 letters, digits and the characters _+=.@-" in owner.why_disabled()
     owner.types("Name", " app ")
+    owner.ticks("What IAM policies and groups allow, which I add next")
+    assert "Administrator" not in owner.page()
     owner.presses("Create")
+    key, secret = shown_keys(owner)
     owner.presses("New inline policy")
     owner.types("Name", "own")
     owner.presses("Create")
@@ -55,10 +72,7 @@ def test_an_owner_creates_a_user_who_can_use_one_bucket(owner, stranger, cluster
     owner.sees("Invalid effect: Maybe")
     owner.types("Policy", "\ufeff" + bucket_policy(bucket) + "\r\n")
     owner.presses("Create")
-    owner.presses("New access key")
-    owner.sees("It will not be shown again.")
-    key, secret = owner.runs("return [...document.querySelectorAll('input[readonly]')].map((each) => each.value)")
-    owner.presses("Close")
+    owner.sees_no("Cancel")
     owner.sees(key)
     assert re.search(r"Active, created \d+ \w+ \d{4}", owner.page())
     assert secret not in owner.driver.page_source
@@ -176,7 +190,7 @@ def test_a_user_who_may_use_only_a_prefix_opens_it_by_its_address(person, cluste
     until(lambda: ask("HEAD", "/homes/ann/notes")[0] == 404, "the object is deleted")
 
 
-def test_an_owner_gives_a_new_user_rights_in_buckets(owner, cluster, iam, ask):
+def test_an_owner_gives_a_new_user_rights_in_buckets(owner, cluster, ask):
     for bucket in ("logs", "photos", "private"):
         ask("PUT", f"/{bucket}")
     owner.follows("Users")
@@ -185,15 +199,25 @@ def test_an_owner_gives_a_new_user_rights_in_buckets(owner, cluster, iam, ask):
     owner.types("Bucket 1", "log*")
     owner.types("Bucket 2", "photos")
     owner.chooses_option("Rights in bucket 2", "Read and write")
-    owner.presses("Create")
-    owner.sees("“log*” is not the name of an S3 bucket.")
+    assert owner.why_disabled() == "“log*” is not the name of an S3 bucket."
     owner.types("Bucket 1", "logs")
     owner.presses("Create")
-    owner.sees("bucket-rights")
+    token = token_for(cluster, *shown_keys(owner))
+    owner.presses("app")
     owner.presses("Edit bucket-rights")
-    signer = iam("CreateAccessKey", UserName="app").signer
-    login = {"X-Auth-User": signer.access, "X-Auth-Key": signer.secret}
-    token = until(lambda: cluster.raw_request("GET", "/auth/v1.0", headers=login)[1].get("x-auth-token"), "a login")
     cases = (("GET", "/logs"), ("PUT", "/logs/o"), ("PUT", "/photos/o"), ("DELETE", "/photos/o"), ("GET", "/private"))
     assert [ask(method, path, b"", {"X-Auth-Token": token})[0] for method, path in cases] == [204, 403, 201, 204, 403]
+    assert owner.complaints() == []
+
+
+def test_an_owner_gives_a_new_user_full_access_only_by_choosing_it(owner, cluster, ask):
+    ask("PUT", "/any")
+    owner.follows("Users")
+    owner.presses("New user")
+    owner.types("Name", "carol")
+    assert owner.why_disabled() == "Name a bucket, or choose another kind of access."
+    owner.ticks("All buckets of the account, with full access")
+    owner.presses("Create")
+    token = token_for(cluster, *shown_keys(owner))
+    assert ask("PUT", "/any/o", b"", {"X-Auth-Token": token})[0] == 201
     assert owner.complaints() == []

@@ -21,7 +21,7 @@ def cluster(machines):
 
 
 def daemons_of(operator, node):
-    operator.presses(f"Daemons of {node}")
+    operator.presses(f"Background tasks of {node}")
     text = operator.page()
     operator.presses("Close")
     return text
@@ -43,7 +43,7 @@ def test_a_machine_joins_gets_a_drive_and_is_named_when_it_does_not_answer(opera
     operator.sees("n2/d2")
     operator.presses("Add")
     operator.presses("Drive n2/d2")
-    operator.sees("Left to move")
+    operator.sees("Mount point")
     operator.presses("Close")
     until(lambda: "object-auditor" in daemons_of(operator, "n2"), "the first pass is over, and told")
     rows = [line.split() for line in cluster.objstore("status", cluster.directory.root, "--all")[1].splitlines()]

@@ -16,7 +16,7 @@ RULE = "<Rule><DefaultRetention><Mode>GOVERNANCE</Mode><Days>1</Days></DefaultRe
 
 
 def can_submit(person):
-    return person.runs("return ![...document.querySelectorAll('dialog [type=submit]')].at(-1).disabled")
+    return not person.why_disabled()
 
 
 def set_date(person, value):

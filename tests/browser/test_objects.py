@@ -66,7 +66,7 @@ def test_a_container_is_made_filled_and_deleted_by_its_name(owner, ask, tmp_path
     owner.follows("objstore")
     owner.presses("Delete photos")
     owner.types("Type or paste its name to confirm", "photo")
-    assert owner.runs("return document.querySelector('dialog [type=submit]').disabled")
+    assert owner.why_disabled()
     owner.types("Type or paste its name to confirm", "photos")
     owner.presses("Delete")
     owner.sees("No buckets yet.")

@@ -1,7 +1,5 @@
 """Replacing a drive in the console, with progress shown until the new drive has all the data."""
 
-import re
-
 import pytest
 
 from tests.browser.conftest import restless_cluster
@@ -16,10 +14,13 @@ def cluster(tmp_path_factory):
         yield found
 
 
-def partitions(page, drive):
-    """How many a drive has, as the page says; None: it has no such drive."""
-    found = re.search(rf"^{drive}\b(?:.*\n){{1,6}}?\d+ partitions? assigned, (\d+) with data", page, re.MULTILINE)
-    return found and int(found[1])
+def partitions(person, drive):
+    """Returns the number of partitions with data that the dialog of a drive shows."""
+    person.presses(f"Drive {drive}")
+    person.expands("Placement in the rings")
+    count = int(person.page().partition("Partitions with data")[2].split()[0])
+    person.presses("Close")
+    return count
 
 
 @pytest.mark.long
@@ -35,9 +36,8 @@ def test_a_drive_is_replaced_and_the_new_one_filled(operator, cluster):
     operator.sees("Replace this drive?")
     operator.sees(f"objstore drive replace --cluster {where} n1 d1 d2")
     operator.presses("Replace")
-    until(lambda: partitions(operator.page(), "d2") is not None, "the new drive is there")
     # The other node's d1 has a copy of everything.
-    until(lambda: partitions(operator.page(), "d2") == partitions(operator.page(), "d1") > 0, "it has everything")
+    until(lambda: partitions(operator, "n1/d2") == partitions(operator, "n2/d1") > 0, "it has everything", poll_s=1)
     until(lambda: len(DriveObjects(where / "nodes" / "n1" / "d2").bodies()) == 12, "all objects are there")
     assert (
         'author="cluster:admin" did="drive replace n1 d1 d2"' in cluster.directory.log_file("changes", "-").read_text()

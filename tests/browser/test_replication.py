@@ -9,7 +9,7 @@ pytestmark = pytest.mark.long
 
 
 def test_an_operator_adds_a_target_and_an_owner_replicates_a_bucket_to_it(cluster, operator, user, ask):
-    person, account = operator, f"AUTH_{user.partition(':')[0]}"
+    person, account = operator, user.partition(":")[0]
     person.follows("Replication")
     person.sees("There are no targets.")
     person.presses("New target")
@@ -25,6 +25,7 @@ def test_an_operator_adds_a_target_and_an_owner_replicates_a_bucket_to_it(cluste
     person.types("Bandwidth limit in MiB/s", "5")
     person.presses("Save")
     person.sees("5.0 MiB/s")
+    assert account in person.names()
     person.presses("Log out")
 
     for path in ("/original", "/original/<b>/old", "/original/other"):

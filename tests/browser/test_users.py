@@ -33,16 +33,18 @@ def test_a_user_is_made_gets_another_key_and_is_deleted(operator, cluster, shown
     operator.follows("Users")
     operator.presses("New user")
     operator.types("Name", name)
+    operator.ticks("All buckets of the account, with full access")
+    operator.sees("This creates a new account")
     operator.sees(f"objstore user add {cluster.directory.root} '{name}' --group .admin")
     operator.presses("Create")
-    user, key = shown()
+    _, _, user, key = shown()
     assert user == name
     until(lambda: status(name, key) == 200, "the key is good")
     operator.presses("Close")
     operator.presses(name)
     assert key not in operator.page()
-    operator.presses("New key")
-    operator.presses("Create new key")
+    operator.presses("New password")
+    operator.presses("Create new password")
     next_key = shown()[1]
     until(lambda: status(name, next_key) == 200, "the new key is good")
     assert status(name, key) == 401
@@ -125,11 +127,11 @@ def test_what_a_user_may_do_in_another_account(operator, cluster):
     operator.follows("Users")
     operator.presses(name)
     operator.presses("Access")
-    operator.types("Account", "AUTH_admin")
+    operator.types("Account", "admin")
     operator.types("Bucket or object", "shared")
     operator.hits("TAB")
     operator.sees(f"the bucket is shared with {name}")
-    operator.sees(f"objstore access shared {name} --account AUTH_admin")
+    operator.sees(f"objstore access shared {name} --account admin")
 
 
 @pytest.mark.long
@@ -144,16 +146,21 @@ def test_a_user_gets_rights_in_buckets_and_they_are_changed(operator, cluster, s
 
     operator.follows("Users")
     operator.presses("New user")
-    operator.types("Name", "nobody:app")
+    assert operator.why_disabled() == "Enter a name."
+    operator.types("Name", name.partition(":")[2])
+    assert operator.why_disabled() == "Name a bucket, or choose another kind of access."
+    operator.types("Bucket 1", "log*")
+    assert "Wildcards and folders are not supported." in operator.why_disabled()
     operator.types("Bucket 1", "logs")
     operator.types("Bucket 2", "é <b>")
     operator.chooses_option("Rights in bucket 2", "Read and write")
-    operator.presses("Create")
-    operator.sees("There is no account “nobody”.")
-    operator.types("Name", name)
+    assert operator.why_disabled() == ""
+    operator.types("Account", "nobody")
+    assert operator.why_disabled().startswith("There is no account “nobody”.")
+    operator.types("Account", "admin")
     operator.sees(f"objstore user add {root} {name} --read logs --write 'é <b>'")
     operator.presses("Create")
-    _, _, key_id, secret = shown()
+    key_id, secret, _, _ = shown()
     assert cluster.objstore("user", "secret", root, key_id)[1].strip() == secret
     headers = {"X-Storage-User": name, "X-Storage-Pass": cluster.key(name)}
     until(lambda: cluster.raw_request("GET", "/auth/v1.0", headers=headers)[0] == 200, "the proxy knows the user")
@@ -168,12 +175,27 @@ def test_a_user_gets_rights_in_buckets_and_they_are_changed(operator, cluster, s
     operator.chooses_option("Rights in bucket 1", "Read and write")
     operator.types("Bucket 2", "")
     operator.ticks("Read access to all accounts")
-    operator.presses("Change")
-    operator.sees("Use one or the other.")
+    assert "Use one or the other." in operator.why_disabled()
     operator.ticks("Read access to all accounts")
     operator.presses("Change")
     operator.sees("1 bucket\n")
     until(lambda: statuses()[1:] == [201, 403, 403], "the new rights apply")
+    assert operator.complaints() == []
+
+
+@pytest.mark.long
+def test_the_same_form_creates_an_iam_user_in_another_account(operator, cluster, user, shown):
+    operator.follows("Users")
+    operator.presses("New user")
+    assert "New IAM user" not in operator.page()
+    operator.types("Name", "carol")
+    operator.types("Account", user.partition(":")[0])
+    operator.ticks("What IAM policies and groups allow, which I add next")
+    operator.presses("Create")
+    key_id, _ = shown()
+    operator.presses("Close")
+    operator.sees("Attach a policy")
+    assert iam_of(cluster, user)("ListAccessKeys", UserName="carol").all("AccessKeyId") == [key_id]
     assert operator.complaints() == []
 
 

@@ -70,6 +70,7 @@ def test_an_unmounted_drive_gets_no_writes_and_catches_up_when_it_returns(tmp_pa
         cluster.configure("object-replicator", "interval", 1, kind="object")
         cluster.start(*options)
         put("restarted")
+        assert f"was last seen at {pulled}\n" in run(*TODAY, "status", tmp_path / "c", check=False)
         # Outside the namespace, the mount points show what was written beneath the mounts.
         assert [os.listdir(point) for point in drives] == [[], [], []]
 

@@ -1,6 +1,6 @@
 // The dialogs that show a user's effective permissions and the rule that decides each one.
 
-import { fullName } from "./account_names.js";
+import { commandName, fullName } from "./account_names.js";
 import { quoted } from "./commands.js";
 import { commandNote, openDialog } from "./dialogs.js";
 import { element, nameOf, searchField } from "./dom.js";
@@ -47,7 +47,7 @@ export function openAccessOf(own, user) {
     async function show() {
         const [container, ...names] = place.value.split("/");
         if (container) {
-            await report.show(own.other(fullName(own.session, account.value.trim())), container, names.join("/"), user, ["--account", account.value.trim()]);
+            await report.show(own.other(fullName(own.session, account.value.trim())), container, names.join("/"), user, ["--account", commandName(own.session, account.value.trim())]);
         }
     }
 }

@@ -39,3 +39,15 @@ export function fullName(session, name) {
  * @param {string} name
  */
 export const fullBucketName = (session, name) => (name.includes("/") ? fullName(session, name) : name);
+
+/**
+ * Returns an account's name, or a path that begins with it, as the commands accept it. They take any name with an
+ * underscore for a complete one.
+ *
+ * @param {Session} session
+ * @param {string} name
+ */
+export const commandName = (session, name) => (/^[^/]*_/.test(name) ? fullName(session, name) : name);
+
+/** Does the same for ACCOUNT/BUCKET. A name without an account stays as it is. @param {Session} session @param {string} name */
+export const commandBucketName = (session, name) => (name.includes("/") ? commandName(session, name) : name);

@@ -1,6 +1,6 @@
 // The administration page for the check: whether all data is there, and what uses the space on the drives.
 
-import { fullBucketName, shownName } from "./account_names.js";
+import { commandBucketName, fullBucketName, shownName } from "./account_names.js";
 import { administrationView, keepFresh, replaceContent } from "./administration.js";
 import { verdictMark } from "./cluster.js";
 import { commandNote, openForm } from "./dialogs.js";
@@ -72,7 +72,7 @@ export function checkView(administration) {
         const repair = element("input", { type: "checkbox", checked: earlier?.repair ?? false });
         const command = commandNote(() => {
             const reading = percent.value === "100" ? ["--read-data"] : Number(percent.value) > 0 ? ["--read-data-subset", `${percent.value}%`] : [];
-            return administration.command("check", ...(bucket.value ? ["--bucket", bucket.value] : []), ...reading, ...(repair.checked ? ["--repair"] : []));
+            return administration.command("check", ...(bucket.value ? ["--bucket", commandBucketName(administration.session, bucket.value)] : []), ...reading, ...(repair.checked ? ["--repair"] : []));
         });
         openForm({
             title: "Check",

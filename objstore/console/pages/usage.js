@@ -1,6 +1,6 @@
 // The administration page for the usage of buckets and users, and for their limits.
 
-import { fullBucketName, shownName } from "./account_names.js";
+import { commandBucketName, fullBucketName, shownName } from "./account_names.js";
 import { administrationView } from "./administration.js";
 import { commandNote, openForm, unlessEntered } from "./dialogs.js";
 import { announce, element, icon, nameOf, searchField } from "./dom.js";
@@ -77,7 +77,7 @@ export function usageView(administration) {
         const bandwidth = element("input", { type: "number", min: 0, step: "any", placeholder: "no limit", value: limit?.bandwidth ? limit.bandwidth / MIB : "" });
         const rates = () => ({ requests: Number(requests.value), bandwidth: Math.round(Number(bandwidth.value) * MIB) });
         const subject = () => (kind.value === "bucket" ? fullBucketName(administration.session, name.value.trim()) : name.value.trim());
-        const command = commandNote(() => administration.command("limit set", `--${kind.value}`, name.value || "NAME", "--requests", String(rates().requests), "--bandwidth", String(rates().bandwidth)));
+        const command = commandNote(() => administration.command("limit set", `--${kind.value}`, (kind.value === "bucket" ? commandBucketName(administration.session, name.value) : name.value) || "NAME", "--requests", String(rates().requests), "--bandwidth", String(rates().bandwidth)));
         const hint = "Name a user as account:user. Each node applies the limit separately. Empty rates remove the limit.";
         openForm({
             title: limit ? "Change limit" : "New limit",
