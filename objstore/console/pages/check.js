@@ -5,7 +5,7 @@ import { administrationView, keepFresh, replaceContent } from "./administration.
 import { verdictMark } from "./cluster.js";
 import { commandNote, openForm } from "./dialogs.js";
 import { element, nameOf } from "./dom.js";
-import { countText, numberText, sizeText, timeText } from "./text.js";
+import { countText, dateText, numberText, sizeText } from "./text.js";
 
 /**
  * @typedef {{bucket: string | null, read_percent: number, repair: boolean}} Options
@@ -40,7 +40,7 @@ const BUCKET_USES = ["current", "old_versions", "trash", "snapshots", "uploads"]
  * @returns {import("./workspace.js").View}
  */
 export function checkView(administration) {
-    const [running, result] = [element("div"), element("div")];
+    const [running, result] = [element("div", { class: "fields" }), element("div", { class: "fields" })];
     const content = element("div", { class: "sheet usage" }, element("p", { class: "faint" }, "Loading …"));
     /** @type {number | undefined | null} The end of the report that is shown. Drawing it again would lose its scrolling. */
     let shown = null;
@@ -117,7 +117,7 @@ function reportSections(report, shortened) {
     const buckets = report.buckets.map((each) => [nameOf(shortened(`${each.account}/${each.bucket}`)), ...[each.bytes, ...BUCKET_USES.map((use) => each.space[use] ?? 0)].map((bytes) => sizeText(bytes))]);
     return [
         element("p", { class: "verdict" }, verdictMark(report.verdict === "incomplete" ? "DEGRADED" : report.verdict.toUpperCase(), report.verdict.toUpperCase()), VERDICTS[report.verdict]),
-        element("p", { class: "faint" }, `The check of ${new Date(report.finished_s * 1000).toLocaleDateString()}, ${timeText(report.finished_s)}, covered ${countText(checked.objects, "stored object")} in `, report.bucket ? nameOf(shortened(report.bucket)) : countText(checked.buckets, "bucket"), `. ${read}`),
+        element("p", { class: "faint" }, `The check of ${dateText(new Date(report.finished_s * 1000).toISOString())}, covered ${countText(checked.objects, "stored object")} in `, report.bucket ? nameOf(shortened(report.bucket)) : countText(checked.buckets, "bucket"), `. ${read}`),
         ...section("Not checked", ["Drive", "Reason"], report.silent.map(({ drive, reason }) => [drive, reason])),
         ...section("Findings", ["Name", "Kind", "Problem"], findings.map((each) => findingCells(each, shortened)), "findings"),
         ...(hidden > 0 ? [element("p", { class: "faint" }, `The command lists the other ${countText(hidden, "finding")} with --json.`)] : []),

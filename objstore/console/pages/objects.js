@@ -281,7 +281,7 @@ export function objectsView(account, uploads, container, folder) {
     );
     const newFolder = element("button", { type: "button", class: "secondary", click: () => openNewFolder(account, container, folder) }, icon("add"), "New folder");
     const ofWriters = [newFolder, chooser("Upload folder", true), chooser("Upload files", false)];
-    const tools = element("div", { class: "bar tools" }, search.node, ofVersions, earlier.field, ofEarlier, ...ofWriters);
+    const tools = element("div", { class: "bar tools" }, search.node, ...ofWriters, element("div", { class: "past" }, ofVersions, earlier.field, ofEarlier));
     const selectedCount = element("p", { role: "status" });
     const removeAll = element("button", { type: "button", "aria-label": "Delete the selection", click: removeSelected }, icon("remove"), "Delete");
     const selected = element(

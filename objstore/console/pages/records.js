@@ -77,7 +77,7 @@ export function recordsView(administration) {
 
 /** @param {RequestRecord} record */
 function recordRow(record) {
-    const time = element("button", { type: "button", class: "link", click: () => openRecord(record) }, new Date(record.time).toLocaleString());
+    const time = element("button", { type: "button", class: "link", click: () => openRecord(record) }, momentText(new Date(record.time)));
     const target = [record.bucket, record.key].filter(Boolean).join("/") || record.detail;
     const texts = [`${record.api} ${record.action}`, target, record.user || record.access_key || "anonymous", record.client];
     return element(
@@ -88,6 +88,12 @@ function recordRow(record) {
         element("td", { class: record.error ? "wrong" : null }, `${record.status} ${record.error}`.trim()),
         element("td", {}, `${(record.duration_us / 1000).toFixed(1)} ms`),
     );
+}
+
+/** Leaves out today's date, for which a phone has no room. @param {Date} time */
+function momentText(time) {
+    const isToday = time.toDateString() === new Date().toDateString();
+    return time.toLocaleString("en-GB", { dateStyle: isToday ? undefined : "medium", timeStyle: "medium" });
 }
 
 /** @param {RequestRecord} record */

@@ -104,7 +104,9 @@ export function usageView(administration) {
 
     void refresh();
     const add = element("button", { type: "button", click: () => edit() }, icon("add"), "New limit");
-    return administrationView("Usage", element("div", { class: "bar tools" }, search.node, period, add), content);
+    const view = administrationView("Usage", element("div", { class: "bar tools" }, search.node, period), content);
+    view.node.firstElementChild?.append(add);
+    return view;
 }
 
 const USAGE_HEADINGS = ["Stored", "Objects", "Requests", "Throttled", "Received", "Sent"];
