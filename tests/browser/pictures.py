@@ -10,6 +10,7 @@ Requires Chromium.
 
 from __future__ import annotations
 
+import json
 import math
 import struct
 import sys
@@ -27,7 +28,7 @@ from tests.support.cluster import Cluster, until
 
 SCREENS = ((360, 740), (1280, 800), (2560, 1300))
 DOC = Path(__file__).parents[2] / "doc" / "pictures"
-SHOWN = {"buckets": 700, "objects": 700, "overview": 780, "configuration": 760, "new-user": 760, "failed-drive": 900}
+SHOWN = {"buckets": 700, "objects": 700, "overview": 780, "configuration": 760, "new-user": 760, "failed-drive": 800}
 """In DOC, each as <page>.png, and as high as what is on it."""
 _FILES = {
     "photos/2026/harbour.png": 0,
@@ -217,8 +218,7 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
         person.sees("Add this drive?")
 
     def requests() -> None:
-        person.presses("Add")
-        person.sees("d2")
+        person.presses("Cancel")
         person.follows("Requests")
         person.sees("Hourly totals")
 
@@ -253,8 +253,12 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
     def failed_drive() -> None:
         person.presses("Cancel")
         cluster.device_path("n2").rename(scratch / "pulled")
+        # The picture shows an example, and not the disk of whoever takes it.
+        disk = {"device": "/dev/sdb", "model": "WDC WD40EFRX", "serial": "WD-WCC7K123456"}
+        record = {"d1": {"mount_point": "/mnt/disk2", "disks": [disk]}}
+        (cluster.directory.cache("n2") / "hardware.recon").write_text(json.dumps(record))
         person.follows("Status")
-        person.sees("Mount point")
+        person.sees("WDC WD40EFRX")
 
     def menu() -> None:
         person.presses("Close")
@@ -280,7 +284,8 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
         person.presses("Close")
         person.presses("New user")
         person.types("Name", "bob")
-        person.sees("Name a bucket")
+        person.types("Bucket 1", "photos")
+        person.sees("--read photos")
 
     def access_of_user() -> None:
         person.presses("Close")

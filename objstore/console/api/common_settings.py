@@ -32,7 +32,7 @@ TOPICS: Mapping[str, tuple[CommonSetting, ...]] = {
         CommonSetting(
             "Allowed web origins (CORS)",
             ("s3api.default_cors_origins",),
-            "The web pages that may send requests to buckets without CORS rules of their own. * allows all.",
+            "The web pages that may send requests to buckets without CORS rules of their own, or * for all.",
         ),
         CommonSetting(
             "Behave like MinIO",
