@@ -25,7 +25,7 @@ def test_a_check_names_damage_and_repairs_a_copy(person, tmp_path):
         drives.lose(bucket.path("thin"), 1)
         person.presses("Start a check")
         person.types("Share of the data to read (%)", "100")
-        person.sees(f"objstore check {cluster.directory.root} --read-data")
+        person.sees(f"objstore check --cluster {cluster.directory.root} --read-data")
         person.types("Bucket", "admin/photos")
         person.presses("Start")
         person.presses("Stop")

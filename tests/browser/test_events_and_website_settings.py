@@ -32,7 +32,7 @@ def test_event_rules_use_the_operators_targets_and_keep_what_s3_has_stored(clust
     owner.goes_to("#/in/noisy")
     owner.presses("Settings")
     owner.presses("Edit events")
-    owner.sees("objstore events add DIR NAME URL")
+    owner.sees("objstore events add NAME URL")
     assert "Add a rule" not in owner.page()
     owner.presses("Cancel")
 

@@ -78,7 +78,7 @@ def test_an_object_deletes_itself_and_keeps_what_is_known_of_it(owner, opens, as
     opens("o", b"x", X_Object_Meta_Colour="blue", Content_Disposition="inline", Cache_Control="no-cache")
     owner.presses("Expire")
     owner.chooses_option("Delete the object", "in 7 days")
-    owner.sees("objstore expire c/o 168h")
+    owner.sees("objstore expire s3://c/o 168h")
     owner.presses("Save")
     headers = until(lambda: (found := ask("HEAD", "/c/o")[1]).get("x-delete-at") and found, "it has an end")
     assert abs(int(headers["x-delete-at"]) - time.time() - 7 * 86400) < 300
@@ -133,7 +133,7 @@ def test_tags_are_added_changed_and_removed_and_the_command_is_shown(owner, open
     owner.sees("Add a tag")
     owner.presses("Remove a")
     owner.types("Value", "zwei")
-    owner.sees("objstore tag c/o b=zwei --remove a")
+    owner.sees("objstore tag s3://c/o b=zwei --remove a")
     owner.presses("Save")
     until(lambda: json.loads(ask("GET", "/c", query="?tags-of=o")[2]) == {"b": "zwei"}, "the tags are others")
     owner.presses("o")
@@ -161,20 +161,20 @@ def test_who_may_do_what_is_told_with_the_rule(owner, opens, ask):
     owner.sees("Anonymous users may:")
     owner.types("User, as account:user", "family:bob")
     owner.sees("the bucket is shared with family:bob")
-    owner.sees("objstore access c/o family:bob")
+    owner.sees("objstore access s3://c/o family:bob")
 
 
 @pytest.mark.long
 def test_the_commands_that_do_the_same_are_shown(owner, opens):
     opens("a b", b"x")
-    owner.sees("objstore cp 'objstore:c/a b' .")
+    owner.sees("objstore cp 's3://c/a b' .")
     owner.presses("Share")
     owner.chooses_option("Valid for", "7 days")
-    owner.sees("objstore temp-url 'c/a b' --expires 168h")
+    owner.sees("objstore temp-url 's3://c/a b' --expires 168h")
     owner.presses("Close")
     owner.presses("Delete")
-    owner.sees("objstore rm 'c/a b'")
+    owner.sees("objstore rm 's3://c/a b'")
     owner.presses("Cancel")
     owner.goes_to("#/")
     owner.presses("Delete c")
-    owner.sees("objstore rm -r c")
+    owner.sees("objstore rm -r s3://c")

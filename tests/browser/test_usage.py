@@ -23,7 +23,7 @@ def test_usage_is_shown_and_a_limit_is_set_and_removed(person, tmp_path):
         person.sees("expected ACCOUNT:USER")
         person.types("Name", "admin:backup")
         person.types("Bandwidth (MiB/s)", "2")
-        person.sees(f"objstore limit set {root} --user admin:backup --requests 25 --bandwidth 2097152")
+        person.sees(f"objstore limit set --cluster {root} --user admin:backup --requests 25 --bandwidth 2097152")
         person.presses("Apply")
         person.sees("2.0 MiB/s")
         assert "admin:backup  25 requests/s  2 MiB/s" in objstore("limit", "list", root)[1]

@@ -35,7 +35,7 @@ def test_a_user_is_made_gets_another_key_and_is_deleted(operator, cluster, shown
     operator.types("Name", name)
     operator.ticks("All buckets of the account, with full access")
     operator.sees("This creates a new account")
-    operator.sees(f"objstore user add {cluster.directory.root} '{name}' --group .admin")
+    operator.sees(f"objstore user add --cluster {cluster.directory.root} '{name}' --group .admin")
     operator.presses("Create")
     _, _, user, key = shown()
     assert user == name
@@ -68,7 +68,7 @@ def test_rights_are_taken_away_and_the_group_for_lists_stays(operator, cluster):
     operator.presses(name)
     operator.presses("Change permissions")
     operator.ticks("Account owner, with full access to the account")
-    operator.sees(f"objstore user groups {cluster.directory.root} {name} --group friends")
+    operator.sees(f"objstore user groups --cluster {cluster.directory.root} {name} --group friends")
     operator.presses("Change")
     operator.sees("ACLs only")
     # The rows of other users may show the same text before the change has been saved.
@@ -84,7 +84,7 @@ def test_an_access_key_is_made_and_revoked(operator, cluster, shown):
     operator.presses("New access key")
     operator.types("Description", "back up")
     operator.chooses_option("Valid for", "90 days")
-    operator.sees(f"objstore user add-key {cluster.directory.root} {name} --name 'back up' --expires 90d")
+    operator.sees(f"objstore user add-key --cluster {cluster.directory.root} {name} --name 'back up' --expires 90d")
     operator.presses("Create")
     key_id, secret = shown()
     assert cluster.objstore("user", "secret", cluster.directory.root, key_id)[1].strip() == secret
@@ -131,7 +131,7 @@ def test_what_a_user_may_do_in_another_account(operator, cluster):
     operator.types("Bucket or object", "shared")
     operator.hits("TAB")
     operator.sees(f"the bucket is shared with {name}")
-    operator.sees(f"objstore access shared {name} --account admin")
+    operator.sees(f"objstore access s3://shared {name} --account admin")
 
 
 @pytest.mark.long
@@ -158,7 +158,7 @@ def test_a_user_gets_rights_in_buckets_and_they_are_changed(operator, cluster, s
     operator.types("Account", "nobody")
     assert operator.why_disabled().startswith("There is no account “nobody”.")
     operator.types("Account", "admin")
-    operator.sees(f"objstore user add {root} {name} --read logs --write 'é <b>'")
+    operator.sees(f"objstore user add --cluster {root} {name} --read logs --write 'é <b>'")
     operator.presses("Create")
     key_id, secret, _, _ = shown()
     assert cluster.objstore("user", "secret", root, key_id)[1].strip() == secret

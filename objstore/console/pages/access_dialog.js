@@ -69,7 +69,7 @@ function accessReport() {
      */
     async function show(account, container, name, user, options = []) {
         const request = ++latest;
-        words = [name ? `${container}/${name}` : container, ...(user ? [user] : []), ...options];
+        words = [`s3://${container}${name && `/${name}`}`, ...(user ? [user] : []), ...options];
         command.update();
         try {
             const found = await account.access(container, name, user);

@@ -53,12 +53,12 @@ export class Administration {
     /**
      * Returns the command that is equivalent to an action, quoted for a shell.
      *
-     * @param {string} command such as "user add"; the cluster directory is appended
+     * @param {string} command such as "user add"; the option for the cluster follows it
      * @param {...string} words
      */
     async command(command, ...words) {
         const { directory } = this.report ?? (await this.cluster());
-        return `objstore ${command} ${[directory, ...words].map(quoted).join(" ")}`;
+        return `objstore ${command} --cluster ${[directory, ...words].map(quoted).join(" ")}`;
     }
 }
 

@@ -99,7 +99,7 @@ export function bucketsView(account) {
             explanation: first ? "All its objects, including earlier versions, will be permanently deleted." : "The bucket is empty.",
             holdsSomething: first !== undefined,
             fields: mayBeLocked ? [lockNote, bypass.node] : [],
-            command: [...aws(account, row.name, "s3", "rb", "--force", `s3://${row.name}`), ...objstore(account, "rm", "-r", row.name)],
+            command: [...aws(account, row.name, "s3", "rb", "--force", `s3://${row.name}`), ...objstore(account, "rm", "-r", `s3://${row.name}`)],
             async run(say) {
                 if (mayBeLocked) {
                     await removeLockableVersions(account, row.name, bypass.isOn(), (count) => say(`${countText(count, "version")} deleted …`));

@@ -82,7 +82,7 @@ export function deletedList(account, container, folder, filter, may) {
             content: [
                 element("p", {}, nameOf(name, "whole")),
                 element("p", {}, `Its version of ${dateText(modified)} becomes the current one. All other versions are kept.`),
-                commandText(objstore(account, "versions", `${container}/${name}`, "--restore", id)),
+                commandText(objstore(account, "versions", `s3://${container}/${name}`, "--restore", id)),
             ],
             action: "Restore",
             async run() {

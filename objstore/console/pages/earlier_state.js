@@ -117,7 +117,7 @@ function openRestore(account, container, folder, at, restored) {
     const leftOut = [];
     let [isPlanned, began] = [false, ""];
     const plan = element("div", {}, element("p", {}, "Planning …"));
-    const command = (/** @type {string} */ time) => objstore(account, "restore", `${container}/${folder}`, "--to", time);
+    const command = (/** @type {string} */ time) => objstore(account, "restore", `s3://${container}/${folder}`, "--to", time);
     const dialog = openForm({
         title: "Restore this state?",
         content: [

@@ -58,7 +58,7 @@ export function openObject(account, container, row, may, { remove, changed }) {
     const access = element("button", { type: "button", hidden: !may.own, click: () => openAccess(account, container, row.name) }, "Access");
     footer.prepend(expiry, tags, access);
     const place = `${container}/${row.name}`;
-    const commands = [...aws(account, container, "s3", "cp", `s3://${place}`, "."), ...objstore(account, "cp", `objstore:${place}`, ".")];
+    const commands = [...aws(account, container, "s3", "cp", `s3://${place}`, "."), ...objstore(account, "cp", `s3://${place}`, ".")];
     const dialog = openDialog("Object", name, preview, facts, versions, message, commandText(commands, "Download command"), footer);
 
     /**
@@ -130,7 +130,7 @@ export function openObject(account, container, row, may, { remove, changed }) {
         facts.append(...pairs(tagged.length > 0 ? { Tags: tagged.join(", ") } : {}));
         const all = await account.versions(container, row.name).catch(orIfForbidden([]));
         const [current, older] = [all.filter((version) => may.lock && version.is_latest), all.filter((version) => !version.is_latest)];
-        const command = commandText(older.length > 0 ? objstore(account, "versions", place, "--restore", "ID") : [], "Restore command");
+        const command = commandText(older.length > 0 ? objstore(account, "versions", `s3://${place}`, "--restore", "ID") : [], "Restore command");
         versions.append(...versionList("Current version", current), ...versionList("Earlier versions", older), command);
         versions.hidden = current.length + older.length === 0;
     });
@@ -146,7 +146,7 @@ export function openObject(account, container, row, may, { remove, changed }) {
 function openExpiry(account, container, name) {
     const options = Object.entries(EXPIRIES).map(([text, seconds]) => element("option", { value: seconds }, text));
     const when = element("select", {}, ...options);
-    const command = commandNote(async () => objstore(account, "expire", `${container}/${name}`, wordOf(when.value)));
+    const command = commandNote(async () => objstore(account, "expire", `s3://${container}/${name}`, wordOf(when.value)));
     openForm({
         title: "Expire",
         content: [element("p", {}, nameOf(name, "whole")), element("label", {}, "Delete the object", when), command.node],
@@ -224,7 +224,7 @@ function openShare(account, container, name) {
     const code = element("div", {});
     const command = commandNote(async () => [
         ...(Number(lifetime.value) <= PRESIGNED_S_MAX ? aws(account, container, "s3", "presign", `s3://${container}/${name}`, "--expires-in", lifetime.value) : []),
-        ...objstore(account, "temp-url", `${container}/${name}`, "--expires", wordOf(lifetime.value)),
+        ...objstore(account, "temp-url", `s3://${container}/${name}`, "--expires", wordOf(lifetime.value)),
     ]);
     const fields = [element("label", {}, "Valid for", lifetime), element("label", {}, "Link", link)];
     openDialog("Share", element("p", {}, nameOf(name, "whole")), ...fields, code, note, command.node, message, element("footer", {}, copyButton(link, message)));

@@ -176,7 +176,7 @@ export function objectsView(account, uploads, container, folder) {
             name: row.name,
             explanation: may.lock ? HIDDEN_ONLY : "The object will be permanently deleted, unless the bucket keeps versions.",
             holdsSomething: false,
-            command: [...aws(account, container, "s3", "rm", `s3://${container}/${row.name}`), ...objstore(account, "rm", `${container}/${row.name}`)],
+            command: [...aws(account, container, "s3", "rm", `s3://${container}/${row.name}`), ...objstore(account, "rm", `s3://${container}/${row.name}`)],
             async run() {
                 await removeObjects(account, container, [row]);
                 list.drop(row);
@@ -191,7 +191,7 @@ export function objectsView(account, uploads, container, folder) {
             name: row.subdir,
             explanation: may.lock ? HIDDEN_ONLY : "All objects in the folder will be permanently deleted, unless the bucket keeps versions.",
             holdsSomething: true,
-            command: [...aws(account, container, "s3", "rm", "--recursive", `s3://${container}/${row.subdir}`), ...objstore(account, "rm", "-r", `${container}/${row.subdir}`)],
+            command: [...aws(account, container, "s3", "rm", "--recursive", `s3://${container}/${row.subdir}`), ...objstore(account, "rm", "-r", `s3://${container}/${row.subdir}`)],
             async run(say) {
                 await removeBelow(account, container, row.subdir, (count) => say(`${countText(count, "object")} deleted …`));
                 list.drop(row);

@@ -71,7 +71,7 @@ export async function openTags(account, container, name = "", changed = () => {}
         return aws(account, container, "s3api", ...target, "--tagging", tagging);
     }
 
-    const command = commandNote(async () => [...awsCommand(), ...objstore(account, "tag", place, ...changes())]);
+    const command = commandNote(async () => [...awsCommand(), ...objstore(account, "tag", `s3://${place}`, ...changes())]);
     Object.entries(before).forEach(([key, value]) => addRow(key, value));
     openForm({
         title: "Tags",

@@ -223,7 +223,7 @@ function commandOf(account, container, folder, paths) {
     const sources = names.length > NAMED ? ["FILE", "..."] : names;
     // The aws command takes a single source.
     const s3 = names.length === 1 ? aws(account, container, "s3", "cp", ...(hasFolder ? ["--recursive"] : []), names[0], `s3://${place}`) : [];
-    return s3.length > 0 ? s3 : objstore(account, "cp", ...(hasFolder ? ["-r"] : []), ...sources, `objstore:${place}`);
+    return s3.length > 0 ? s3 : objstore(account, "cp", ...(hasFolder ? ["-r"] : []), ...sources, `s3://${place}`);
 }
 
 /**

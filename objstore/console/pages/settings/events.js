@@ -34,7 +34,7 @@ export async function edit(account, bucket, saved) {
     const notes =
         targets.length > 0
             ? [element("p", { class: "faint" }, "Each rule sends events to one target. Two rules with the same target must not match the same event.")]
-            : [element("p", {}, "This bucket has no target for events. Only the cluster's operator can add one."), commandText("objstore events add DIR NAME URL", "The operator's command")];
+            : [element("p", {}, "This bucket has no target for events. Only the cluster's operator can add one."), commandText("objstore events add NAME URL", "The operator's command")];
     const command = commandNote(async () =>
         rules.xml() === before ? [] : aws(account, bucket, "s3api", "put-bucket-notification-configuration", "--bucket", bucket, "--notification-configuration", "file://events.json"),
     );
