@@ -239,6 +239,11 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
         person.follows("Activity")
         until(lambda: cluster.request("GET", "/photos/notes.txt", user="studio:ann") and "notes" in person.page(), "it")
 
+    def configuration() -> None:
+        person.presses("Cancel")
+        person.follows("Configuration")
+        person.sees("Region")
+
     def setting() -> None:
         person.presses("Change Priority on a busy node")
         person.chooses_option("Value", "repair")
@@ -251,7 +256,7 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
         person.sees("Unset")
 
     def failed_drive() -> None:
-        person.presses("Cancel")
+        until(lambda: cluster.objstore("status", cluster.directory.root)[0] == 0, "the servers have reloaded")
         cluster.device_path("n2").rename(scratch / "pulled")
         # The picture shows an example, and not the disk of whoever takes it.
         disk = {"device": "/dev/sdb", "model": "WDC WD40EFRX", "serial": "WD-WCC7K123456"}
@@ -328,14 +333,14 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
         "activity": activity,
         "site": follows("Second site", "Add a standby"),
         "replication": follows("Replication", "There are no targets"),
-        "configuration": follows("Configuration", "Region"),
-        "setting": setting,
-        "all-settings": all_settings,
         "users": users,
         "user": user,
         "new-user": new_user,
         "access-of-user": access_of_user,
         "removal": removal,
+        "configuration": configuration,
+        "setting": setting,
+        "all-settings": all_settings,
         "failed-drive": failed_drive,
         "failed-drive-dialog": lambda: person.presses("Drive n2/d1"),
         "menu": menu,
