@@ -85,6 +85,7 @@ export function showAccount(session, left) {
         identities.hidden &&= !hasUsers;
         if (!health.isConnected) {
             links.append(health, ...PAGES.map(({ href, text, picture }) => element("a", { href }, icon(picture), text)));
+            menu.before(alarm);
             markCurrent();
             window.setTimeout(refreshHealth, HEALTH_MS);
         }
@@ -119,7 +120,7 @@ export function showAccount(session, left) {
     const home = element("a", { href: "#/", class: "brand" }, icon("logo"), "objstore");
     const skip = element("a", { href: "#main", class: "skip", click: toMain }, "Skip to the content");
     const who = element("div", { class: "who" }, nameOf(session.user), logOut);
-    const side = element("header", { class: "side" }, home, alarm, menu, links, who);
+    const side = element("header", { class: "side" }, home, menu, links, who);
     side.onclick = ({ target }) => void (/** @type {Element} */ (target).closest("a") && closeMenu());
     side.onkeydown = ({ key }) => void (key === "Escape" && (closeMenu(), menu.focus()));
     document.body.replaceChildren(skip, side, element("div", { class: "work" }, main, uploads.node));
