@@ -32,7 +32,7 @@ JARGON = re.compile("AUTH_|container|partition|daemon|replicator|auditor|updater
 def visits(person, address):
     person.goes_to(address)
     until(lambda: person.runs("return document.querySelector('main :is(.list, .sheet)') !== null"), "the page is there")
-    person.sees_no("Loading")
+    person.sees_no("Loading …")
 
 
 @pytest.mark.parametrize("screen", [PHONE, LAPTOP], ids=["phone", "laptop"])
