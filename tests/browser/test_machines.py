@@ -27,6 +27,12 @@ def daemons_of(operator, node):
     return text
 
 
+def drives_in_status(cluster):
+    """A node that is reloading, or that responds too late, has no such rows."""
+    rows = [line.split() for line in cluster.objstore("status", cluster.directory.root, "--all")[1].splitlines()]
+    return {(row[0], row[2]) for row in rows if len(row) > 2}
+
+
 @pytest.mark.long
 def test_a_machine_joins_gets_a_drive_and_is_named_when_it_does_not_answer(operator, machines, cluster):
     operator.presses("Add a node")
@@ -49,8 +55,7 @@ def test_a_machine_joins_gets_a_drive_and_is_named_when_it_does_not_answer(opera
     operator.sees("Mount point")
     operator.presses("Close")
     until(lambda: "object-auditor" in daemons_of(operator, "n2"), "the first pass is over, and told")
-    rows = [line.split() for line in cluster.objstore("status", cluster.directory.root, "--all")[1].splitlines()]
-    assert {("n1", "d1"), ("n2", "d1"), ("n2", "d2")} <= {(row[0], row[2]) for row in rows if len(row) > 2}
+    until(lambda: {("n1", "d1"), ("n2", "d1"), ("n2", "d2")} <= drives_in_status(cluster), "status lists all drives")
     second.stop()
     operator.sees("unresponsive")
     operator.follows("Requests")
