@@ -73,7 +73,7 @@ export function earlierState(account, container, folder, { filter, addressOf, ch
     return {
         list,
         restore,
-        field: element("label", { class: "check", hidden: true }, "As of", input),
+        field: element("label", { class: "check secondary", hidden: true }, "As of", input),
         back: element("button", { type: "button", click: leave }, "Back to now"),
         isChosen: () => input.value !== "",
     };
@@ -117,7 +117,7 @@ function openRestore(account, container, folder, at, restored) {
     const leftOut = [];
     let [isPlanned, began] = [false, ""];
     const plan = element("div", {}, element("p", {}, "Planning …"));
-    const command = (/** @type {string} */ time) => objstore(account, "restore", `${container}/${folder}`, "--to", time);
+    const command = (/** @type {string} */ time) => objstore(account, "restore", `s3://${container}/${folder}`, "--to", time);
     const dialog = openForm({
         title: "Restore this state?",
         content: [
@@ -127,7 +127,7 @@ function openRestore(account, container, folder, at, restored) {
             commandText(command(at)),
         ],
         action: "Restore",
-        isReady: () => isPlanned && steps.length > 0,
+        whyDisabled: () => (!isPlanned ? "There is no plan yet." : steps.length > 0 ? "" : "The plan is empty."),
         async run(say) {
             began ||= (await nextRows(account, container, { at: "now", prefix: folder, limit: "0" }, "")).at;
             await execute(account, container, steps, leftOut, () => dialog.open, say);

@@ -1,11 +1,12 @@
 // The list of a bucket's objects and folders. A folder is a common name prefix that ends with a slash.
 
 import { openAccess } from "./access_dialog.js";
+import { shownName } from "./account_names.js";
 import { badgesOf, moveText } from "./badges.js";
 import { aws, objstore } from "./commands.js";
 import { deletedList, deletedObjects } from "./deleted_objects.js";
-import { commandNote, confirmRemoval, openForm } from "./dialogs.js";
-import { element, icon, iconButton, nameOf, searchField } from "./dom.js";
+import { commandNote, confirmRemoval, openForm, unlessEntered } from "./dialogs.js";
+import { element, icon, iconButton, nameOf, revealButton, searchField } from "./dom.js";
 import { downloadArchive, downloadObject } from "./downloads.js";
 import { earlierState } from "./earlier_state.js";
 import { openObject } from "./object_dialog.js";
@@ -36,7 +37,7 @@ const HIDDEN_ONLY = "The bucket has object lock. Deleting an object hides it beh
  * @param {string} [folder] with a trailing slash
  */
 export function addressOf(account, container, folder = "") {
-    return `#/${account.isOwn ? "in" : `of/${encodeURIComponent(account.name)}`}/${[container, ...folder.split("/")].map(encodeURIComponent).join("/")}`;
+    return `#/${account.isOwn ? "in" : `of/${encodeURIComponent(shownName(account.session, account.name))}`}/${[container, ...folder.split("/")].map(encodeURIComponent).join("/")}`;
 }
 
 /**
@@ -54,7 +55,7 @@ export function objectsView(account, uploads, container, folder) {
     const may = { own: false, sign: false, write: true, remove: true, lock: false };
     const move = element("p", { role: "status", hidden: true });
     const showsDeleted = element("input", { type: "checkbox", change: showList });
-    const ofVersions = element("label", { class: "check", hidden: true }, showsDeleted, "Show deleted objects");
+    const ofVersions = element("label", { class: "check secondary", hidden: true }, showsDeleted, "Show deleted objects");
     const deleted = deletedList(account, container, folder, () => search.input.value, may);
     const earlier = earlierState(account, container, folder, { filter: () => search.input.value, addressOf: (name) => addressOf(account, container, name), changed: showList });
     const ofEarlier = element("div", { class: "buttons", hidden: true }, earlier.back, earlier.restore);
@@ -175,7 +176,7 @@ export function objectsView(account, uploads, container, folder) {
             name: row.name,
             explanation: may.lock ? HIDDEN_ONLY : "The object will be permanently deleted, unless the bucket keeps versions.",
             holdsSomething: false,
-            command: [...aws(account, container, "s3", "rm", `s3://${container}/${row.name}`), ...objstore(account, "rm", `${container}/${row.name}`)],
+            command: [...aws(account, container, "s3", "rm", `s3://${container}/${row.name}`), ...objstore(account, "rm", `s3://${container}/${row.name}`)],
             async run() {
                 await removeObjects(account, container, [row]);
                 list.drop(row);
@@ -190,7 +191,7 @@ export function objectsView(account, uploads, container, folder) {
             name: row.subdir,
             explanation: may.lock ? HIDDEN_ONLY : "All objects in the folder will be permanently deleted, unless the bucket keeps versions.",
             holdsSomething: true,
-            command: [...aws(account, container, "s3", "rm", "--recursive", `s3://${container}/${row.subdir}`), ...objstore(account, "rm", "-r", `${container}/${row.subdir}`)],
+            command: [...aws(account, container, "s3", "rm", "--recursive", `s3://${container}/${row.subdir}`), ...objstore(account, "rm", "-r", `s3://${container}/${row.subdir}`)],
             async run(say) {
                 await removeBelow(account, container, row.subdir, (count) => say(`${countText(count, "object")} deleted …`));
                 list.drop(row);
@@ -253,7 +254,7 @@ export function objectsView(account, uploads, container, folder) {
             input.value = "";
         }
 
-        return element("span", { class: "chooser" }, input, button);
+        return element("span", { class: isFolder ? "chooser secondary" : "chooser" }, input, button);
     }
 
     /** @param {DragEvent} event */
@@ -274,13 +275,13 @@ export function objectsView(account, uploads, container, folder) {
     const access = element("button", { type: "button", click: () => openAccess(account, container) }, "Access");
     const ofBucket = element(
         "div",
-        { class: "buttons", hidden: true },
+        { class: "buttons secondary", hidden: true },
         access,
         element("button", { type: "button", click: () => openSettings(account, container, describe) }, "Settings"),
     );
-    const newFolder = element("button", { type: "button", click: () => openNewFolder(account, container, folder) }, icon("add"), "New folder");
+    const newFolder = element("button", { type: "button", class: "secondary", click: () => openNewFolder(account, container, folder) }, icon("add"), "New folder");
     const ofWriters = [newFolder, chooser("Upload folder", true), chooser("Upload files", false)];
-    const tools = element("div", { class: "bar tools" }, search.node, ofVersions, earlier.field, ofEarlier, ...ofWriters);
+    const tools = element("div", { class: "bar tools" }, search.node, ...ofWriters, element("div", { class: "past" }, ofVersions, earlier.field, ofEarlier));
     const selectedCount = element("p", { role: "status" });
     const removeAll = element("button", { type: "button", "aria-label": "Delete the selection", click: removeSelected }, icon("remove"), "Delete");
     const selected = element(
@@ -294,7 +295,7 @@ export function objectsView(account, uploads, container, folder) {
     const node = element(
         "div",
         { class: "view", drop, dragover: over, dragleave: () => node.classList.remove("target") },
-        element("div", { class: "bar" }, element("div", { class: "title" }, path(account, container, folder), badges), folder ? null : ofBucket),
+        element("div", { class: "bar" }, element("div", { class: "title" }, path(account, container, folder), badges), revealButton("more", "More actions"), folder ? null : ofBucket),
         move,
         tools,
         selected,
@@ -329,7 +330,7 @@ function openNewFolder(account, container, parent) {
         title: "New folder",
         content: [element("label", {}, "Name", field), command.node],
         action: "Create",
-        isReady: () => (command.update(), names().length > 0),
+        whyDisabled: () => (command.update(), unlessEntered(names().join(""), "a name")),
         async run() {
             if (names().some((name) => name === "." || name === "..")) {
                 throw new Error("A folder cannot be named “.” or “..”.");

@@ -1,5 +1,6 @@
 // The administration page that searches the recent records of requests on all nodes, and follows new ones.
 
+import { shownName } from "./account_names.js";
 import { administrationView } from "./administration.js";
 import { openDialog } from "./dialogs.js";
 import { element, nameOf, searchField } from "./dom.js";
@@ -60,14 +61,14 @@ export function recordsView(administration) {
         if (isNew) {
             rows.replaceChildren();
         }
-        rows.prepend(...page.records.slice(-ROWS_MAX).reverse().map(recordRow));
+        rows.prepend(...page.records.slice(-ROWS_MAX).reverse().map((record) => recordRow({ ...record, account: shownName(administration.session, String(record.account ?? "")) })));
         [...rows.children].slice(ROWS_MAX).forEach((row) => row.remove());
         const texts = Object.entries(page.problems).map(([node, problem]) => `The requests of ${node} are not included: ${problem}`);
         texts.push(...(rows.children.length === 0 ? ["No record matches."] : []), ...(page.is_audited ? [] : [UNAUDITED]));
         notes.replaceChildren(...texts.map((text) => element("p", {}, text)));
     }
 
-    const options = [element("label", { class: "line" }, errorsOnly, "Errors only"), element("label", { class: "line" }, isFollowing, "Follow")];
+    const options = [element("label", { class: "check" }, errorsOnly, "Errors only"), element("label", { class: "check" }, isFollowing, "Follow")];
     const head = element("thead", {}, element("tr", {}, ...COLUMNS.map((text) => element("th", { scope: "col" }, text))));
     const table = element("div", { class: "list records", tabindex: 0, role: "region", "aria-label": "Records" }, element("table", {}, head, rows));
     restart();
@@ -76,7 +77,7 @@ export function recordsView(administration) {
 
 /** @param {RequestRecord} record */
 function recordRow(record) {
-    const time = element("button", { type: "button", class: "link", click: () => openRecord(record) }, new Date(record.time).toLocaleString());
+    const time = element("button", { type: "button", class: "link", click: () => openRecord(record) }, momentText(new Date(record.time)));
     const target = [record.bucket, record.key].filter(Boolean).join("/") || record.detail;
     const texts = [`${record.api} ${record.action}`, target, record.user || record.access_key || "anonymous", record.client];
     return element(
@@ -87,6 +88,12 @@ function recordRow(record) {
         element("td", { class: record.error ? "wrong" : null }, `${record.status} ${record.error}`.trim()),
         element("td", {}, `${(record.duration_us / 1000).toFixed(1)} ms`),
     );
+}
+
+/** Leaves out today's date, for which a phone has no room. @param {Date} time */
+function momentText(time) {
+    const isToday = time.toDateString() === new Date().toDateString();
+    return time.toLocaleString("en-GB", { dateStyle: isToday ? undefined : "medium", timeStyle: "medium" });
 }
 
 /** @param {RequestRecord} record */

@@ -1,7 +1,7 @@
 // The dialog for the tags of an object or container, which S3 clients see as well.
 
 import { aws, objstore } from "./commands.js";
-import { commandNote, openForm } from "./dialogs.js";
+import { commandNote, openForm, unlessChanged } from "./dialogs.js";
 import { element, iconButton, nameOf } from "./dom.js";
 
 const OF_OBJECT_MAX = 10;
@@ -71,13 +71,13 @@ export async function openTags(account, container, name = "", changed = () => {}
         return aws(account, container, "s3api", ...target, "--tagging", tagging);
     }
 
-    const command = commandNote(async () => [...awsCommand(), ...objstore(account, "tag", place, ...changes())]);
+    const command = commandNote(async () => [...awsCommand(), ...objstore(account, "tag", `s3://${place}`, ...changes())]);
     Object.entries(before).forEach(([key, value]) => addRow(key, value));
     openForm({
         title: "Tags",
         content: [element("p", {}, nameOf(place, "whole")), list, element("p", {}, add), command.node],
         action: "Save",
-        isReady: () => (command.update(), changes().length > 0),
+        whyDisabled: () => (command.update(), unlessChanged(changes().length > 0)),
         async run() {
             const wanted = pairs();
             if (new Set(wanted.map(([key]) => key)).size < wanted.length) {

@@ -1,7 +1,8 @@
 // The administration page for the usage of buckets and users, and for their limits.
 
+import { commandBucketName, fullBucketName, shownName } from "./account_names.js";
 import { administrationView } from "./administration.js";
-import { commandNote, openForm } from "./dialogs.js";
+import { commandNote, openForm, unlessEntered } from "./dialogs.js";
 import { announce, element, icon, nameOf, searchField } from "./dom.js";
 import { countText, numberText, sizeText } from "./text.js";
 
@@ -46,7 +47,10 @@ export function usageView(administration) {
         if (loaded === null) {
             return;
         }
-        const [{ buckets, users, classes, notes }, { limits }] = loaded;
+        const [{ users, classes, notes }] = loaded;
+        const shortened = (/** @type {string} */ name) => shownName(administration.session, name);
+        const buckets = loaded[0].buckets.map((row) => ({ ...row, name: shortened(row.name) }));
+        const limits = loaded[1].limits.map((row) => (row.kind === "bucket" ? { ...row, name: shortened(row.name) } : row));
         const wanted = search.input.value.trim().toLowerCase();
         const matches = (/** @type {{name: string}} */ { name }) => name.toLowerCase().includes(wanted);
         content.replaceChildren(
@@ -72,7 +76,8 @@ export function usageView(administration) {
         const requests = element("input", { type: "number", min: 0, placeholder: "no limit", value: limit?.requests || "" });
         const bandwidth = element("input", { type: "number", min: 0, step: "any", placeholder: "no limit", value: limit?.bandwidth ? limit.bandwidth / MIB : "" });
         const rates = () => ({ requests: Number(requests.value), bandwidth: Math.round(Number(bandwidth.value) * MIB) });
-        const command = commandNote(() => administration.command("limit set", `--${kind.value}`, name.value || "NAME", "--requests", String(rates().requests), "--bandwidth", String(rates().bandwidth)));
+        const subject = () => (kind.value === "bucket" ? fullBucketName(administration.session, name.value.trim()) : name.value.trim());
+        const command = commandNote(() => administration.command("limit set", `--${kind.value}`, (kind.value === "bucket" ? commandBucketName(administration.session, name.value) : name.value) || "NAME", "--requests", String(rates().requests), "--bandwidth", String(rates().bandwidth)));
         const hint = "Name a user as account:user. Each node applies the limit separately. Empty rates remove the limit.";
         openForm({
             title: limit ? "Change limit" : "New limit",
@@ -85,10 +90,10 @@ export function usageView(administration) {
                 command.node,
             ],
             action: "Apply",
-            isReady: () => (command.update(), name.value !== ""),
+            whyDisabled: () => (command.update(), unlessEntered(name.value, "a name")),
             run: async () => {
                 /** @type {{nodes: {name: string, text: string}[], warnings: string[]}} */
-                const { nodes, warnings } = await administration.ask("POST", "limits", { kind: kind.value, name: name.value.trim(), ...rates() });
+                const { nodes, warnings } = await administration.ask("POST", "limits", { kind: kind.value, name: subject(), ...rates() });
                 announce("The limit is stored.");
                 await refresh();
                 content.prepend(...nodes.filter(({ text }) => text).map((node) => element("p", { class: "wrong" }, `${node.name}: ${node.text}`)));
@@ -99,7 +104,9 @@ export function usageView(administration) {
 
     void refresh();
     const add = element("button", { type: "button", click: () => edit() }, icon("add"), "New limit");
-    return administrationView("Usage", element("div", { class: "bar tools" }, search.node, period, add), content);
+    const view = administrationView("Usage", element("div", { class: "bar tools" }, search.node, period), content);
+    view.node.firstElementChild?.append(add);
+    return view;
 }
 
 const USAGE_HEADINGS = ["Stored", "Objects", "Requests", "Throttled", "Received", "Sent"];

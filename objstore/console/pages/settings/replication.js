@@ -2,7 +2,7 @@
 
 import { keepFresh, replaceContent } from "../administration.js";
 import { objstore } from "../commands.js";
-import { commandText, openForm } from "../dialogs.js";
+import { commandText, openForm, unlessChanged } from "../dialogs.js";
 import { announce, element, nameOf } from "../dom.js";
 import { orIfForbidden } from "../requests.js";
 import { escaped, orIfAbsent, s3Request, serialized, tag } from "../s3.js";
@@ -49,7 +49,7 @@ export async function edit(account, bucket, saved) {
         title: "Replication rules",
         content: [element("p", {}, nameOf(bucket, "whole")), ...(targets.length > 0 ? [] : [note]), statuses, rules.node, commandText(objstore(account, "replicate", "list", bucket))],
         action: "Save",
-        isReady: () => rules.xml() !== before,
+        whyDisabled: () => unlessChanged(rules.xml() !== before),
         async run(say) {
             say("Checking the destinations …");
             const body = tag("ReplicationConfiguration", tag("Role", escaped(textIn(stored, "Role"))) + rules.xml());
@@ -85,7 +85,7 @@ function statusBox(status, compare) {
     const notes = [
         point === null ? "There is no recovery point yet." : `Everything acknowledged before ${moment.format(point * 1000)} is at the target.`,
         status.is_paused && "The rules are disabled, so changes wait.",
-        !status.has_daemon && "No daemon has reported recently.",
+        !status.has_daemon && "No node has reported on the replication recently.",
         status.copying && `The ${status.copying} is running.`,
         status.pending_count > 0 && `Pending: ${countText(status.pending_count, "change")}, ${sizeText(status.pending_bytes)}.`,
         verification && (verification.ended_s === null ? "The verification is running." : `Verified at ${moment.format(verification.ended_s * 1000)}: ${numberText(verification.missing_count)} of ${countText(verification.checked_count, "version")} missing.`),
