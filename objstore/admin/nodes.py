@@ -9,14 +9,14 @@ from objstore.admin import journal
 from objstore.admin.rings import RingAdmin
 from objstore.admin.supervisor import request_supervisor
 from objstore.cluster.agent.client import CoordinatorClient, connect, is_multi_node
-from objstore.cluster.directory import MEMBERS_FILE, ClusterDirectory
+from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import current_nodes
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.core.errors import DomainError
 
 
 class SingleHostCluster(DomainError):
-    """The operation needs a multi-machine cluster. Here no node can join, and no other node has builders or keys."""
+    """The operation needs a multi-machine cluster. This one has not been opened yet (opening.py)."""
 
 
 class NodeRemoved(DomainError):
@@ -105,9 +105,8 @@ class LocalNodes:
     def _client(self) -> CoordinatorClient:
         if not is_multi_node(self.directory):
             raise SingleHostCluster(
-                f"{self.directory.root}: all nodes are on one machine ({self.directory.etc / MEMBERS_FILE} is "
-                "missing); create a cluster that other nodes can join with: objstore init DIR --zone z1 "
-                "--drives PATH ..."
+                f"{self.directory.root}: all nodes are on one machine; to let other machines join, run this there: "
+                f"objstore node token {self.directory.root}"
             )
         return connect(self.directory)
 

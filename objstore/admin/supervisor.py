@@ -29,10 +29,11 @@ def request_supervisor(directory: ClusterDirectory, message: control.Message) ->
     return reply
 
 
-def reload_and_wait(directory: ClusterDirectory, *, is_repair: bool = False) -> str:
+def reload_and_wait(directory: ClusterDirectory, *, is_repair: bool = False, message: control.Message | None = None) -> str:
     """Replaces all processes of a directory, if it is running. Returns why the old ones continue, or "".
 
     is_repair: The processes of an earlier reload may never become ready, so this one does not wait for them.
+    message: A command that ends in a reload, to be sent in place of "reload".
     """
     try:
         # A program that refuses its files during the first start would stop the whole node.
@@ -40,7 +41,7 @@ def reload_and_wait(directory: ClusterDirectory, *, is_repair: bool = False) -> 
         if before["state"] == "stopping":
             return ""
         old = _serving(before)
-        reply = control.send_command(directory.run, {"do": "reload"}, _RELOAD_S)
+        reply = control.send_command(directory.run, message or {"do": "reload"}, _RELOAD_S)
         if not reply.get("ok"):
             return "" if reply.get("error") == "stopping" else str(reply.get("error"))
         after = _status_when(directory, lambda status: "reload_refusal" in status or not old & _serving(status))

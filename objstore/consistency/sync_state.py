@@ -243,6 +243,18 @@ def distrust(fs: Fs, memory: Path, drive: str, datadirs: Iterable[str]) -> None:
         fs.replace_file(f"{memory}/{DIRECTORY}-{drive}-{datadir}", b"")
 
 
+def share_records(fs: Fs, old: tuple[Path, str], new: tuple[Path, str], datadirs: Iterable[str]) -> None:
+    """Makes the records of a drive apply under another recon_cache_path and name, which `old` and `new` give.
+
+    They are links, because the drive's former replicator may write once more. Raises OSError.
+    """
+    fs.make_directories(str(new[0]))
+    for datadir in datadirs:
+        source, link = (f"{os.path.realpath(memory)}/{DIRECTORY}-{drive}-{datadir}" for memory, drive in (old, new))
+        fs.replace_symlink(os.path.relpath(source, os.path.dirname(link)), link)
+    fs.sync_directory(str(new[0]))
+
+
 def mark_stale(fs: Fs, drive: Path) -> None:
     """Marks the drive as stale, so that every partition assigned to it is backfilled first. Blocks. Raises OSError."""
     directory = str(drive / DIRECTORY)

@@ -46,6 +46,14 @@ def new_lease(directory: ClusterDirectory) -> ConfigLease | None:
     return ConfigLease() if is_multi_node(directory) else None
 
 
+def lease_after_reload(directory: ClusterDirectory, lease: ConfigLease | None) -> ConfigLease | None:
+    """Returns the lease for the next processes. A cluster that has just been opened gets its first one, which is valid
+    at once, because no other node can have changed the configuration."""
+    if lease is None and (lease := new_lease(directory)) is not None:
+        lease.renew(lease_clock_s())
+    return lease
+
+
 def program(directory: ClusterDirectory, lease: ConfigLease) -> Program:
     """Returns the Program. The first start waits a moment for the lease, and a reload does not."""
     ready_s, lease.has_follower = 0.0 if lease.has_follower else _READY_S, True

@@ -17,6 +17,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TypeVar
 
+from objstore.admin.opening import checked_opening, open_stopped, opening_lines
 from objstore.cluster.agent.client import connect
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.formation import newcomer, peer_list
@@ -96,11 +97,18 @@ def prepare_node(directory: ClusterDirectory, settings: PeerSettings, secret: st
     this call has founded the cluster.
 
     secret: The cluster secret, or "" to use the key that the directory has stored for it.
-    Raises InitError, DomainError, ConfigError or OSError for problems that waiting cannot solve.
+    A single-machine cluster is opened, so that its peers can join it.
+    Raises InitError, ChangeRefused, DomainError, ConfigError or OSError for problems that waiting cannot solve.
     """
     key, fs, is_new = PeerKey.derive(secret) if secret else read_key(directory.etc), Fs(), not directory.exists
     if key is None:
         raise InitError(f"{directory.etc} has no key for its peers, and no cluster secret was given")
+    if not is_new and not directory.members_file.exists():
+        host = _wait_for(lambda: _own_host(settings.peers, settings.host), say)
+        opening = checked_opening(directory, host, settings.cluster.base_port - 1)
+        for line in opening_lines(directory, opening):
+            say(line)
+        open_stopped(directory, opening)
     if not is_new:
         host = connect(directory).me.ip
         _wait_for(lambda: _own_host(settings.peers, host), say)

@@ -173,7 +173,7 @@ def test_a_drive_is_added_drained_and_removed_by_the_same_plan(cluster, run):
         ("drive", "add", "DIR", "n1", "d5", "--zone", 7),
         ("drive", "add", "DIR", "n1", "d5"),
         ("node", "remove", "DIR", "n1", "--yes"),
-        ("node", "token", "DIR"),
+        ("node", "holder", "DIR"),
         ("node", "stop", "DIR", "n9"),
         ("ring", "continue", "DIR"),
         ("status", "DIR", "--requests", "--json"),

@@ -24,7 +24,7 @@ def with_linked_names(rings: RingAdmin, request: ChangeRequest) -> Iterator[Chan
     """Yields the request with names instead of the paths of linked drives. Raises CommandError or DriveError."""
     directory = rings.directory
     links = linked_drives.links(directory)
-    if not links or not request.node:
+    if not links or not request.node or rings.server(rings.node(request.node)) is None:
         yield request
         return
     devices = directory.nodes / rings.node(request.node).name

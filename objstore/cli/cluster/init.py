@@ -211,7 +211,7 @@ def _guarantee_lines(directory: ClusterDirectory) -> list[str]:
 def _make_first_node(directory: ClusterDirectory, arguments: argparse.Namespace, terminal: Terminal) -> None:
     if arguments.dev:
         raise CommandError("--dev creates a cluster on one machine, and cannot be combined with --zone", code=USAGE)
-    ip = arguments.ip or _own_address()
+    ip = arguments.ip or own_address()
     try:
         drives = prepare_drives(arguments.drives, Fs())
         node = FirstNode(arguments.zone, drives, ip, arguments.agent_port, weight=arguments.weight)
@@ -225,7 +225,7 @@ def _make_first_node(directory: ClusterDirectory, arguments: argparse.Namespace,
     terminal.say(f"  objstore join {address} --token {token.text()} --zone z2 --drives PATH ...")
 
 
-def _own_address() -> str:
+def own_address() -> str:
     """Returns the only non-loopback address of this node. Raises CommandError if there is none or more than one."""
     loopback = ("127.", "::1", "fe80:")
     addresses = sorted(address for address in local_addresses() if not address.startswith(loopback))

@@ -1,4 +1,4 @@
-"""objstore join HOST:PORT --token T --zone Z --drives PATH…: adds this machine to a cluster as a node and starts it."""
+"""objstore join HOST:PORT --token T --drives PATH…: adds this machine to a cluster as a node and starts it."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ DIRECTORY = Path("/var/lib/objstore")
 _TOKEN_VARIABLE = "OBJSTORE_JOIN_TOKEN"
 EXAMPLE = """\
 example:
-  objstore join 10.0.0.1:6199 --token objstore-join-... --zone z2 --drives /srv/node/d1 /srv/node/d2
+  objstore join 10.0.0.1:6199 --token objstore-join-... --drives /srv/node/d1 /srv/node/d2
 
 Get the token from `objstore init --zone` or `objstore node token` on a node of the cluster. It is valid for one use
 within an hour. To hide it from ps, set OBJSTORE_JOIN_TOKEN instead of passing --token. If a join is interrupted after
@@ -38,7 +38,7 @@ Exit codes: 0 joined; 1 the cluster refused or did not respond; 78 this machine 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("address", metavar="HOST:PORT", help="address of the agent that issued the token")
     parser.add_argument("--token", default="", help="the join token")
-    parser.add_argument("--zone", required=True, help="this node's failure domain, a word such as z2")
+    parser.add_argument("--zone", default="", help="this node's failure domain, such as a rack (default: a zone of its own)")
     parser.add_argument(
         "--drives",
         required=True,

@@ -3,12 +3,19 @@
 from __future__ import annotations
 
 import argparse
+import ipaddress
 
+from objstore.admin import opening
 from objstore.admin.drive_changes import ChangeRequest
-from objstore.admin.nodes import AnyNodes, JoinToken
+from objstore.admin.nodes import AnyNodes, JoinToken, LocalNodes
 from objstore.cli.cluster.arguments import add_cluster
-from objstore.cli.cluster.ring_changes import add_change_arguments, nodes_of, request_change
-from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
+from objstore.cli.cluster.init import own_address
+from objstore.cli.cluster.ring_changes import add_change_arguments, confirm_change, nodes_of, request_change
+from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
+from objstore.cluster.agent.client import connect, is_multi_node
+from objstore.cluster.setup.first_node import AGENT_PORT
+from objstore.cluster.state.members import normal_host
+from objstore.runtime.process import lock
 
 EXAMPLE = """\
 example:
@@ -22,7 +29,8 @@ example:
   objstore node rotate-key ~/cluster         replace the cluster key, for example after removing a stolen node
   objstore node token https://storage.example.com:8090    work remotely, through the console
 
-drain and remove show their plan first.
+drain and remove show their plan first. So does the first token of a cluster on one machine, which opens the cluster to
+other machines while it serves.
 Exit codes: 0 success; 1 refused or failed; 2 --yes is required; 78 no cluster in DIR.
 """
 
@@ -42,7 +50,28 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="remove, holder: the node, or the previous ring coordinator, is permanently lost",
     )
+    parser.add_argument(
+        "--ip",
+        type=_ip,
+        default="",
+        help="first token: address at which other machines reach this one; required if it has several",
+    )
+    parser.add_argument(
+        "--agent-port",
+        type=int,
+        choices=range(1, 65536),
+        default=AGENT_PORT,
+        metavar="PORT",
+        help="first token: port of this machine's agent (default: %(default)s)",
+    )
     add_change_arguments(parser)
+
+
+def _ip(text: str) -> str:
+    try:
+        return text and normal_host(str(ipaddress.ip_address(text)))
+    except ValueError:
+        raise argparse.ArgumentTypeError(f"{text!r:.80}: expected one IP address of this machine") from None
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
@@ -54,7 +83,32 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         request = ChangeRequest(f"{arguments.action}-node", arguments.node, is_lost=arguments.lost)
         return request_change(request, arguments, terminal)
     with nodes_of(arguments, terminal) as nodes:
+        if arguments.action == "token" and isinstance(nodes, LocalNodes):
+            if (code := _open(nodes, arguments, terminal)) is not None:
+                return code
         return _do(nodes, arguments, terminal)
+
+
+def _open(nodes: LocalNodes, arguments: argparse.Namespace, terminal: Terminal) -> int | None:
+    """Opens a single-machine cluster to other machines. Returns the exit code if no token should follow."""
+    directory = nodes.directory
+    if is_multi_node(directory):
+        if arguments.ip not in ("", known := connect(directory).me.ip):
+            raise CommandError(f"--ip {arguments.ip}: this node has the address {known}, and keeps it", code=USAGE)
+        return None
+    if not lock.is_held(directory.run):
+        raise CommandError(f"{directory.root}: not running; start it with: objstore up {directory.root}")
+    opening.check_running(directory)
+    plan = opening.checked_opening(directory, arguments.ip or own_address(), arguments.agent_port)
+    for line in opening.opening_lines(directory, plan):
+        # A script captures the token alone.
+        print(line, file=terminal.stdout if arguments.plan or terminal.is_interactive else terminal.stderr)
+    if arguments.plan:
+        return OK
+    if not confirm_change(arguments, terminal):
+        return FAILED
+    opening.open_running(directory, plan, nodes.author)
+    return None
 
 
 def _do(nodes: AnyNodes, arguments: argparse.Namespace, terminal: Terminal) -> int:
@@ -81,4 +135,4 @@ def _print_token(token: JoinToken, terminal: Terminal) -> None:
     terminal.say(token.token)
     if terminal.shows_secrets:
         terminal.say("the token is valid for one use within an hour; on the new machine, run:")
-        terminal.say(f"  objstore join {token.holder} --token TOKEN --zone z2 --drives PATH ...")
+        terminal.say(f"  objstore join {token.holder} --token {token.token} --drives PATH ...")

@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from objstore.admin.node_removal import mark_earlier_removals
+from objstore.admin.opening import REQUEST as OPEN
 from objstore.cli.cluster import init, recovery, traffic
 from objstore.cli.cluster.arguments import add_optional_directory, directory_or_default
 from objstore.cli.cluster.banner import banner
@@ -35,6 +36,7 @@ from objstore.node import (
     converter,
     daemons,
     drive_keeper,
+    opening,
     rsync_daemon,
     shared_processes,
     steps,
@@ -127,6 +129,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declara
     pair = None if lone_secret else owner_key.chosen_pair(terminal.environ)
     is_restored = False
     if not (directory.exists and lock.is_held(directory.run)):
+        _finish_opening(directory)
         is_restored = recovery.recover(directory, arguments.drives or (), terminal, has_peers=bool(arguments.peers))
     if lone_secret and not owner_key.is_owners_secret(directory, lone_secret):
         pair = owner_key.chosen_pair(terminal.environ)  # A new secret key needs an access key, so this refuses it.
@@ -259,6 +262,9 @@ def supervise(
     lease = config_follower.new_lease(directory)
 
     def plan() -> list[Program]:
+        nonlocal lease
+        opening.finish_pending(directory)
+        lease = config_follower.lease_after_reload(directory, lease)
         servers, lines, notes = check_cluster_directory(directory)
         if lines:
             raise CannotStart(lines)
@@ -298,6 +304,7 @@ def supervise(
         on_ready=ready,
         on_fork=lambda program: outcome.forked(),
     )
+    supervisor.add_command(OPEN, partial(opening.open_cluster, directory, supervisor))
     try:
         code = supervisor.run()
         drive_keeper.keep_now(directory)
@@ -314,6 +321,13 @@ def _gated(server: ServerFile, directory: ClusterDirectory) -> ServerFile:
         return server
     entry = IniEntry("pending_path", str(directory.buckets_pending), server.ini.path, 0)
     return replace(server, ini=replace(server.ini, defaults={**server.ini.defaults, entry.key: entry}))
+
+
+def _finish_opening(directory: ClusterDirectory) -> None:
+    try:
+        opening.finish_pending(directory)
+    except CannotStart as error:
+        raise CommandError(*error.lines) from None
 
 
 def _move_addresses(directory: ClusterDirectory, arguments: argparse.Namespace) -> None:

@@ -53,6 +53,7 @@ class Applicant:
     """A node that requests admission.
 
     name: The requested name, or "" for the next free one.
+    zone: The requested zone, or "" for one of its own.
     drives: The weight of each drive, by name.
     replaces: For a node that has lost its directory, the fingerprint of the certificate that it had.
     readable_format: The highest stored_format that its release supports.
@@ -84,7 +85,7 @@ def applicant_of(fields: Fields) -> Applicant:
     return Applicant(
         id=fields.hexadecimal("id", 8),
         name=members_file.checked_name(fields.text("name", 32)) if fields.text("name", 32) else "",
-        zone=members_file.checked_zone(fields.text("zone", 32)),
+        zone=members_file.checked_zone(fields.text("zone", 32)) if fields.text("zone", 32) else "",
         ip=members_file.ip_of(fields),
         agent_port=fields.number("agent_port", 1, 65535),
         fingerprint=fields.hexadecimal("fingerprint", 32),
@@ -189,12 +190,14 @@ class NodeAdmission:
             )
 
     def _add_drives(self, applicant: Applicant, node: ClusterMember) -> None:
+        is_gradual = self._membership.members.began_on_one_machine
+        add = self._coordinator.add_gradually if is_gradual else self._coordinator.apply
         for attempt in range(_ATTEMPTS):
             change = self._drives(applicant, node)
             if change is None:
                 return
             try:
-                rings = self._coordinator.apply(change, self._coordinator.version())
+                rings = add(change, self._coordinator.version())
             except VersionConflict:
                 if attempt == _ATTEMPTS - 1:
                     raise
@@ -231,11 +234,12 @@ def _member(applicant: Applicant, members: Members) -> ClusterMember:
             f"{applicant.ip}: the nodes of this cluster are known by their IP addresses, so a new node needs one too"
         )
     name = known.name if known is not None else applicant.name or members_file.free_name(members)
+    zone = applicant.zone or (known.zone if known is not None else members_file.free_zone(members))
     node = ClusterMember(
         applicant.id,
         name,
-        applicant.zone,
-        members_file.zone_number(applicant.zone, members.nodes),
+        zone,
+        members_file.zone_number(zone, members.nodes),
         applicant.ip,
         applicant.agent_port,
         applicant.fingerprint,

@@ -62,6 +62,7 @@ _RESPONSE_BYTES_MAX = 8 << 20
 class JoinPlan:
     """The options of a join.
 
+    zone: The node's zone. "" selects one of its own.
     ip: The node's address. "" selects the local address from which the coordinator is reached.
     name: The node's name. "" selects the next free one.
     proxy_ip: The proxy's address. "" selects the node's.
@@ -103,7 +104,8 @@ def join(
     """
     assert not directory.exists, "never overwrite a cluster"
     check_directory(directory.root, fs)
-    members_file.checked_zone(plan.zone)
+    if plan.zone:
+        members_file.checked_zone(plan.zone)
     draft = directory.root / DRAFT
     state = load_state(draft)
     if state is None:

@@ -14,6 +14,7 @@ from pathlib import Path
 from objstore.cluster.local.drive_data import sample_files
 from objstore.cluster.local.identity import drive_paths
 from objstore.cluster.local.servers import ServerFile
+from objstore.cluster.rebalance.drive_groups import group_of
 from objstore.config.cluster import Cluster
 from objstore.config.server import CLIENT_FACING_ROLES
 from objstore.erasure.library import unavailable_reason
@@ -45,7 +46,8 @@ def ring_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str]:
             yield f"{path}: {mismatch}"
         known = {(device.ip, device.port) for device in ring.devices if device is not None}
         mine = {server.address for server in servers if server.role == role}
-        if mine and not mine & known:
+        # A policy with drives of its own need not have any on this node.
+        if mine and not mine & known and not group_of(ring.devices):
             yield (
                 f"{path}: this is the ring of another cluster: none of its devices has the address of a local {role} "
                 f"({_some(mine)}); its addresses are {_some(known)}"

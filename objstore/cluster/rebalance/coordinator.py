@@ -13,7 +13,7 @@ that no local builder produced is reported and never overwritten.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -27,6 +27,7 @@ from objstore.cluster.rebalance.power_growth import advanced, hold_replicas, pla
 from objstore.cluster.rebalance.replica_growth import plan_growth
 from objstore.cluster.rebalance.ring_rules import RingRules
 from objstore.cluster.rebalance.ring_store import RingStore
+from objstore.cluster.rebalance.spreading import plan_spreading
 from objstore.cluster.state.ring_manifest import RingManifest, RingSet
 from objstore.config.cluster import FILE_NAME, load_cluster
 from objstore.config.errors import ConfigError
@@ -167,6 +168,36 @@ class RingCoordinator:
             if isinstance(change, RaisePower):
                 return self._install_beside(decision.builders, manifest)
             return self._install(decision, manifest)
+
+    def add_gradually(self, change: AddDrives, expected_version: int) -> RingSet:
+        """Adds drives without partitions, and leaves all moves to the automatic steps (spreading.py).
+
+        The caller has checked the change with plan(). Raises the errors of apply().
+        """
+        snapshot = self._snapshot()
+        _check_version(snapshot.manifest, expected_version)
+        _check_own(snapshot)
+        builders, wanted = plan_spreading(change, snapshot.builders, self._policies(), self._now_s())
+        with self._opened() as manifest:
+            _check_version(manifest, expected_version)
+            replicas = {**manifest.replicas, **{name: max(n, manifest.replicas.get(name, 0)) for name, n in wanted.items()}}
+            return self._install_beside(builders, replace(manifest, replicas=replicas, has_more=True))
+
+    def edit_devices(self, edit: Callable[[Mapping[str, RingBuilder]], None], *, is_trial: bool = False) -> None:
+        """Installs an edit of the drives in all builders, and moves no replica. A change that is in progress continues.
+
+        A trial changes nothing. Raises ChangeRefused.
+        """
+        with self._opened() as manifest:
+            if foreign := self._foreign(manifest):
+                raise ChangeRefused(*foreign)
+            builders = {name: self._store.builder(name) for name in self._store.builder_names()}
+            _check_unedited(builders)
+            edit(builders)
+            for builder in builders.values():
+                builder.keep_assignments()
+            if not is_trial:
+                self._install_beside(builders, manifest)
 
     def add_ring(self, name: str, builder: RingBuilder) -> None:
         """Installs the first builder and ring of a new policy. A change that is in progress continues.

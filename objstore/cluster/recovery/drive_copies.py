@@ -104,8 +104,11 @@ class EtcSnapshot:
         return cls(CopyHeader(cluster, node, certificate, 0, hmac.digest(key, files, "sha256").hex()), files)
 
     def is_origin_of(self, other: CopyHeader) -> bool:
-        """Returns whether a copy is one of this directory, and not of another node or an earlier directory."""
-        return (other.cluster, other.certificate) == (self.header.cluster, self.header.certificate)
+        """Returns whether a copy is one of this directory, and not of another node or an earlier directory.
+
+        A single-machine cluster has no certificate, and gets one when it is opened to other machines.
+        """
+        return other.cluster == self.header.cluster and self.header.certificate in ("", other.certificate)
 
 
 @dataclass(frozen=True)

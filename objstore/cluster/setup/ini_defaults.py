@@ -1,4 +1,4 @@
-"""Changes keys in the [DEFAULT] section of an existing configuration."""
+"""Changes keys in one section of an existing configuration."""
 
 from __future__ import annotations
 
@@ -12,19 +12,26 @@ from objstore.runtime.disk.fs import Fs
 
 def set_defaults(conf: Path, values: Mapping[str, str]) -> None:
     """Sets keys in [DEFAULT], and leaves all other lines unchanged. A missing key counts as empty."""
+    present = read_ini(conf).defaults
+    set_entries(conf, DEFAULT, {key: value for key, value in values.items() if value or key in present}, Fs())
+
+
+def set_entries(conf: Path, section: str, values: Mapping[str, str | None], fs: Fs) -> None:
+    """Sets keys in a section, which is added if necessary. None removes a key. All other lines stay unchanged."""
     for key, value in reversed(list(values.items())):
-        entry = read_ini(conf).defaults.get(key)
-        if value == (entry.value if entry else ""):
+        ini = read_ini(conf)
+        entry = (ini.defaults if section == DEFAULT else ini.entries(section)).get(key)
+        if value == (entry.value if entry else None):
             continue
         file = entry.file if entry else min(conf.glob("*.conf")) if conf.is_dir() else conf
         lines, line = decoded(file.read_bytes()).split("\n"), f"{key} = {value}".rstrip()
-        headers = [number for number, text in enumerate(lines) if text.strip() == f"[{DEFAULT}]"]
+        headers = [number for number, text in enumerate(lines) if text.strip() == f"[{section}]"]
         if entry:
-            lines[entry.line - 1] = line
+            lines[entry.line - 1 : entry.line] = [] if value is None else [line]
         elif headers:
             # The empty line keeps an indented key that follows from becoming part of the value.
             is_indented = "".join(lines[headers[0] + 1 : headers[0] + 2]).startswith((" ", "\t"))
             lines.insert(headers[0] + 1, line + "\n" * is_indented)
         else:
-            lines.insert(0, f"[{DEFAULT}]\n{line}\n")
-        Fs().replace_file(str(file), "\n".join(lines).encode(), mode=file.stat().st_mode & 0o777)
+            lines.insert(0 if section == DEFAULT else len(lines), f"[{section}]\n{line}\n")
+        fs.replace_file(str(file), "\n".join(lines).encode(), mode=file.stat().st_mode & 0o777)

@@ -136,7 +136,8 @@ def write_node(draft: Path, node: ClusterMember, members: Members, drives: NodeD
     """Writes the ini files of a node's storage servers."""
     (draft / node.name).mkdir()
     # An rsync transfer does not name its destination, so outdated DNS could lead it to the wrong node.
-    rsync = "" if members.has_host_names else f"rsync://{{replication_ip}}:{members.rsync_port}"
+    has_rsync = not (members.has_host_names or members.began_on_one_machine)
+    rsync = f"rsync://{{replication_ip}}:{members.rsync_port}" if has_rsync else ""
     for kind in STORAGE_KINDS:
         text = ini_templates.server_conf(
             kind, node.name, node.ip, node.ports[kind], rsync, str(drives.root), mount_check=drives.is_mounted

@@ -71,6 +71,8 @@ class Members:
 
     rsync_port: The port on which every node's rsync daemon listens, at the node's own address.
     weights_by_size: If true, new drives get a weight of 1 per gigabyte. In older clusters all drives weigh the same.
+    began_on_one_machine: If true, the cluster was opened (cluster/setup/opening.py). Its nodes replicate without rsync,
+    and a new node receives its data only in automatic steps (cluster/rebalance/spreading.py).
     """
 
     cluster: str
@@ -80,6 +82,7 @@ class Members:
     rsync_port: int
     nodes: tuple[ClusterMember, ...]
     weights_by_size: bool = False
+    began_on_one_machine: bool = False
 
     @property
     def term_and_version(self) -> MembersVersion:
@@ -161,6 +164,12 @@ def free_name(members: Members) -> str:
     """Returns the name that follows the highest one in use in the sequence n1, n2, …"""
     numbers = [int(node.name[1:]) for node in members.nodes if re.fullmatch(r"n[0-9]{1,9}", node.name)]
     return f"n{max(numbers, default=0) + 1}"
+
+
+def free_zone(members: Members) -> str:
+    """Returns the first zone in the sequence z1, z2, … that has no node."""
+    taken = {node.zone for node in members.nodes}
+    return next(zone for number in range(1, len(taken) + 2) if (zone := f"z{number}") not in taken)
 
 
 def zone_number(zone: str, nodes: Iterable[ClusterMember]) -> int:
@@ -278,6 +287,7 @@ def _members(fields: Fields) -> Members:
         rsync_port=fields.number("rsync_port", 1, 65535),
         nodes=tuple(member_of(each) for each in fields.objects("nodes", NODES_MAX)),
         weights_by_size="weights_by_size" in fields and fields.truth("weights_by_size"),
+        began_on_one_machine="began_on_one_machine" in fields and fields.truth("began_on_one_machine"),
     )
     for what, values in (
         ("id", [node.id for node in members.nodes]),

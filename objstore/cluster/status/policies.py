@@ -17,6 +17,7 @@ from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.policies.guarantees import failures_text, scheme_text
 from objstore.cluster.rebalance.power_growth import power_advice
 from objstore.cluster.state.ring_manifest import InvalidManifest, read_manifest
+from objstore.cluster.status.machines import machine_lines, machine_loss
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.consistency.fault_tolerance import (
@@ -65,24 +66,29 @@ def policy_status(
     *,
     is_upper_bound: bool = False,
 ) -> dict[str, Any]:
-    """Returns the fields `policies`, `reconstruction` and `advice` of a status report. It raises nothing.
+    """Returns the fields `policies`, `machines`, `reconstruction` and `advice` of a status report. It raises nothing.
 
     lost: The drives that are unavailable, as in ClusterSnapshot.lost. If the state of other machines is unknown,
     this is None and no policy is listed.
     is_upper_bound: Whether there may be stale replicas that `stale` lacks.
     """
-    policies, rows, advice = configured_policies(directory), [], []
+    policies, rows, advice, machines = configured_policies(directory), [], [], None
     if policies is not None and lost is not None:
         try:
             names = [*_DATABASES, *(policy.ring_name for policy in policies)]
             rings = {name: load_shared(directory.etc / f"{name}.ring.gz") for name in names}
-            rows = policy_rows(policies, rings, lost, strong_rings(directory), report, stale)
-            advice = [] if _is_growing(directory) else replica_advice(policies, rings, str(directory.root))
-            advice += power_advice(rings, str(directory.root))
+            strong, is_growing, root = strong_rings(directory), _is_growing(directory), str(directory.root)
+            rows = policy_rows(policies, rings, lost, strong, report, stale)
+            advice = [] if is_growing else replica_advice(policies, rings, root)
+            advice += power_advice(rings, root)
+            is_degraded = any(row["degraded_objects"] or row["lost_objects"] for row in rows)
+            is_complete = not (lost or stale or is_upper_bound or is_degraded)
+            machines = machine_loss(policies, rings, strong, root, is_complete=is_complete, is_growing=is_growing)
         except RingFileError:
             pass  # The comparison of the rings reports it.
     return {
         "policies": [{**row, "is_upper_bound": is_upper_bound or row["is_upper_bound"]} for row in rows],
+        "machines": machines,
         "reconstruction": {"done": report.done, "total": report.total},
         "advice": advice,
     }
@@ -240,6 +246,7 @@ def policy_lines(report: Mapping[str, Any]) -> Iterator[str]:
         yield f"          {writes}"
         if row.get("is_upper_bound"):
             yield "          These figures may be too high, because status could not check every replica."
+    yield from machine_lines(report)
     yield from (f"Advice:   {text}" for text in report.get("advice", ()))
     progress = report.get("reconstruction")
     if progress and progress["done"] < progress["total"]:

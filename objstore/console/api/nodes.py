@@ -27,7 +27,7 @@ def stop_or_start(asked: AdminRequest) -> Mapping[str, Any]:
 def create_token(asked: AdminRequest) -> Mapping[str, str]:
     """Returns a single-use join token that is valid for an hour, and the `command` to run on the new machine."""
     made = _nodes(asked).new_token()
-    command = f"objstore join {made.holder} --token {made.token} --zone ZONE --drives PATH ..."
+    command = f"objstore join {made.holder} --token {made.token} --drives PATH ..."
     return {"command": command, "token": made.token, "holder": made.holder}
 
 

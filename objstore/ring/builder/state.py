@@ -385,6 +385,12 @@ class RingBuilder:
             self.dispersion,
         )
 
+    def keep_assignments(self) -> None:
+        """Accepts the current table for the changed drives, in place of a rebalance. No drive may await removal."""
+        assert not self.removed and self.rows is not None
+        self.is_changed = False
+        self.recalculate_dispersion()
+
     def recalculate_dispersion(self) -> None:
         """Updates the dispersion and its graph from the table."""
         if self.rows is not None:

@@ -16,6 +16,9 @@ or started, and its successor leaves out the programs of the nodes that are held
 A stop has two phases within one deadline. The programs that serve clients finish their requests first, and the other
 servers, which those requests need, follow.
 
+In a reload, a server whose address is given up likewise keeps running until the replaced programs that serve clients
+have ended.
+
 However the parent ends, the kernel kills its children (PR_SET_PDEATHSIG).
 """
 
@@ -28,6 +31,7 @@ import signal
 import socket
 import time
 from collections.abc import Callable, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -175,6 +179,24 @@ class Supervisor:
         if self._refusal:
             raise CannotStart(self._refusal)
         return 0
+
+    def add_command(self, name: str, handler: Callable[[Message], Message]) -> None:
+        """Adds a command to the control socket. Its handler runs in this process, and may call the methods below."""
+        self._handlers[name] = handler
+
+    def reserve(self, addresses: Sequence[Address]) -> None:
+        """Listens on addresses that the next reload will serve. Connections wait until then.
+
+        Raises CannotListen, in which case no new socket stays open.
+        """
+        with ExitStack() as on_error:
+            opened = {each: on_error.enter_context(listen(each)) for each in set(addresses) - self._sockets.keys()}
+            on_error.pop_all()
+        self._sockets.update(opened)
+
+    def reload(self) -> Message:
+        """Reloads all processes, and returns the response of the command "reload"."""
+        return self._reload_by_message({})
 
     # The loop
 
@@ -365,6 +387,8 @@ class Supervisor:
         self._forget_ready_fd(child)
         if is_done or child.state == "draining" or child.is_replaced or self._is_stopping:
             self._children.remove(child)
+            if child.is_replaced and child.program.serves_clients:
+                self._retire_replaced()
             return
         if child.state == "held":
             return
@@ -469,13 +493,17 @@ class Supervisor:
         """Drains the old processes as soon as every new one is ready, and closes unused sockets."""
         old = [child for child in self._children if child.is_replaced and child.state != "draining"]
         new = [child for child in self._children if not child.is_replaced and child.state not in ("draining", "held")]
-        if not old or any(child.state != "ready" for child in new):
+        if not old or self._is_stopping or any(child.state != "ready" for child in new):
             return
+        served = {address for child in new for address in child.program.addresses}
+        has_clients = any(child.is_replaced and child.program.serves_clients for child in self._children)
         for child in old:
-            self._drain(child, max(self._options.reload_grace_s, self._grace_s(child)))
+            if not has_clients or child.program.serves_clients or served.issuperset(child.program.addresses):
+                self._drain(child, max(self._options.reload_grace_s, self._grace_s(child)))
         self._close_unused()
-        current.notify_systemd("READY=1")
-        self._report("reloaded")
+        if not any(child.is_replaced and child.state != "draining" for child in self._children):
+            current.notify_systemd("READY=1")
+            self._report("reloaded")
 
     def _close_unused(self) -> None:
         used = {

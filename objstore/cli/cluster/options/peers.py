@@ -15,6 +15,7 @@ from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import DEVICE, ClusterDirectory
 from objstore.cluster.formation.peer_list import PeerListError, parse_peer, parse_peers
 from objstore.cluster.formation.secret import SECRET_CHARACTERS_MIN, read_key
+from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.setup.init import InitError, InitPlan, check_directory
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
@@ -62,11 +63,6 @@ def prepare(
     drives = tuple(arguments.drives or [directory.root / "drives" / DEVICE])
     settings = replace(_settings(arguments, init.plan_of_node(arguments), drives), is_restored=is_restored)
     cluster_secret = _cluster_secret(directory, terminal)
-    if directory.exists and not directory.members_file.exists():
-        raise CommandError(
-            f"{directory.root}: contains a single-machine cluster, which cannot have peers; start it without --peers, "
-            "or use an empty directory"
-        )
     if lock.is_held(directory.run):
         return None
 
@@ -95,7 +91,7 @@ def _prepare_node(directory: ClusterDirectory, settings: PeerSettings, cluster_s
             owner_key.store(directory, owner_key.chosen_pair(terminal.environ), terminal.environ, needs_owner=True)
     except ConfigError as error:
         raise CommandError(*map(str, error.problems)) from None
-    except (InitError, DomainError) as error:
+    except (InitError, DomainError, ChangeRefused) as error:
         raise CommandError(str(error)) from None
     except OSError as error:
         raise CommandError(f"{error.filename}: {error.strerror}") from None

@@ -96,11 +96,12 @@ def test_join_never_touches_a_directory_that_is_a_node(tmp_path, ports):
 
 
 @pytest.mark.long
-def test_tokens_and_coordinators_are_for_clusters_of_several_machines(tmp_path):
+def test_a_single_machine_has_no_coordinator_and_issues_a_token_only_while_it_runs(tmp_path):
     objstore("init", tmp_path / "c", "--port", 0, "--nodes", 1)
-    for action in ("token", "holder"):
-        code, _, error = objstore("node", action, tmp_path / "c")
-        assert code == 78 and "create a cluster that other nodes can join with: objstore init DIR --zone" in error
+    code, _, error = objstore("node", "holder", tmp_path / "c")
+    assert code == 78 and "to let other machines join, run this there: objstore node token" in error
+    code, _, error = objstore("node", "token", tmp_path / "c", "--ip", "127.0.0.2", "--yes")
+    assert code == 78 and "not running; start it with: objstore up" in error
 
 
 def test_a_pipe_gets_the_token_alone_and_another_each_time(tmp_path):

@@ -22,9 +22,3 @@ def test_unusable_settings_are_refused(tmp_path, options, environ, code, message
     found, _, error = objstore("up", tmp_path / "dir", "--peers", "127.0.0.1,127.0.0.2", *options, environ=environ)
     assert (found, message in error, "hunter2" in error) == (code, True, False), error
     assert not (tmp_path / "dir").exists()
-
-
-def test_a_single_machine_cluster_cannot_have_peers(tmp_path):
-    (tmp_path / "etc").mkdir()
-    code, _, error = objstore("up", tmp_path, "--peers", "127.0.0.1", environ=SECRET)
-    assert code == 78 and "contains a single-machine cluster" in error
