@@ -29,7 +29,9 @@ def request_supervisor(directory: ClusterDirectory, message: control.Message) ->
     return reply
 
 
-def reload_and_wait(directory: ClusterDirectory, *, is_repair: bool = False, message: control.Message | None = None) -> str:
+def reload_and_wait(
+    directory: ClusterDirectory, *, is_repair: bool = False, message: control.Message | None = None
+) -> str:
     """Replaces all processes of a directory, if it is running. Returns why the old ones continue, or "".
 
     is_repair: The processes of an earlier reload may never become ready, so this one does not wait for them.

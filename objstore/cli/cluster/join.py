@@ -38,7 +38,9 @@ Exit codes: 0 joined; 1 the cluster refused or did not respond; 78 this machine 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("address", metavar="HOST:PORT", help="address of the agent that issued the token")
     parser.add_argument("--token", default="", help="the join token")
-    parser.add_argument("--zone", default="", help="this node's failure domain, such as a rack (default: a zone of its own)")
+    parser.add_argument(
+        "--zone", default="", help="this node's failure domain, such as a rack (default: a zone of its own)"
+    )
     parser.add_argument(
         "--drives",
         required=True,

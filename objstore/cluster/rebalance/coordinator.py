@@ -180,7 +180,10 @@ class RingCoordinator:
         builders, wanted = plan_spreading(change, snapshot.builders, self._policies(), self._now_s())
         with self._opened() as manifest:
             _check_version(manifest, expected_version)
-            replicas = {**manifest.replicas, **{name: max(n, manifest.replicas.get(name, 0)) for name, n in wanted.items()}}
+            replicas = {
+                **manifest.replicas,
+                **{name: max(n, manifest.replicas.get(name, 0)) for name, n in wanted.items()},
+            }
             return self._install_beside(builders, replace(manifest, replicas=replicas, has_more=True))
 
     def edit_devices(self, edit: Callable[[Mapping[str, RingBuilder]], None], *, is_trial: bool = False) -> None:

@@ -5,8 +5,8 @@ file. If the directory has several nodes, the first one takes over the drives of
 machine is one failure domain. The drives keep their ids and partitions, so no data moves.
 
 DIR/etc/opening.json commits an opening, and is removed when all files have changed. Every step can be repeated, so the
-next start completes an opening that a crash has interrupted. Running processes are affected only by the last step, which
-changes the rings. See doc/decisions/0079-opening-a-cluster.md.
+next start completes an opening that a crash has interrupted. Running processes are affected only by the last step,
+which changes the rings. See doc/decisions/0079-opening-a-cluster.md.
 """
 
 from __future__ import annotations
