@@ -49,8 +49,11 @@ def opening_lines(directory: ClusterDirectory, opening: Opening) -> Iterator[str
     cluster, ports = load_cluster(directory.etc), ", ".join(str(port) for _, port in opening.addresses)
     yield "To take in other machines, this cluster changes once:"
     yield f"  The storage servers and an agent listen on {opening.ip}, ports {ports}. Keep that address."
-    if not cluster.traffic.requires_key:
-        yield "  Traffic between servers becomes authenticated with the cluster key."
+    if cluster.traffic is TrafficMode.ENCRYPTED:
+        yield "  They require the cluster key, and encrypt their traffic."
+    else:
+        yield "  They require the cluster key. Use a private network, or encrypt their traffic with: objstore traffic"
+    yield "  Each new machine runs a proxy on its own address, for the same users and keys."
     if opening.merged:
         nodes = ", ".join(dict.fromkeys(drive.node for drive in opening.merged))
         yield f"  {opening.node} takes over the drives of {nodes}, because they are on one machine. No data moves."

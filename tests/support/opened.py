@@ -26,7 +26,7 @@ from tests.support.namespaces import Network, why_not
 
 SPREAD_S = 10 * PATIENCE_S
 FAST_REPAIR = [
-    f"{daemon}.interval=3"
+    f"{daemon}.interval=8"
     for daemon in ("account-replicator", "container-replicator", "object-replicator", "object-reconstructor")
 ]
 
@@ -41,6 +41,11 @@ class Host(Cluster):
 
     def init(self) -> Host:
         return self
+
+    def wait_ready(self) -> None:
+        # The machines that are already running take most of the CPU time.
+        until(lambda: "ready: " in self.output() or self._process.poll() is not None, "a start", 5 * PATIENCE_S, 0.2)
+        super().wait_ready()
 
     def drives(self, count: int) -> list[Path]:
         return [self.directory.root.parent / "drives" / f"disk{number}" for number in range(count)]
