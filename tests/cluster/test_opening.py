@@ -110,7 +110,6 @@ def test_no_request_fails_while_the_store_grows_and_its_first_machine_is_then_di
                 serving.append(host)
             first.wait_until_spread()
         assert client.wrong == [] and client.count > 50
-        assert "data and requests survive the loss of any one" in first.objstore("status", first.directory.root)[1]
         assert_survives(client, first, others)
 
 

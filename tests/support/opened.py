@@ -98,7 +98,8 @@ class Host(Cluster):
 
     def wait_until_spread(self) -> None:
         until(lambda: not self.has_steps, "the last step has ended", SPREAD_S, 1)
-        until(lambda: self.machines()["requests_survive"], "status reports that a machine may fail", SPREAD_S, 5)
+        line = "data and requests survive the loss of any one"
+        until(lambda: line in self.objstore("status", self.directory.root)[1], f"status says: {line}", SPREAD_S, 5)
 
 
 @contextmanager
