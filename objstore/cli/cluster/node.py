@@ -58,13 +58,18 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--agent-port",
-        type=int,
-        choices=range(1, 65536),
+        type=_port,
         default=AGENT_PORT,
         metavar="PORT",
         help="first token: port of this machine's agent (default: %(default)s)",
     )
     add_change_arguments(parser)
+
+
+def _port(text: str) -> int:
+    if not text.isdecimal() or not 0 < int(text) < 1 << 16:
+        raise argparse.ArgumentTypeError(f"{text!r:.80}: expected a port from 1 to 65535")
+    return int(text)
 
 
 def _ip(text: str) -> str:
