@@ -169,10 +169,15 @@ def test_a_kill_at_each_step_loses_no_acknowledged_object(tmp_path, kind):
         assert_survives(client, first, others)
 
 
+def differences(host, recorded):
+    return answers.described(host.network.call(host.name, answers.unlike, host, recorded))
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("name", ["2026-11-21-first", releases.OLDEST, "99938818-features"])
 def test_a_directory_of_an_earlier_release_grows(tmp_path, name):
-    recorded = directories.recorded(name)
+    # Questions to a storage server name the address that it had on loopback.
+    recorded = [each for each in directories.recorded(name) if not each[0].port]
     with growing_store(tmp_path, 4 if name.endswith("features") else 3) as (first, *others):
         directories.unpack(name, first.directory.root.parent)
         # See tests/promises/test_directories.py.
@@ -181,10 +186,10 @@ def test_a_directory_of_an_earlier_release_grows(tmp_path, name):
             first.configure("DEFAULT", "reclaim_age", CENTURY_S, kind=kind)
         first.configure("account-upload-reaper", "abandoned_after_days", 0, kind="account")
         first.start()
-        until(lambda: not answers.unlike(first, recorded), "the daemons have caught up", 3 * PATIENCE_S, 1)
+        until(lambda: not differences(first, recorded), "the daemons have caught up", 3 * PATIENCE_S, 1)
         first.run("node", "token", "--yes")
         assert "cluster_traffic = authenticated" in first.directory.swift_conf.read_text()
-        assert not answers.described(answers.unlike(first, recorded))
+        assert not differences(first, recorded)
 
         first.run("config", "set", *FAST_REPAIR)
         for host in others:
@@ -195,7 +200,7 @@ def test_a_directory_of_an_earlier_release_grows(tmp_path, name):
             host.start()
         until(lambda: not first.has_steps, "the last step has ended", 2 * SPREAD_S, 1)
         until(lambda: first.machines()["data_survives"], "status reports that the data is safe", SPREAD_S, 5)
-        assert not answers.described(answers.unlike(first, recorded))
+        assert not differences(first, recorded)
 
 
 @pytest.mark.long

@@ -36,7 +36,7 @@ class Host(Cluster):
 
     def __init__(self, root: Path, name: str, network: Network) -> None:
         super().__init__(root / name / "cluster", within=network.within(name))
-        self.name, self.ip, self._network = name, network.address(name), network
+        self.name, self.ip, self.network = name, network.address(name), network
         self.directory.root.mkdir(parents=True)
 
     def init(self) -> Host:
@@ -72,7 +72,7 @@ class Host(Cluster):
         return output
 
     def ask(self, *arguments: Any, **options: Any) -> Answer:
-        return self._network.call(self.name, super().ask, *arguments, **options)
+        return self.network.call(self.name, super().ask, *arguments, **options)
 
     def join(self, first: Host, drive_count: int = 1) -> Host:
         """Joins without starting. The first token opens the cluster."""
