@@ -13,6 +13,7 @@ from objstore.cluster.state.members import ip_of
 from objstore.cluster.strict_json import Fields
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
+from objstore.node import daemons
 from objstore.node.checks import all_problems
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import CannotListen
@@ -35,6 +36,9 @@ def open_cluster(directory: ClusterDirectory, supervisor: Supervisor, message: M
         commit_opening(directory, opening, Fs())
     except (*_ERRORS, CannotListen) as error:
         return {"ok": False, "error": str(error)}
+    # A replicator with the old address would not find its drive in the new rings. It would take the drive for a
+    # handoff, send the data to that very drive under its new address, and then remove it.
+    supervisor.kill_role(daemons.ROLE)
     return supervisor.reload()
 
 

@@ -33,7 +33,7 @@ MACHINES = {"default": 3, "drives-2+2": 4, "server": 3}
 
 
 def test_an_upload_in_progress_outlasts_the_opening_and_strangers_are_refused(tmp_path):
-    with Cluster(tmp_path, nodes=2, replicas=2, part_power=2, options=["--dev"]).init() as cluster:
+    with Cluster(tmp_path, nodes=2, replicas=2, part_power=2, combines_daemons=True) as cluster:
         root, (ip, port) = cluster.directory.root, cluster.address
         token = "node", "token", root, "--ip", "127.0.0.2", "--agent-port", port + 1
         assert cluster.request("PUT", "/c")[0] == cluster.request("PUT", "/c/old", b"before")[0] == 201
@@ -56,12 +56,25 @@ def test_an_upload_in_progress_outlasts_the_opening_and_strangers_are_refused(tm
         assert code == 0 and output.startswith("objstore-join-") and len(output.split()) == 1, error
         assert [cluster.request("GET", f"/c/{name}")[2] for name in ("old", "during")] == [b"before", b"during"]
         assert cluster.request("GET", "/c")[2] == b"during\nold\n"
+        # The daemons were killed before the rings changed, and did not stop gracefully afterwards.
+        assert "stopped node=" not in cluster.logs()
         node = members.read(cluster.directory.etc).holding
         with closing(http.client.HTTPConnection(node.ip, node.ports["account"], timeout=PATIENCE_S)) as stranger:
             stranger.request("GET", "/d1/0/AUTH_admin")
             assert stranger.getresponse().status in (401, 403)
         with pytest.raises(ConnectionRefusedError):
             socket.create_connection(("127.0.0.1", node.ports["object"]))
+        cluster.assert_no_traceback()
+
+
+@pytest.mark.long
+def test_a_store_whose_daemons_share_the_process_of_its_servers_is_opened(tmp_path):
+    with Cluster(tmp_path, nodes=1, replicas=1, options=["--dev"]) as cluster:
+        assert cluster.request("PUT", "/c")[0] == cluster.request("PUT", "/c/o", b"before")[0] == 201
+        words = "--ip", "127.0.0.2", "--agent-port", cluster.address[1] + 1, "--yes"
+        assert objstore("node", "token", cluster.directory.root, *words)[0] == 0
+        assert cluster.request("GET", "/c/o")[2] == b"before" and cluster.pids(role="daemons")
+        assert "stopped node=" not in cluster.logs()
         cluster.assert_no_traceback()
 
 

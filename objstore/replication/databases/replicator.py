@@ -518,7 +518,11 @@ class DatabaseReplicator:
                 # The ring has just changed. This drive's server would find this very copy, and confirm it.
                 counts[DEFERRED] += 1
                 return
-        here = local_devices(ring, self.addresses, self.port).get(location.device)
+        if not (named := local_devices(ring, self.addresses, self.port)):
+            # The server's address has changed during the pass, so one of the primaries may be this very drive.
+            counts[DEFERRED] += 1
+            return
+        here = named.get(location.device)
         is_primary = here is not None and partition == int(location.partition) and _is_primary(ring, partition, here.id)
         others = [node for node in ring.members(partition) if not is_primary or here is None or node.id != here.id]
         is_reclaimable = self._is_reclaimable(database, state, before)

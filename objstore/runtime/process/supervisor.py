@@ -194,6 +194,23 @@ class Supervisor:
             on_error.pop_all()
         self._sockets.update(opened)
 
+    def kill_role(self, role: str) -> None:
+        """Kills every process that runs a program of this role, which the next reload starts again.
+
+        Servers that shared such a process are restarted at once.
+        """
+        for child in list(self._children):
+            parts = child.program.parts or (child.program,)
+            others = tuple(part for part in parts if part.role != role)
+            if len(others) == len(parts):
+                continue
+            has_successor = child.program.addresses and child.state not in ("held", "draining")
+            _signal(child, signal.SIGKILL)
+            self._drain(child, self._options.grace_s)
+            if has_successor:
+                self._children.append(_Child(replace(child.program, parts=others), is_replaced=child.is_replaced))
+                self._start(self._children[-1])
+
     def reload(self) -> Message:
         """Reloads all processes, and returns the response of the command "reload"."""
         return self._reload_by_message({})
