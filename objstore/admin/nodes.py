@@ -73,7 +73,7 @@ class LocalNodes:
         if node in self.directory.node_names() and node not in current_nodes(self.directory):
             raise NodeRemoved(
                 f"{self.directory.root}: node {node} was removed from the cluster; to bring it back, add a drive: "
-                f"objstore drive add {self.directory.root} {node} DRIVE --zone ZONE"
+                f"objstore drive add --cluster {self.directory.root} {node} DRIVE --zone ZONE"
             )
         request_supervisor(self.directory, {"do": "start-node", "node": node})
         self._note("node", "start", node)
@@ -106,7 +106,7 @@ class LocalNodes:
         if not is_multi_node(self.directory):
             raise SingleHostCluster(
                 f"{self.directory.root}: all nodes are on one machine; to let other machines join, run this there: "
-                f"objstore node token {self.directory.root}"
+                f"objstore node token --cluster {self.directory.root}"
             )
         return connect(self.directory)
 

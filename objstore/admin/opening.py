@@ -39,7 +39,7 @@ def checked_opening(directory: ClusterDirectory, ip: str, agent_port: int) -> Op
     if traffic.guests and not traffic.mode.requires_key:
         raise ChangeRefused(
             f"the storage servers admit {networks_text(traffic.guests)} without the cluster key; first run: objstore "
-            f"traffic {directory.root} authenticated"
+            f"traffic --cluster {directory.root} authenticated"
         )
     return opening
 
@@ -66,7 +66,7 @@ def check_running(directory: ClusterDirectory) -> None:
     """Raises SupervisorRequestFailed or ChangeRefused unless all nodes of the directory are running."""
     processes = request_supervisor(directory, {"do": "status"})["processes"]
     if node := next((row["node"] for row in processes if row["state"] == "held"), ""):
-        raise ChangeRefused(f"{node} is stopped; start it first: objstore node start {directory.root} {node}")
+        raise ChangeRefused(f"{node} is stopped; start it first: objstore node start --cluster {directory.root} {node}")
 
 
 def open_running(directory: ClusterDirectory, opening: Opening, author: str) -> None:

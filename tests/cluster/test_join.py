@@ -102,7 +102,7 @@ def test_a_lost_coordinator_is_replaced_and_steps_down_when_it_is_back(machines)
     code, _, error = objstore("drive", "add", second.directory.root, "n2", "d2", "--yes")
     assert code == 1 and "Connection refused" in error
     code, _, error = objstore("node", "holder", second.directory.root)
-    assert code == 1 and "objstore node holder DIR --lost" in error
+    assert code == 1 and "objstore node holder --cluster DIR --lost" in error
     code, output, error = objstore("node", "holder", second.directory.root, "--lost")
     assert code == 0, error
     until(lambda: read(third.directory.etc).holding.name == "n2", "n3 knows the new holder")

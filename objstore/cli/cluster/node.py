@@ -93,6 +93,9 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         if arguments.action == "token" and isinstance(nodes, LocalNodes):
             if (code := _open(nodes, arguments, terminal)) is not None:
                 return code
+        if arguments.plan:
+            terminal.say("no token was issued; issuing one changes nothing else in this cluster")
+            return OK
         return _do(nodes, arguments, terminal)
 
 

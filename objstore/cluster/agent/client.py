@@ -72,7 +72,8 @@ class CoordinatorClient:
         except ChannelError as error:
             raise ChannelError(
                 f"{error}; that is the ring coordinator, {self.members.holding.name}; start it, or if it is "
-                "permanently lost, run this on the node that should replace it: objstore node holder DIR --lost"
+                "permanently lost, run this on the node that should replace it: "
+                "objstore node holder --cluster DIR --lost"
             ) from None
 
     def version(self) -> int:

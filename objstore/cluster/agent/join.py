@@ -135,7 +135,9 @@ def _shown(weights: dict[str, int]) -> str:
 
 def _begin(draft: Path, plan: JoinPlan, token: Token | None, fs: Fs) -> JoinState:
     if token is None:
-        raise JoinError("--token is missing; create one on a node of the cluster with: objstore node token DIR")
+        raise JoinError(
+            "--token is missing; create one on a node of the cluster with: objstore node token --cluster DIR"
+        )
     peer = AgentPeer(plan.host, plan.port, token.fingerprint)
     ip = plan.ip or _address_towards(peer)
     _require_local(ip, plan)
@@ -190,7 +192,9 @@ def _redeem_token(peer: AgentPeer, token: Token, node_id: str) -> tuple[SharedSe
     try:
         return shared_and_members(Fields.parse(response.body, f"{peer}: response"))
     except BadFields as error:
-        raise JoinError(f"{error}; the token has been used; create another with: objstore node token DIR") from None
+        raise JoinError(
+            f"{error}; the token has been used; create another with: objstore node token --cluster DIR"
+        ) from None
 
 
 class JoinSteps:
@@ -281,8 +285,8 @@ class JoinSteps:
                     raise
         raise KeyReplaced(
             "the cluster key was replaced after this join began (objstore node rotate-key), so the stored secrets "
-            "are no longer valid; create a new token with objstore node token DIR on a node of the cluster, and run "
-            "the same command with it"
+            "are no longer valid; create a new token with objstore node token --cluster DIR on a node of the "
+            "cluster, and run the same command with it"
         )
 
     def _adopt_key(self, fields: Fields) -> None:

@@ -315,7 +315,7 @@ class Agent:
             if unresponsive and not self._rotation.is_under_way:
                 raise NodesMissing(
                     f"{'; '.join(unresponsive)}; every node must receive the new key before the old one is discarded; "
-                    "start the node, or remove it with: objstore node remove DIR NODE --lost"
+                    "start the node, or remove it with: objstore node remove --cluster DIR NODE --lost"
                 )
             self._rotation.begin(self._distribution.key_versions())
             for _step in RotationPhase:

@@ -118,7 +118,7 @@ class Succession:
         except ChannelError as error:
             raise CoordinatorUnresponsive(
                 f"{name} did not hand over ({error}); start it and try again, or if it is permanently lost, run: "
-                "objstore node holder DIR --lost"
+                "objstore node holder --cluster DIR --lost"
             ) from None
 
     def _require_lost(self) -> None:

@@ -355,7 +355,7 @@ class RingCoordinator:
     def _foreign(self, manifest: RingManifest) -> list[str]:
         return [
             f"{self._store.ring_path(name)} was not made from a builder here; put its builder beside it, or adopt the "
-            f"ring as it is with: objstore ring rebuild {self._store.etc.parent}"
+            f"ring as it is with: objstore ring rebuild --cluster {self._store.etc.parent}"
             for name in self._store.foreign_names(manifest)
         ]
 

@@ -135,7 +135,7 @@ def _add(builder: RingBuilder, ring: str, change: AddDrives) -> list[str]:
         if drive.name in known:
             raise ChangeRefused(
                 f"{node.name}/{drive.name} is already in the rings or was given twice; if a new drive is at its place, "
-                f"run: objstore drive replace DIR {node.name} {drive.name}"
+                f"run: objstore drive replace --cluster DIR {node.name} {drive.name}"
             )
         known.add(drive.name)
         port, meta = node.port(kind_of(ring)), meta_of(group_of(builder.devices))
@@ -164,7 +164,7 @@ def _replace(builder: RingBuilder, ring: str, change: ReplaceDrive, found: list[
     if change.drive == change.by:
         raise ChangeRefused(
             f"{name}/{change.drive}: a new drive under the same name needs no ring change; mount it there, and run on "
-            f"that node: objstore drive replace DIR {name} {change.drive}"
+            f"that node: objstore drive replace --cluster DIR {name} {change.drive}"
         )
     if any(device.device == change.by for device in devices_of(ring, builder, change.node)):
         raise ChangeRefused(f"{name}/{change.by} is already in the rings; drain {change.drive} instead")
@@ -183,7 +183,7 @@ def _replace(builder: RingBuilder, ring: str, change: ReplaceDrive, found: list[
         builder.transfer_device(device.id, change.by, now_s=now_s)
     return [
         f"{name}/{change.drive} keeps serving until its data has been copied to {change.by}; when it is empty, "
-        f"run: objstore drive remove DIR {name} {change.drive}"
+        f"run: objstore drive remove --cluster DIR {name} {change.drive}"
     ]
 
 

@@ -89,7 +89,7 @@ def policy_devices(etc: Path, known: Policies, name: str, own: Sequence[AddDrive
         if any(len(drives_in_use(each, grouped)) < len(each.drives) for each in own):
             raise PolicyRefused(
                 f"the policy {present.name} exists with other drives; choose another name, or add a drive to its own "
-                f"ones with: objstore drive add DIR NODE DRIVE --policy {present.name}"
+                f"ones with: objstore drive add --cluster DIR NODE DRIVE --policy {present.name}"
             )
         return weighted_devices(ring)
     rings = "account", "container", *(policy.ring_name for policy in known)

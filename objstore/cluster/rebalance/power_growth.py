@@ -55,7 +55,7 @@ def plan_power(
     else:
         notes.append("no data moves between drives; meanwhile, drives can only be removed, or replaced with --lost")
         if manifest.is_paused:
-            notes.append("steps are paused; the power rises after: objstore ring resume DIR")
+            notes.append("steps are paused; the power rises after: objstore ring resume --cluster DIR")
         elif manifest.has_more or manifest.is_moving:
             notes.append("the power rises when the change that is in progress has finished")
     return ChangePlan(manifest.version, (), notes=tuple(notes)), changed
@@ -73,7 +73,9 @@ def _chosen_rings(change: RaisePower, builders: Mapping[str, RingBuilder], polic
         raise ChangeRefused(f"the policy {converting[0]} is changing its engine; wait until that has finished")
     names = [*DATABASES, *(policy.ring_name for policy in chosen)]
     if missing := [name for name in names if name not in builders]:
-        raise ChangeRefused(f"there is no builder for the {missing[0]} ring here; run: objstore ring rebuild DIR")
+        raise ChangeRefused(
+            f"there is no builder for the {missing[0]} ring here; run: objstore ring rebuild --cluster DIR"
+        )
     return names
 
 
@@ -86,7 +88,7 @@ def release_refusals(facts: ClusterView) -> Iterator[str]:
         if node.age_s is None:
             yield (
                 f"{node.name} has not responded to this ring coordinator yet, so its release is unknown; start it, or "
-                f"remove it with: objstore node remove DIR {node.name} --lost"
+                f"remove it with: objstore node remove --cluster DIR {node.name} --lost"
             )
         elif node.layout is None:
             yield f"{node.name} runs a release that cannot raise the partition power; upgrade it first"

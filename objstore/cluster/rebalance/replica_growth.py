@@ -55,7 +55,7 @@ def plan_growth(
     if any(builders[name].replicas < 2 for name in growing):
         notes.append("while a partition has two replicas, its requests need both; keep all nodes running")
     if growing and manifest.is_paused:
-        notes.append("steps are paused; the first replica is added after: objstore ring resume DIR")
+        notes.append("steps are paused; the first replica is added after: objstore ring resume --cluster DIR")
     if not growing:
         notes.append(f"the replica count is at least {count} already, and does not rise further")
     wanted = {name: each for name, each in manifest.replicas.items() if name not in names}
@@ -74,7 +74,9 @@ def _chosen_rings(change: RaiseReplicas, builders: Mapping[str, RingBuilder], po
         chosen = [policy]
     objects = [policy.ring_name for policy in chosen]
     if missing := [name for name in (*DATABASES, *objects) if name not in builders]:
-        raise ChangeRefused(f"there is no builder for the {missing[0]} ring here; run: objstore ring rebuild DIR")
+        raise ChangeRefused(
+            f"there is no builder for the {missing[0]} ring here; run: objstore ring rebuild --cluster DIR"
+        )
     fewest = min(builders[name].replicas for name in (objects if change.policy else (*DATABASES, *objects)))
     if change.count < fewest:
         raise ChangeRefused(f"the data has {fewest:g} replicas, and this command does not lower the count")

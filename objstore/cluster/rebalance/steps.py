@@ -78,7 +78,7 @@ class StepScheduler:
         wanted = max(ring.wanted_part_power or 0 for ring in rings)
         head = f"the partition power is {slowest.part_power} ({slowest.power_state.name}) and rises to {wanted}"
         if manifest.is_paused:
-            return f"{head}; paused; to continue, run: objstore ring resume DIR"
+            return f"{head}; paused; to continue, run: objstore ring resume --cluster DIR"
         if self._refused[0] == manifest.version:
             return f"{head}; stopped: {self._refused[1]}"
         waiting, down = self._power_waits(manifest, facts, known), _unavailable(facts)
@@ -122,9 +122,9 @@ class StepScheduler:
             return self._waiting_text(f"the next step{goal} follows", manifest, facts, known)
         texts = []
         if manifest.has_more and manifest.is_paused:
-            texts.append("paused; to continue, run: objstore ring resume DIR")
+            texts.append("paused; to continue, run: objstore ring resume --cluster DIR")
         elif manifest.has_more:
-            texts.append(f"stopped: {self._refused[1]}; to continue by hand, run: objstore ring continue DIR")
+            texts.append(f"stopped: {self._refused[1]}; to continue by hand, run: objstore ring continue --cluster DIR")
         if manifest.is_moving:
             texts.append(self._waiting_text(RELEASING, manifest, facts, known))
         return "; ".join(texts)

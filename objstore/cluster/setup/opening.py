@@ -111,7 +111,9 @@ def plan_opening(directory: ClusterDirectory, ip: str, agent_port: int, weight: 
     manifest = coordinator.following()
     # A ring forgets the moves of a drive that is renamed (ring/moves.py).
     if opening.merged and (manifest.has_more or manifest.is_moving):
-        raise ChangeRefused(f"data is moving; wait until this shows no step: objstore ring status {directory.root}")
+        raise ChangeRefused(
+            f"data is moving; wait until this shows no step: objstore ring status --cluster {directory.root}"
+        )
     coordinator.edit_devices(partial(_readdress, opening), is_trial=True)
     return opening
 
@@ -130,7 +132,7 @@ def weight_by_size(directory: ClusterDirectory) -> int:
     }
     present = [path for path in weights if path.is_dir()]
     if not present:
-        raise ChangeRefused(f"no drive is available; see: objstore status {directory.root}")
+        raise ChangeRefused(f"no drive is available; see: objstore status --cluster {directory.root}")
     per_weight = sum(drive_weights.in_order(present)) / sum(weights[path] for path in present)
     return round(per_weight * sum(weights.values()))
 

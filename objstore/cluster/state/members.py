@@ -131,7 +131,7 @@ class Members:
                 raise MembersError(
                     f"{format_address((node.ip, node.agent_port))} is the address of node {other.name}; "
                     "if that node is "
-                    f"permanently lost, run: objstore node remove DIR {other.name}"
+                    f"permanently lost, run: objstore node remove --cluster DIR {other.name}"
                 )
             if other.ip == node.ip and set(other.ports.values()) & set(node.ports.values()):
                 raise MembersError(f"node {other.name} has the same address and storage ports ({node.ip})")
@@ -144,7 +144,8 @@ class Members:
         """Removes a node. Raises MembersError if it is the coordinator."""
         if node_id == self.holder:
             raise MembersError(
-                f"{self.holding.name} is the ring coordinator; first run this on another node: objstore node holder DIR"
+                f"{self.holding.name} is the ring coordinator; first run this on another node: "
+                "objstore node holder --cluster DIR"
             )
         return replace(self, version=self.version + 1, nodes=tuple(node for node in self.nodes if node.id != node_id))
 

@@ -90,7 +90,7 @@ class Membership:
         if new.term == old.term and new.holder != old.holder:
             raise SplitBrain(
                 f"two nodes claim to be the ring coordinator in term {new.term}: {new.holding.name} and "
-                f"{old.holding.name}; choose one and run there: objstore node holder DIR --lost"
+                f"{old.holding.name}; choose one and run there: objstore node holder --cluster DIR --lost"
             )
         if new.term_and_version < old.term_and_version:
             raise MembersRefused(

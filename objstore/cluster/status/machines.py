@@ -120,14 +120,15 @@ def _needed(short: Sequence[_RingSpread], directory: str, is_growing: bool) -> s
     for each in short:
         slots, limit = each.goal
         if predicted_layout(each.drives, slots).slots_per_node > limit:
-            return f"the machines are in too few zones; add one in a zone of its own: objstore node token {directory}"
+            command = f"objstore node token --cluster {directory}"
+            return f"the machines are in too few zones; add one in a zone of its own: {command}"
     few = [each for each in short if each.goal[0] > each.ring.replica_count]
     if few and not is_growing:
         policy = few[0].policy
         only = f" --policy {shlex.quote(policy.name)}" if policy is not None else ""
-        return f"raise the replica count: objstore ring replicas {directory} {REPLICAS}{only}"
+        return f"raise the replica count: objstore ring replicas --cluster {directory} {REPLICAS}{only}"
     if few or any(each.most_on_one > each.goal[1] for each in short):
-        return f"the data has yet to spread; see: objstore ring status {directory}"
+        return f"the data has yet to spread; see: objstore ring status --cluster {directory}"
     name = next(each.policy.name for each in short if each.policy is not None)
     return f"writes to the policy {name} need all its fragments; use a scheme with two parity fragments"
 
@@ -152,7 +153,7 @@ def _hardware(spread: _RingSpread, directory: str) -> str:
     machines = math.ceil(missing / limit)
     each = math.ceil(missing / machines)
     drives = f" with {each} drives{' each' * (machines > 1)}" if each > 1 else ""
-    return f"add {_counted(machines, 'machine')}{drives}: objstore node token {directory}"
+    return f"add {_counted(machines, 'machine')}{drives}: objstore node token --cluster {directory}"
 
 
 def _counted(count: int, noun: str) -> str:

@@ -212,7 +212,7 @@ def test_a_machine_that_comes_too_late_is_told_to_get_another_token_and_goes_on_
     assert "the old key and all unused join tokens are revoked" in rotate(agents)
     node_id = load_state(fourth.directory.root / DRAFT).node_id
     with pytest.raises(
-        JoinError, match="the cluster key was replaced .* create a new token with objstore node token DIR"
+        JoinError, match="the cluster key was replaced .* create a new token with objstore node token --cluster DIR"
     ):
         fourth.run()
     assert "received the secrets again" in fourth.run(agents.new_token())

@@ -174,16 +174,17 @@ def test_rings_that_cannot_be_changed_safely_are_refused(tmp_path, message):
 @pytest.mark.parametrize("options", [{}, {"nodes": 1, "replicas": 1}, {"nodes": 2, "replicas": 2}], ids=str)
 def test_replicas_spread_and_grow_to_one_on_each_of_three_machines(tmp_path, options):
     directory = single(tmp_path, **options)
-    assert machines(directory) == "1; its loss is not survived; add 2 machines: objstore node token DIR"
+    assert machines(directory) == "1; its loss is not survived; add 2 machines: objstore node token --cluster DIR"
     before = rings(directory)
     add(opened(directory), 2)
     assert all(ring.rows == before[name].rows for name, ring in rings(directory).items())
     take_steps(directory)
     assert machines(directory) == (
-        "2; data survives the loss of any one, but requests would fail; add 1 machine: objstore node token DIR"
+        "2; data survives the loss of any one, but requests would fail; "
+        "add 1 machine: objstore node token --cluster DIR"
     )
     add(directory, 3)
-    assert machines(directory).endswith("the data has yet to spread; see: objstore ring status DIR")
+    assert machines(directory).endswith("the data has yet to spread; see: objstore ring status --cluster DIR")
     take_steps(directory)
     assert machines(directory) == "3; data and requests survive the loss of any one"
     assert machines(directory, [((node(2).ip, 6200), "")]) == (
@@ -194,7 +195,7 @@ def test_replicas_spread_and_grow_to_one_on_each_of_three_machines(tmp_path, opt
 @pytest.mark.parametrize(
     ("joining", "expected"),
     [
-        ([(2, 1)], "2; the loss of one may not be survived; add 2 machines: objstore node token DIR"),
+        ([(2, 1)], "2; the loss of one may not be survived; add 2 machines: objstore node token --cluster DIR"),
         ([(2, 2)], "2; data survives the loss of any one, but requests would fail; add 2 machines: objstore node"),
         ([(2, 1), (3, 1), (4, 1)], "4; data and requests survive the loss of any one"),
         ([(2, 1, 2), (3, 1, 2), (4, 1, 2)], "4; data survives the loss of any one, but requests would fail; the mac"),
@@ -211,7 +212,7 @@ def test_fragments_spread_as_far_as_the_machines_allow(tmp_path, joining, expect
 @pytest.mark.parametrize(
     ("policy", "expected"),
     [
-        (PolicyPlan("scratch", 1), "raise the replica count: objstore ring replicas DIR 3 --policy scratch"),
+        (PolicyPlan("scratch", 1), "raise the replica count: objstore ring replicas --cluster DIR 3 --policy scratch"),
         (PolicyPlan("thin", 3, erasure=ErasureScheme(2, 1)), "use a scheme with two parity fragments"),
     ],
     ids=["one-replica", "2+1"],
@@ -225,4 +226,4 @@ def test_a_policy_that_cannot_do_without_a_machine_is_named(tmp_path, policy, ex
 
 def test_a_wide_scheme_needs_several_drives_on_each_machine(tmp_path):
     directory = single(tmp_path, nodes=8, policies=(PolicyPlan("main", 8, erasure=ErasureScheme(5, 3)),))
-    assert machines(directory).endswith("add 3 machines with 2 drives each: objstore node token DIR")
+    assert machines(directory).endswith("add 3 machines with 2 drives each: objstore node token --cluster DIR")

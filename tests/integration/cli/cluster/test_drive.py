@@ -245,7 +245,7 @@ def test_a_ring_made_elsewhere_is_reported_kept_and_taken_only_when_asked_to(roo
     code, output, _ = objstore("ring", "status", root)
     assert (code, "was not made from a builder here" in output) == (1, True)
     code, output, _ = objstore("drive", "add", root, "n2", "d2", "--yes")
-    assert (code, f"objstore ring rebuild {root}" in output) == (1, True)
+    assert (code, f"objstore ring rebuild --cluster {root}" in output) == (1, True)
     assert objstore("ring", "push", root)[0] == 1
     assert (root / "etc" / "object.ring.gz").read_bytes() == ring
     code, _, error = objstore("ring", "rebuild", root)
@@ -392,6 +392,6 @@ def test_bytes_are_measured_on_the_drives(root):
 def test_starting_a_removed_node_explains_how_to_bring_it_back(root):
     done("node", "remove", root, "n4", "--lost", "--yes")
     code, _, error = objstore("node", "start", root, "n4")
-    assert code == 1 and "node n4 was removed" in error and f"objstore drive add {root} n4" in error
+    assert code == 1 and "node n4 was removed" in error and f"objstore drive add --cluster {root} n4" in error
     done("drive", "add", root, "n4", "d1", "--zone", 4, "--yes")
     assert "not running" in objstore("node", "start", root, "n4")[2]

@@ -109,6 +109,7 @@ def test_a_pipe_gets_the_token_alone_and_another_each_time(tmp_path):
         root = agents.first().directory.root
         texts = [agents.blocking(objstore, "node", "token", root)[1] for _ in range(2)]
         assert len({tokens.parse(text).secret for text in texts}) == 2
+        assert agents.blocking(objstore, "node", "token", root, "--dry-run")[1].startswith("no token was issued")
 
 
 def test_ring_status_names_nodes_and_their_rings(tmp_path):
@@ -161,7 +162,10 @@ def test_a_coordinator_that_does_not_answer_is_named_with_what_to_do(tmp_path):
         for words in (("drive", "drain", second.directory.root, "n1", "d1"), ("node", "token", second.directory.root)):
             code, _, error = agents.blocking(objstore, *words)
             assert code == 1
-            assert "that is the ring coordinator, n1; start it" in error and "objstore node holder DIR --lost" in error
+            assert (
+                "that is the ring coordinator, n1; start it" in error
+                and "objstore node holder --cluster DIR --lost" in error
+            )
 
 
 def test_builders_are_made_anew_on_the_coordinator_only(tmp_path):

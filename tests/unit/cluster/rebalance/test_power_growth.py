@@ -245,7 +245,7 @@ def test_the_advice_names_the_smallest_sufficient_power(power, replicas, drives,
 
 
 def test_adding_a_drive_gives_the_advice_until_it_is_followed(cluster):
-    assert cluster.coordinator.plan(NEW_DRIVE).notes[-1].endswith("objstore ring power DIR 9")
+    assert cluster.coordinator.plan(NEW_DRIVE).notes[-1].endswith("objstore ring power --cluster DIR 9")
     cluster.apply(RaisePower(9))
     assert "ring power" not in str(cluster.coordinator.plan(NEW_DRIVE).notes)
 
