@@ -18,6 +18,7 @@ from objstore.peers import database_replication
 from objstore.peers.database_replication import DatabaseLocation
 from objstore.replication.databases.file_transfer import DatabaseFileSender
 from objstore.replication.databases.plan import PeerStatus
+from objstore.replication.databases.replicator import DatabaseJob
 from objstore.ring.model import Ring
 from objstore.runtime.concurrency.background_steps import BackgroundSteps
 from objstore.runtime.concurrency.bounded_map import bounded_map
@@ -513,6 +514,15 @@ def test_a_node_that_the_ring_does_not_know_touches_nothing(containers):
     replicator = containers.replicator(containers.order()[0][0].id)
     replicator.addresses = frozenset({"192.0.2.1"})
     assert list(replicator.jobs(EVERYTHING)) == []
+
+
+def test_a_node_whose_address_changes_during_a_pass_does_not_hand_off_to_its_own_drive(containers):
+    broker = containers.make_all()[0]
+    replicator = containers.replicator(containers.order()[0][0].id)
+    replicator.addresses = frozenset({"192.0.2.1"})
+    for _ in range(2):
+        replicator.run(DatabaseJob("job", broker.database.location.device, broker.database.location))
+    assert broker.exists
 
 
 @pytest.mark.long
