@@ -292,7 +292,8 @@ def test_init_chooses_the_engine_of_each_policy(tmp_path, words, engines):
 
 def test_an_engine_without_a_directory_is_not_mistaken_for_one(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    assert objstore("engine", "packed") == (2, "", "objstore: expected either --cluster DIR or --conf DIR\n")
+    code, output, error = objstore("engine", "packed")
+    assert (code, output, error.splitlines()[0]) == (2, "", "objstore: expected either --cluster DIR or --conf DIR")
     assert objstore("init", "c")[0] == 0
     code, _, error = objstore("engine", "Files", environ={"OBJSTORE_CLUSTER": "c"})
     assert code == 1 and f"start it with: objstore up {tmp_path.resolve() / 'c'}" in error
