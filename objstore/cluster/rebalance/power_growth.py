@@ -136,7 +136,7 @@ def power_advice(rings: Mapping[str, Ring | RingBuilder], directory: str = "DIR"
                 wanted, fewest = max(wanted, power), min(fewest, replicas * ring.partition_count / drives)
     if not wanted:
         return []
-    command = shlex.join(["objstore", "ring", "power", directory, str(wanted)])
+    command = shlex.join(["objstore", "ring", "power", "--cluster", directory, str(wanted)])
     return [
         f"The drives have only {math.floor(fewest)} partitions each, and fill unevenly with fewer than "
         f"{REPLICAS_PER_DRIVE_MIN}. Raise the partition power: {command}"

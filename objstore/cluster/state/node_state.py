@@ -170,7 +170,7 @@ def plan_push(
         problem = (
             f"{name} has rings of version {theirs.rings.version}, newer than the coordinator's {rings.version}, "
             "possibly from another coordinator; to keep this coordinator's rings, run there: objstore node holder "
-            "DIR --lost"
+            "--cluster DIR --lost"
         )
         return PushPlan(has_older_members, False, problem)
     if foreign and not is_forced:

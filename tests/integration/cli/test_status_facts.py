@@ -326,7 +326,7 @@ def test_a_failed_pass_from_before_a_drive_was_replaced_is_not_reported(director
 
 @pytest.mark.parametrize(
     ("role", "state", "advice"),
-    [("daemons", "starting", []), ("daemons", "waiting", ["Check"]), ("agent", "starting", ["Wait"])],
+    [("daemons", "starting", []), ("daemons", "waiting", ["See"]), ("agent", "starting", ["Wait"])],
 )
 def test_only_a_process_that_has_died_is_said_to_exit(directory, role, state, advice):
     facts = gather(directory, [*processes(), {"role": role, "node": "n1", "state": state}], (), deadline_s=60)

@@ -18,8 +18,11 @@ OTHER_HALVES = {
     "admin/reports/stored_buckets.py",
     "core/activity/redaction.py",
     "wire/audit_batch.py",
+    "admin/importing/drives/highway_hash.py",
+    "admin/importing/drives/quorum.py",
+    "admin/importing/drives/erasure_sets.py",
 }
-"""These modules take a median, or halve the drives of one node, batches, rows or a text. None computes a quorum."""
+"""These take a median, halve the drives of one node, batches, rows or a text, or compute the quorums of MinIO."""
 COUNT = re.compile(r"\b(len|sum)\(|count(?!\()|replicas|primaries|nodes|members|successes|expected")
 TWO = re.compile(r"[/*] 2\b|\b2 \*|>> 1\b")
 

@@ -84,8 +84,9 @@ def test_one_that_fails_says_nothing_of_the_others(node):
 
 def test_a_device_that_goes_away_is_507_for_its_own(node):
     (node.root / "sdb2").rmdir()
-    node.put("/sdb1/5/AUTH_a/c/a", b"one")
-    assert [status for status, _ in batch(node, head("a", device="sdb2"), head("a"), delete("a"))] == [507, 200, 204]
+    for name in "ab":
+        node.put(f"/sdb1/5/AUTH_a/c/{name}", b"one")
+    assert [status for status, _ in batch(node, head("a", device="sdb2"), head("a"), delete("b"))] == [507, 200, 204]
 
 
 @pytest.mark.parametrize(

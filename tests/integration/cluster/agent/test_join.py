@@ -392,7 +392,7 @@ def test_a_coordinator_that_does_not_answer_is_not_replaced_unless_it_is_said_to
     with pytest.raises(CoordinatorRefused, match="n1 is responding, so it is not lost; run the command without --lost"):
         agents.blocking(lambda: second.client().take_over(is_lost=True))
     first.stop()
-    with pytest.raises(CoordinatorRefused, match="n1 did not hand over .*refused.*; start it .* holder DIR --lost"):
+    with pytest.raises(CoordinatorRefused, match="n1 did not hand over .*refused.*; start it .* DIR --lost"):
         agents.blocking(lambda: second.client().take_over(is_lost=False))
     assert read(second.etc).holding.name == "n1"
 
