@@ -29,13 +29,13 @@ from objstore.cluster.rebalance.changes import (
     ReplaceDrive,
 )
 from objstore.cluster.rebalance.device_changes import ChangeRefused
-from objstore.cluster.rebalance.drive_groups import group_of
 from objstore.cluster.rebalance.local_drives import DriveInspection
 from objstore.cluster.rebalance.node_addresses import devices_of, name_of
 from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
 from objstore.cluster.setup.new_rings import WEIGHT
 from objstore.config.cluster import load_cluster
 from objstore.core.errors import DomainError
+from objstore.ring.groups import group_of
 from objstore.ring.model import Device
 from objstore.runtime.net.listen import format_address
 

@@ -41,7 +41,6 @@ from objstore.cluster.policies.guarantees import PolicyGuarantees, guarantees_of
 from objstore.cluster.policies.layout import RingLayout, measured_layout, predicted_layout
 from objstore.cluster.rebalance.changes import AddDrives
 from objstore.cluster.rebalance.coordinator import RingCoordinator
-from objstore.cluster.rebalance.drive_groups import group_of
 from objstore.cluster.rebalance.new_policy import (
     checked_policy,
     create_policy,
@@ -56,6 +55,7 @@ from objstore.config.cluster import load_cluster
 from objstore.consistency.fault_tolerance import database_replicas_for
 from objstore.core.errors import DomainError
 from objstore.core.policy import Policies, Policy
+from objstore.ring.groups import group_of
 from objstore.ring.model import Device
 from objstore.runtime.concurrency.timed_calls import call_on_drives
 from objstore.runtime.disk.fs import Fs

@@ -14,11 +14,11 @@ from pathlib import Path
 from objstore.cluster.local.drive_data import sample_files
 from objstore.cluster.local.identity import drive_paths
 from objstore.cluster.local.servers import ServerFile
-from objstore.cluster.rebalance.drive_groups import group_of
 from objstore.config.cluster import Cluster
 from objstore.config.server import CLIENT_FACING_ROLES
 from objstore.erasure.library import unavailable_reason
 from objstore.ring.formats.ring_file import RingFileError, load
+from objstore.ring.groups import group_of
 from objstore.ring.identity.drive_label import DIRECTORY as LABELS
 from objstore.ring.identity.drive_label import read_labels
 from objstore.ring.policy_rings import ring_mismatch

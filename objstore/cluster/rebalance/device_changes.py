@@ -19,10 +19,11 @@ from objstore.cluster.rebalance.changes import (
     RemoveNode,
     ReplaceDrive,
 )
-from objstore.cluster.rebalance.drive_groups import drives_in_use, group_of, meta_of, receiving_rings
+from objstore.cluster.rebalance.drive_groups import drives_in_use, receiving_rings
 from objstore.core.policy import Policies
 from objstore.ring.builder.new_device import NewDevice, normal_host
 from objstore.ring.builder.state import RingBuilder
+from objstore.ring.groups import group_of, meta_of
 from objstore.ring.model import Device
 
 

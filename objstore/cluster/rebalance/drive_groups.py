@@ -12,22 +12,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from objstore.cluster.rebalance.changes import AddDrives
 from objstore.core.policy import Policies
 from objstore.ring.builder.new_device import NewDevice, normal_host
+from objstore.ring.groups import group_of, meta_of
 from objstore.ring.model import Device
-
-_MARK = "objstore-group="
 
 RingDevices = Mapping[str, Sequence[Device | None]]
 """The devices of each ring, by the ring's name."""
-
-
-def group_of(devices: Iterable[Device | None]) -> str:
-    """Returns the group of a ring's devices, or "" if they are the common drives."""
-    marks = (device.meta for device in devices if device is not None and device.meta.startswith(_MARK))
-    return next(marks, "").removeprefix(_MARK)
-
-
-def meta_of(group: str) -> str:
-    return group and _MARK + group
 
 
 def group_devices(group: str, drives: Iterable[AddDrives]) -> list[Device]:

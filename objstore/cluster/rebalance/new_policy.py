@@ -19,12 +19,13 @@ from objstore.cluster.policies.definition import PolicyDefinition
 from objstore.cluster.policies.guarantees import erasure_of, ring_replicas
 from objstore.cluster.rebalance.changes import AddDrives
 from objstore.cluster.rebalance.coordinator import RingCoordinator
-from objstore.cluster.rebalance.drive_groups import drives_in_use, group_devices, group_of
+from objstore.cluster.rebalance.drive_groups import drives_in_use, group_devices
 from objstore.cluster.setup.new_rings import RingPlan, first_builder
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
 from objstore.config.cluster import load_cluster
 from objstore.core.policy import LEGACY_NAME, POLICY_NAME, Policies, Policy, policy_directory
 from objstore.ring.formats.ring_file import load
+from objstore.ring.groups import group_of
 from objstore.ring.model import Device, Ring
 from objstore.runtime.disk.fs import Fs
 

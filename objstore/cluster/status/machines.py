@@ -15,10 +15,10 @@ from functools import cached_property
 from typing import Any
 
 from objstore.cluster.policies.layout import predicted_layout
-from objstore.cluster.rebalance.drive_groups import group_of
 from objstore.cluster.rebalance.spreading import REPLICAS
 from objstore.consistency.fault_tolerance import FailureCounts, object_tolerance, slots_per_node
 from objstore.core.policy import Policies, Policy
+from objstore.ring.groups import group_of
 from objstore.ring.lookup import primary_ids
 from objstore.ring.model import Device, Ring
 

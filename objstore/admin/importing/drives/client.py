@@ -10,7 +10,7 @@ from urllib.parse import parse_qsl
 
 from objstore.admin.importing.drives.bodies import DriveVersion, read_body
 from objstore.admin.importing.drives.quorum import UNKNOWN
-from objstore.admin.importing.drives.volume import DriveKey, MinioVolume
+from objstore.admin.importing.drives.volume import MinioVolume, VolumeKey
 from objstore.client.exchange import ReplayableBody, StreamingResponse
 from objstore.client.login import ApiResponse
 from objstore.client.s3 import S3Client, refusal_of
@@ -52,7 +52,7 @@ class DriveS3(S3Client):
 
     def version(self, bucket: str, key: str, version_id: str | None) -> DriveVersion:
         """Returns a version or a delete marker, or without an id the latest. Raises ClientError."""
-        found: DriveKey = self._key(bucket, key)
+        found: VolumeKey = self._key(bucket, key)
         for each in found.versions:
             if version_id is None or each.described.id in (version_id, UNKNOWN):
                 if each.described.refusal:

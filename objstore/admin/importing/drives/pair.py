@@ -13,7 +13,7 @@ from itertools import accumulate
 
 from objstore.admin.importing.drives.bodies import DriveVersion, read_body
 from objstore.admin.importing.drives.client import DriveS3
-from objstore.admin.importing.drives.volume import DriveKey
+from objstore.admin.importing.drives.volume import VolumeKey
 from objstore.admin.importing.model import ImportRecord, ImportWrite, ObjectContent
 from objstore.admin.importing.s3.pair import S3BucketPair
 from objstore.admin.importing.s3.transfer import BodyTransfer
@@ -90,7 +90,7 @@ class DriveBucketPair(S3BucketPair):
             raise NotCopyable(DAMAGED)
 
 
-def _listed(key: DriveKey) -> Iterator[ListedObject]:
+def _listed(key: VolumeKey) -> Iterator[ListedObject]:
     for place, (version, _) in enumerate(key.versions):
         etag = version.etag if version.layout or version.refusal else MARKER
         yield ListedObject(key.name, version.id, etag, version.size_bytes, version.time_ns // _NS_PER_TICK, not place)

@@ -41,7 +41,7 @@ _SYSTEM_OBJECT_BYTES_MAX = 64 << 20
 _ABSENT = (FileNotFoundError, NotADirectoryError, IsADirectoryError)
 
 
-class DriveKey(NamedTuple):
+class VolumeKey(NamedTuple):
     """versions: Newest first. has_remnant: Some drives have a version that MinIO has deleted or not acknowledged."""
 
     name: str
@@ -88,7 +88,7 @@ class MinioVolume:
         with parsing("the file with the bucket's settings"):
             return self._settings(_settings_key(bucket))
 
-    def keys(self, bucket: str, folder: str = "") -> Iterator[DriveKey]:
+    def keys(self, bucket: str, folder: str = "") -> Iterator[VolumeKey]:
         """Yields the keys below a folder, in no order. Its memory does not grow with their number.
 
         folder: '', or a path that ends with a slash.
@@ -108,7 +108,7 @@ class MinioVolume:
                 yield key
             walks.append(self._subfolders(bucket, f"{path}/"))
 
-    def key(self, bucket: str, name: str) -> DriveKey:
+    def key(self, bucket: str, name: str) -> VolumeKey:
         path = _file_name(f"{bucket}/{name[:-1]}{_FINAL_SLASH}" if name.endswith("/") else f"{bucket}/{name}")
         found: list[DriveVersion] = []
         has_remnant = False
@@ -130,9 +130,9 @@ class MinioVolume:
             newest.setdefault(each.described.id, each)
         if newest and name != (printable := name.encode(errors="replace").decode()):
             return _unreadable(printable, "its name is not UTF-8")
-        return DriveKey(name, list(newest.values()), has_remnant)
+        return VolumeKey(name, list(newest.values()), has_remnant)
 
-    def content(self, key: DriveKey) -> bytes | None:
+    def content(self, key: VolumeKey) -> bytes | None:
         """Returns the verified body of one of MinIO's own objects, or None if there is none."""
         if not key.versions:
             return None
@@ -175,8 +175,8 @@ class _UnlistableFolder(Exception):
         self.folder, self.reason = folder, reason
 
 
-def _unreadable(name: str, reason: str) -> DriveKey:
-    return DriveKey(name.encode(errors="replace").decode(), [DriveVersion(unknown_versions(reason), {})])
+def _unreadable(name: str, reason: str) -> VolumeKey:
+    return VolumeKey(name.encode(errors="replace").decode(), [DriveVersion(unknown_versions(reason), {})])
 
 
 def _settings_key(bucket: str) -> str:
