@@ -1,4 +1,4 @@
-"""Opens a single-machine cluster to other machines (cluster/setup/opening.py), whether it is running or stopped.
+"""Opens a single-machine cluster to other machines (cluster/formation/opening.py), whether it is running or stopped.
 
 The servers require the cluster key before they leave loopback. In a running cluster, the supervisor then changes the
 files and reloads (node/opening.py). Every function may raise ChangeRefused, ConfigError, DomainError or OSError.
@@ -13,11 +13,11 @@ from objstore.admin import journal
 from objstore.admin.supervisor import SupervisorRequestFailed, reload_and_wait, request_supervisor
 from objstore.admin.traffic import TrafficAdmin
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.formation.opening import Opening, commit_opening, finish_opening, plan_opening, weight_by_size
 from objstore.cluster.local.servers import scan_servers
 from objstore.cluster.local.traffic_settings import networks_text, read_settings
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.spreading import REPLICAS
-from objstore.cluster.setup.opening import Opening, commit_opening, finish_opening, plan_opening, weight_by_size
 from objstore.config.cluster import load_cluster
 from objstore.core.traffic import TrafficMode
 from objstore.ring.formats.ring_file import load

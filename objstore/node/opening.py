@@ -1,4 +1,4 @@
-"""The supervisor's command that opens a running cluster to other machines (cluster/setup/opening.py).
+"""The supervisor's command that opens a running cluster to other machines (cluster/formation/opening.py).
 
 The new addresses are bound before the rings name them. A proxy that loads these rings before the reload is therefore
 not refused, and its requests wait for the new servers. The old servers keep running until the old proxies have ended.
@@ -7,8 +7,8 @@ not refused, and its requests wait for the new servers. The old servers keep run
 from __future__ import annotations
 
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.formation.opening import commit_opening, finish_opening, plan_opening
 from objstore.cluster.rebalance.device_changes import ChangeRefused
-from objstore.cluster.setup.opening import commit_opening, finish_opening, plan_opening
 from objstore.cluster.state.members import ip_of
 from objstore.cluster.strict_json import Fields
 from objstore.config.errors import ConfigError

@@ -10,7 +10,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 
 import pytest
 
-from objstore.cluster.setup.opening import FILE_NAME
+from objstore.cluster.formation.opening import FILE_NAME
 from objstore.cluster.state import members
 from tests.cluster.test_configuration import first_decision, login, s3
 from tests.cluster.test_replica_growth import Load

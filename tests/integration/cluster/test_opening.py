@@ -6,6 +6,7 @@ from dataclasses import replace
 import pytest
 
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.formation.opening import commit_opening, finish_opening, plan_opening
 from objstore.cluster.local import rsyncd
 from objstore.cluster.local.servers import scan_servers
 from objstore.cluster.local.traffic_settings import TrafficSettings, write_settings
@@ -15,7 +16,6 @@ from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.node_addresses import of_servers
 from objstore.cluster.recovery.drive_copies import EtcSnapshot
 from objstore.cluster.setup.init import InitPlan, PolicyPlan, initialise
-from objstore.cluster.setup.opening import commit_opening, finish_opening, plan_opening
 from objstore.cluster.state import members
 from objstore.cluster.status.machines import machine_lines
 from objstore.cluster.status.policies import policy_status
