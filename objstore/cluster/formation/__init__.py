@@ -8,6 +8,7 @@
     newcomer     the actions of such a node: joining the cluster, or resuming as its coordinator
     founding     the creation of the cluster by the first peer
     returning    the check of a node that already belongs to a cluster
+    opening      the conversion of a single-machine cluster into a first node, also for `objstore node token`
 
 node/formation.py runs these steps before the servers start. Decision 13 in doc/decisions/ gives the reasons.
 """

@@ -71,8 +71,8 @@ class Members:
 
     rsync_port: The port on which every node's rsync daemon listens, at the node's own address.
     weights_by_size: If true, new drives get a weight of 1 per gigabyte. In older clusters all drives weigh the same.
-    began_on_one_machine: If true, the cluster was opened (cluster/formation/opening.py). Its nodes replicate without rsync,
-    and a new node receives its data only in automatic steps (cluster/rebalance/spreading.py).
+    began_on_one_machine: If true, the cluster was opened (cluster/formation/opening.py). Its nodes replicate without
+    rsync, and a new node receives its data only in automatic steps (cluster/rebalance/spreading.py).
     """
 
     cluster: str
