@@ -91,7 +91,7 @@ def test_an_import_survives_kills_and_leaves_the_way_back_to_minio(originals, co
         root, store = container.client("root", KEY), Store(container.address, "root", None)
         assert histories(root) == served and lock_of(root, "/locks/held")[2]
         assert store.reads("ann", "/plain/sha1") and store.reads("roots-key", "/plain/sha1")
-        assert objstore("ready", first)[0] == 0
+        assert objstore("ready", first)[0] == 0 and "have been imported" in container.output
         ok(root.delete("/plain/sha1"))
         ok(root.put("/plain/new", b"written to objstore"))
         changed = histories(root)
@@ -105,7 +105,8 @@ def test_an_import_survives_kills_and_leaves_the_way_back_to_minio(originals, co
 
     replace_container(container)
     with container.running("server", volume.source, **ROOT, **{VARIABLE: "true"}):
-        assert histories(container.client("root", KEY)) == changed and "have been imported" in container.output
+        assert histories(container.client("root", KEY)) == changed
+        assert "MinIO has run since the import" in container.output and "remove everything" not in container.output
     for drive in volume.drives:
         subprocess.run(f"rm -r {drive}/.minio.sys {drive}/*", shell=True, check=True)
     replace_container(container)
@@ -142,6 +143,9 @@ def test_unreadable_objects_prevent_the_start_until_their_loss_is_accepted(origi
         served = served | {"plain": [row for row in served["plain"] if row["key"] != "sha1"]}
         assert histories(container.client("root", KEY)) == served
         assert "plain/sha1" in container.output and "the import was partial" in container.output
+    assert (
+        (volume.drives[0] / OWN_FOLDER / "not-imported").read_text().startswith("plain/sha1: the body does not match")
+    )
 
 
 def test_failing_writes_never_pass_for_unreadable_objects(originals, container, tmp_path, monkeypatch):

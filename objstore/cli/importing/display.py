@@ -22,7 +22,10 @@ _FORESEEN_MAX = 100_000
 class ImportDisplay:
     """An ImportObserver. Without a terminal, progress is a line every ten seconds."""
 
-    def __init__(self, terminal: Terminal, *, is_json: bool, is_dry: bool) -> None:
+    def __init__(self, terminal: Terminal, *, is_json: bool, is_dry: bool, keeps_problems: bool = False) -> None:
+        """keeps_problems: Whether problem_lines collects the text of each problem, in order."""
+        self._keeps_problems = keeps_problems
+        self.problem_lines: dict[str, None] = {}
         self._terminal = terminal
         self._is_json, self._is_dry = is_json, is_dry
         self._shown: tuple[TransferProgress, ProgressLines] | None = None
@@ -56,13 +59,16 @@ class ImportDisplay:
     def problem(self, problem: ImportProblem) -> None:
         if problem in self._foreseen:
             return
+        where = "/".join(filter(None, (problem.bucket, problem.key)))
+        version = f" (version {problem.version})" if problem.version not in ("", NULL) else ""
+        line = printable(f"{where}{version}: {problem.reason}")
+        if self._keeps_problems:
+            self.problem_lines[line] = None
         if self._is_json:
             self._event({"type": "problem", **problem._asdict()}, "")
             return
-        where = "/".join(filter(None, (problem.bucket, problem.key)))
-        version = f" (version {problem.version})" if problem.version not in ("", NULL) else ""
         self.clear()
-        self._terminal.report_problem(printable(f"{where}{version}: {problem.reason}"))
+        self._terminal.report_problem(line)
 
     def notice(self, text: str) -> None:
         """Shows a text once, although each pass repeats it."""

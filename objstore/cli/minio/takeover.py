@@ -3,6 +3,7 @@
     DRIVE/.objstore-drive/              everything that objstore writes
     DRIVE/.objstore-drive/import.db     the import's state, on one drive
     DRIVE/.objstore-drive/imported      on every drive once the import has ended: complete or partial
+    DRIVE/.objstore-drive/not-imported  after a partial import, one line for each item that it lacks
 
 Until one drive has that last file, the cluster runs only for the import, on a port that no client knows. Afterwards
 MinIO's files are never read again. See doc/decisions/0080-minio-drives.md.
@@ -12,7 +13,7 @@ from __future__ import annotations
 
 import argparse
 import os
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -38,7 +39,7 @@ _MODES = (
     | dict.fromkeys(("", "0", "false", "no", "off"), "")
     | {_PARTIAL: _PARTIAL}
 )
-_STATE_FILE, _END_FILE = "import.db", "imported"
+_STATE_FILE, _END_FILE, _LOSSES_FILE = "import.db", "imported", "not-imported"
 _ATTEMPTS = 3
 """How often the import runs until its problems cannot be due to a failed request."""
 _MANUAL = "doc/operations/import.md"
@@ -57,7 +58,7 @@ def plan(named: Sequence[Path], terminal: Terminal, *, has_peers: bool) -> tuple
         return named, None
     if result := next(filter(None, map(_result_on, own)), ""):
         if minios:
-            terminal.report_problem(_reminder(minios[0], result))
+            terminal.report_problem(_reminder(minios, own, result))
         _record(own, result)  # A drive may have been replaced, or the last start may have been killed halfway.
         return own, None
     if not minios:
@@ -103,7 +104,7 @@ class PendingImport:
         from objstore.cli.importing.runs import INCOMPLETE, ImportRun
 
         arguments = self._arguments(directory, is_json=options.log_format == "json")
-        display = ImportDisplay(terminal, is_json=arguments.json, is_dry=False)
+        display = ImportDisplay(terminal, is_json=arguments.json, is_dry=False, keeps_problems=True)
         root = None if owner_key.lone_secret(terminal.environ) else owner_key.chosen_pair(terminal.environ)
         reader = DriveReader.open(arguments, display, self.named, root.id if root else "")
         survey = reader.survey
@@ -125,9 +126,11 @@ class PendingImport:
         if code != OK and not self.accepts_losses:
             raise CommandError("the items above were not imported", _ACCEPT, code=INCOMPLETE)
         result = _PARTIAL if code != OK or survey.problems else _COMPLETE
+        if result == _PARTIAL:
+            _record_losses(self.own, display.problem_lines)
         if not _record(self.own, result):
             raise CommandError(f"{self.own[0] / _END_FILE}: cannot be written", code=FAILED)
-        terminal.report_problem(_reminder(next(filter(is_minio_drive, self.named)), result))
+        terminal.report_problem(_reminder(list(filter(is_minio_drive, self.named)), self.own, result))
 
     def _arguments(self, directory: ClusterDirectory, *, is_json: bool) -> argparse.Namespace:
         """Returns the options of the equivalent `objstore import`."""
@@ -164,10 +167,34 @@ def _record(own: Sequence[Path], result: str) -> bool:
     return any(map(_result_on, own))
 
 
-def _reminder(drive: Path, result: str) -> str:
+def _record_losses(own: Sequence[Path], lines: Iterable[str]) -> None:
+    content = "".join(f"{line}\n" for line in lines).encode()
+    for folder in own:
+        with suppress(OSError):
+            Fs().replace_file(str(folder / _LOSSES_FILE), content)
+
+
+def _reminder(minios: Sequence[Path], own: Sequence[Path], result: str) -> str:
+    """Says whether MinIO's files may be removed."""
+    files = f"MinIO's files in {minios[0]}{' and the other drives' * (len(minios) > 1)}"
+    # MinIO stages every write in this folder, and replaces the folder when it starts.
+    used_ns = max(_modified_ns(drive / SYSTEM_FOLDER / "tmp" for drive in minios), default=0)
+    if used_ns > min(_modified_ns(folder / _END_FILE for folder in own), default=used_ns):
+        return (
+            f"warning: MinIO has run since the import, and objstore lacks whatever it has stored; keep {files} "
+            f"until you have copied that (see {_MANUAL})"
+        )
     if result == _PARTIAL:
-        return f"warning: the import was partial, so MinIO's files in {drive} have the only copy of some items"
+        lists = [folder / _LOSSES_FILE for folder in own]
+        listed = next(filter(os.path.exists, lists), lists[0])
+        return f"warning: the import was partial, so {files} have the only copy of the items in {listed}"
     return (
-        f"note: MinIO's files in {drive} have been imported, and are no longer read or updated; when you are "
-        f"satisfied, remove everything except {OWN_FOLDER} from each drive"
+        f"note: {files} have been imported, and are no longer read or updated; when you are satisfied, remove "
+        f"everything except {OWN_FOLDER} from each drive"
     )
+
+
+def _modified_ns(paths: Iterable[Path]) -> Iterator[int]:
+    for path in paths:
+        with suppress(OSError):
+            yield path.stat().st_mtime_ns

@@ -62,7 +62,8 @@ def copy_identities(
 
 
 def identities_problem(error: ClientError) -> ImportProblem:
-    advice = "" if isinstance(error, NotCopyable) else "; to leave them out, add --identities no"
+    none = "; therefore no user, group, policy or key is copied"
+    advice = none if isinstance(error, NotCopyable) else "; to leave them out, add --identities no"
     return ImportProblem("", "identities", "", f"{error}{advice}")
 
 
