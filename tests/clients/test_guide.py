@@ -36,7 +36,7 @@ class Reader:
         """
         self.unread.remove(heading)
         script = GUIDE[heading].replace(before[0], f"{before[1]}\n{before[0]}") if before else GUIDE[heading]
-        printed = self.run(re.sub(r"(?m)^objstore status .*", r"\g<0> || [ $? = 3 ]", script))
+        printed = self.run(re.sub(r"(?m)^objstore status\b.*", r"\g<0> || [ $? = 3 ]", script))
         self._exports += "".join(re.findall(r"(?m)^export .*\n", GUIDE[heading]))
         return printed
 
