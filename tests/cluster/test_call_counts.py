@@ -109,6 +109,8 @@ def use_bucket(client, api, kind):
 def count_calls(cluster, folder, python=sys.executable):
     """Starts a cluster, and returns the calls by operation, column and function."""
     cluster.init().wait_for_slow_nodes()
+    # On a busy machine, one round of reports to the account can overlap all requests of a row.
+    cluster.configure("app:container-server", "report_interval", 0, kind="container")
     cluster.program = (python, counting_command.__file__, folder)
     found = {}
     with (
