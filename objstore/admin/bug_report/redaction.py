@@ -91,7 +91,7 @@ def _placed_spans(text: str) -> Iterator[_Span]:
 
 
 def _random_spans(text: str) -> Iterator[_Span]:
-    """Finds generated keys in base64, base32 or hex. That includes hashes, which cannot be told from them."""
+    """Finds generated keys in base64, base32 or hex. That includes hashes, which have the same form."""
     for word in _LONG_WORD.finditer(text):
         if not (_TRANSACTION.fullmatch(word[0]) or (word[0].isalpha() and len(word[0]) <= _NAME_LETTERS_MAX)):
             yield word.span()

@@ -36,7 +36,7 @@ class MinioDeployment(NamedTuple):
 def deployment_on(paths: Sequence[Path], notice: Callable[[str], None]) -> MinioDeployment:
     """The paths may be in any order. Raises NotCopyable.
 
-    notice: Is told of the missing drives.
+    notice: Receives a message about each missing drive.
     """
     formats: dict[Path, _DriveFormat] = {}
     problems = []
