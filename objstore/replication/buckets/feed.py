@@ -10,13 +10,14 @@ from __future__ import annotations
 
 import json
 import random
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.joint_quorum import replica_slots_of
+from objstore.core.change_tokens import UNSTABLE
 from objstore.core.format_conversion import CONVERSION
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import title
@@ -30,6 +31,7 @@ from objstore.peers.node_client import NodeClient, Reply
 from objstore.replication.buckets.state import REGISTRY_PATH, Registry, ReplicationUnavailable, registry_of
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.wire.consistency.times import WANTS_DIGEST
+from objstore.wire.replication import change_tokens
 from objstore.wire.row_feed import FEED, Cursors, FeedRow, RowQuery, RowReply, row_id_of
 
 _HEADERS = ((title(WANTS_DIGEST), "no"),)
@@ -64,6 +66,8 @@ class FeedPage:
     now_s: The earliest time that a server has stated, so that one clock which is ahead does not matter.
     is_complete: The reader has then seen every row that was acknowledged at now_s.
     has_more: A replica has further rows.
+    has_all: Every replica has replied.
+    paths: The databases that were read, including shards.
     """
 
     rows: list[FeedRow] = field(default_factory=list)
@@ -71,6 +75,8 @@ class FeedPage:
     now_s: float = float("inf")
     is_complete: bool = True
     has_more: bool = False
+    has_all: bool = True
+    paths: list[str] = field(default_factory=list)
 
 
 def databases_of(account: str, bucket: str, info: ContainerInfo) -> list[str]:
@@ -92,7 +98,7 @@ class BucketFeed:
     secrets: HashSecrets
 
     def page(self, databases: Sequence[str], cursors: Cursors, lanes: int, limit: int) -> FeedPage:
-        page, has_all = FeedPage(), True
+        page = FeedPage()
         origins: set[str] = set()
         for database in self.ask(databases, RowQuery(cursors, lanes, limit)):
             page.rows += self._new_rows(database, cursors)
@@ -101,9 +107,32 @@ class BucketFeed:
             page.now_s = min(page.now_s, *(each.now_s for each in database.replies))
             page.is_complete &= database.is_complete
             page.has_more |= any(not each.is_complete and each.through != each.start for each in database.replies)
-            has_all &= database.has_all
-        page.cursors = {name: each for name, each in cursors.items() if name in origins or not has_all} | page.cursors
+            page.has_all &= database.has_all
+            page.paths.append(database.path)
+        kept = {name: each for name, each in cursors.items() if name in origins or not page.has_all}
+        page.cursors = kept | page.cursors
         return page
+
+    def tokens_of(self, paths: Iterable[str]) -> dict[str, list[tuple[int, bytes]]]:
+        """Returns the drive and the change token of each replica of some databases, with one request for each drive.
+
+        A database is left out unless all its replicas have a token. This method does not raise.
+        """
+        ring = self.ring()
+        if ring.next_part_power is not None:
+            return {}  # A drive may have the database in another partition.
+        partitions = {path: ring.partition(self.secrets.digest(*path.split("/", 1))) for path in paths}
+        members = {partition: ring.members(partition) for partition in partitions.values()}
+        drives: dict[int, tuple[ReplicaLocation, list[int]]] = {}
+        for partition, nodes in members.items():
+            for node in nodes:
+                drives.setdefault(node.id, (node, []))[1].append(partition)
+        tokens = {drive: self._tokens_on(node, numbers) for drive, (node, numbers) in drives.items()}
+        found = {
+            path: [(node.id, tokens[node.id].get(partition, UNSTABLE)) for node in members[partition]]
+            for path, partition in partitions.items()
+        }
+        return {path: each for path, each in found.items() if all(token != UNSTABLE for _, token in each)}
 
     def ask(
         self, databases: Sequence[str], query: RowQuery, *, with_destinations: bool = False
@@ -150,6 +179,17 @@ class BucketFeed:
             with suppress(ValueError, KeyError, TypeError):
                 return registry_of((row["name"], json.loads(row["hash"])) for row in json.loads(response.body))
         return None
+
+    def _tokens_on(self, node: ReplicaLocation, partitions: Sequence[int]) -> dict[int, bytes]:
+        found: dict[int, bytes] = {}
+        for first in range(0, len(partitions), change_tokens.PARTITIONS_MAX):
+            some = partitions[first : first + change_tokens.PARTITIONS_MAX]
+            query = change_tokens.ChangeTokenQuery.about(dict.fromkeys(some, UNSTABLE))
+            headers = [("Content-Type", change_tokens.CONTENT_TYPE)]
+            response = self.peers.request(node, "REPLICATE", f"/{some[0]}", headers, query.encode())
+            if isinstance(response, Reply) and response.status == HTTPStatus.OK:
+                found |= change_tokens.tokens_in(some, response.headers, response.body)
+        return found
 
     def _new_rows(self, database: DatabaseReplies, cursors: Cursors) -> list[FeedRow]:
         seen: dict[tuple[str, str, bool], list[FeedRow]] = {}

@@ -22,7 +22,7 @@ request about the first partition. Its response then contains no tokens, and all
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from hashlib import blake2b
 from typing import NamedTuple
 
@@ -83,16 +83,17 @@ class ChangeTokenQuery(NamedTuple):
         return UNSTABLE not in stamps and _digest(stamps) == self.digest
 
 
+def tokens_in(partitions: Collection[int], headers: Mapping[str, str], body: bytes) -> dict[int, bytes]:
+    """Returns the tokens of a 200 response by partition, or none if the response is of another kind."""
+    if headers.get("content-type") != CONTENT_TYPE or len(body) != len(partitions) * TOKEN_BYTES:
+        return {}
+    return {each: body[at * TOKEN_BYTES : (at + 1) * TOKEN_BYTES] for at, each in enumerate(partitions)}
+
+
 def changed(remembered: Mapping[int, bytes], headers: Mapping[str, str], body: bytes) -> set[int]:
     """Returns the partitions that a 200 response shows as changed, which is all of them if it has no tokens."""
-    if headers.get("content-type") != CONTENT_TYPE or len(body) != len(remembered) * TOKEN_BYTES:
-        return set(remembered)
-    tokens = (body[at : at + TOKEN_BYTES] for at in range(0, len(body), TOKEN_BYTES))
-    return {
-        partition
-        for (partition, before), token in zip(remembered.items(), tokens, strict=True)
-        if not is_same(token, before)
-    }
+    tokens = tokens_in(remembered, headers, body)
+    return {each for each, before in remembered.items() if not is_same(tokens.get(each, UNSTABLE), before)}
 
 
 def _digest(tokens: Iterable[bytes]) -> bytes:

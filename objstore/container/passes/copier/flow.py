@@ -14,6 +14,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from itertools import islice
+from typing import NamedTuple
 
 from objstore.client.errors import ClientError
 from objstore.container.passes.copier.nominations import nominations_of
@@ -48,12 +49,25 @@ OUTAGES = (ClientError, DomainError, ListingFailed)
 _log = logging.getLogger("objstore.container-copier")
 
 
+class QuietRound(NamedTuple):
+    """A round that has reached the end of every replica without finding a row.
+
+    started_s, point_s: Its start in monotonic time, and its recovery point.
+    paths: The databases that it has read, including shards.
+    """
+
+    started_s: float
+    point_s: float
+    paths: Sequence[str]
+
+
 class FlowCopier:
     """follow() and work_off() each belong to one green thread.
 
     hint: Returns a value that changes with this node's replica of the bucket's database, if it has one.
     rules: The rules for the destination when follow() last read them, or None.
     progress: The statement about the lanes that follow() has adopted, or None.
+    quiet: The last round if it was quiet, and no other has begun.
     has_backlog: The backlog may have entries.
     changed_s: The monotonic time at which there was last something to send.
     behind_s, working_off_s: The monotonic times since which follow() and work_off() have had more to do, or infinity.
@@ -68,8 +82,9 @@ class FlowCopier:
         self.rules: ReplicationRules | None = None
         self.databases: Sequence[str] = ()
         self.progress: LaneProgress | None = None
+        self.quiet: QuietRound | None = None
         self.has_backlog = True
-        self._state, self._clock, self._hint = self.replication.state, self.replication.state.clock, hint
+        self._state, self._clock, self.hint = self.replication.state, self.replication.state.clock, hint
         self.changed_s, self.behind_s, self.working_off_s = self._clock.monotonic(), math.inf, math.inf
         self.background_error = ""
         self._seen: object = None
@@ -89,19 +104,25 @@ class FlowCopier:
 
     def retire(self) -> None:
         """Takes the place of follow() for a flow that a later one has replaced."""
-        self.rules, self.progress = ReplicationRules(()), None
+        self.rules, self.progress, self.quiet = ReplicationRules(()), None, None
         self.databases = [
             f"{self.flow.account}/{name}" for name in (self.flow.bucket, versions_container(self.flow.bucket))
         ]
+
+    def note_unchanged(self, at_s: float) -> None:
+        """Advances the recovery point, because no database has changed from the quiet round to a monotonic time."""
+        if self.progress is not None and self.quiet is not None:
+            point_s = self.quiet.point_s + max(at_s - self.quiet.started_s, 0.0)
+            self.progress = replace(self.progress, point_s=min(point_s, self._clock.now().seconds))
 
     # Following the rows
 
     def follow(self) -> float:
         """Processes the next rows if that is due, and returns the seconds to pause."""
-        now_s, seen = self._clock.monotonic(), self._hint()
+        now_s, seen = self._clock.monotonic(), self.hint()
         is_adopted = self.sender.lanes == (self.progress.lanes if self.progress else 0)
         if now_s >= self._poll_s or not is_adopted or (seen != self._seen and not self._retry_s):
-            self._seen = seen
+            self._seen, self.quiet = seen, None
             try:
                 pause_s, self._retry_s = self._round(), 0.0
             except OUTAGES as error:
@@ -124,6 +145,9 @@ class FlowCopier:
         # A rule, a database or versioning that was added meanwhile may concern these rows.
         if self.replication.followed_bucket(flow.account, flow.bucket) != bucket:
             return 0.0
+        if page.rows and self._saved is not None and started_s - self._saved_s >= IDLE_SAVE_S:
+            self._save(is_urgent=True)  # The status would otherwise count a rest as a delay of these rows.
+            progress = self._saved
         nominations = nominations_of(page.rows, rules, has_versions=bucket.has_versions)
         self.deliver(rules, list(nominations), progress.point_s)
         # Only the end counts: a row that is overwritten before it is read moves there.
@@ -135,6 +159,8 @@ class FlowCopier:
         )
         self._note_error(self.background_error)
         self._save(is_urgent=not page.rows)
+        if page.is_complete and page.has_all and not (page.rows or page.has_more):
+            self.quiet = QuietRound(started_s, min(now_s, page.now_s), page.paths)
         self.changed_s = self._clock.monotonic() if page.rows else self.changed_s
         self.behind_s = min(self.behind_s, started_s) if page.has_more else math.inf
         return 0.0 if page.has_more else started_s + self._pause_s() - self._clock.monotonic()

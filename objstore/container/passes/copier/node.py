@@ -6,7 +6,8 @@ only once. If that node falls behind, it calls the flow busy, and all nodes take
 living node has it. If two nodes have one nevertheless, the destination only receives duplicates.
 
 At rest, only the serial numbers of the heartbeats change. One replica of the registry suffices to show that, and
-anything else is read from a quorum before the node acts on it.
+anything else is read from a quorum before the node acts on it. Idle flows rest (rest.py), and two green threads watch
+all of them.
 """
 
 from __future__ import annotations
@@ -15,12 +16,15 @@ import logging
 import math
 import os
 from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial, reduce
+from itertools import zip_longest
 from operator import or_
 from typing import Protocol
 
 from objstore.container.passes.copier.flow import HINT_S, OUTAGE_RETRY_MAX_S, OUTAGES, FlowCopier
+from objstore.container.passes.copier.rest import FlowRest
 from objstore.container.passes.copier.sender import Connect, CopierContext
 from objstore.container.passes.copier.settings import ContainerCopierSettings
 from objstore.container.passes.copier.upkeep import FlowUpkeep
@@ -32,7 +36,7 @@ from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import FAILURES
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.replication.buckets.service import replication_of
-from objstore.replication.buckets.state import Registry
+from objstore.replication.buckets.state import Registry, ReplicationUnavailable
 from objstore.runtime import green
 from objstore.wire.row_feed import ALL_LANES, LANES
 
@@ -58,6 +62,11 @@ def lanes_of(node: str, order: Sequence[str], *, is_shared: bool) -> int:
     return sum(1 << lane for lane in range(LANES) if lane * count // LANES == index)
 
 
+def _sleep_until_tick(interval_s: float) -> None:
+    """Green threads that wake up together cost a fraction of what separate wakeups do."""
+    green.sleep(interval_s - green.monotonic() % interval_s + _PAST_TICK_S)
+
+
 class FlowWorker:
     """The steps of one flow on this node. Each of them returns the seconds to pause."""
 
@@ -66,7 +75,13 @@ class FlowWorker:
         self.is_replaced = False
         self.upkeep: FlowUpkeep | None = None
         self.tasks: list[green.Task] = []
+        self.rest = FlowRest(copier, lambda: (copier.flow, copier.sender.lanes, self.is_replaced, copier.hint()))
         self._has_upkeep = True
+
+    @property
+    def is_resting(self) -> bool:
+        """Whether the steps need not run."""
+        return self.is_at_rest and self.rest.is_valid
 
     @property
     def is_at_rest(self) -> bool:
@@ -127,8 +142,9 @@ class CopierNode:
         self.context = CopierContext(settings, client, client.services(), connect, self._meter)
         self.workers: dict[str, FlowWorker] = {}
         self._places, self._spawn = places, spawn
-        replication = replication_of(self.context.environ)
-        self._state, self._feed = replication.state, replication.feed
+        self._watchers: list[green.Task] = []
+        self._replication = replication_of(self.context.environ)
+        self._state, self._feed = self._replication.state, self._replication.feed
         self._registry: Registry = [], {}
         self._registry_s = -math.inf
         """The monotonic time at which the registry was last read from a quorum."""
@@ -180,6 +196,21 @@ class CopierNode:
                 worker.is_replaced = latest[flow.account, flow.bucket, flow.destination] != flow
         return bool(flows)
 
+    def check_idle_flows(self) -> None:
+        """Finds out which idle flows have changed, or have another endpoint."""
+        idle = {each: each.copier.quiet.paths for each in self.workers.values() if each.copier.quiet}
+        asked_s, tokens, endpoints = self._clock.monotonic(), {}, {}
+        try:
+            with suppress(ReplicationUnavailable):
+                for name in {each.copier.flow.target for each in idle}:
+                    endpoints[name] = self._replication.endpoint_of(name, self.context.settings.poll_interval / 2)
+                tokens = self._feed.tokens_of({path for paths in idle.values() for path in paths})
+        finally:
+            for worker, paths in idle.items():
+                flow, found = worker.copier.flow, [tokens.get(path) for path in paths]
+                is_known = all(found) and endpoints.get(flow.target) == flow.endpoint
+                worker.rest.observe(found if is_known else None, asked_s)
+
     def close(self) -> None:
         for name in list(self.workers):
             self._end(name)
@@ -229,20 +260,47 @@ class CopierNode:
     def _worker(self, flow: ReplicationFlow) -> FlowWorker:
         if flow.id not in self.workers:
             copier = FlowCopier(self.context, flow, partial(self._places.signature, flow))
-            worker = self.workers[flow.id] = FlowWorker(copier)
-            if self._spawn is not None:
-                steps = worker.follow, worker.look_after
-                worker.tasks = [self._spawn(partial(self._repeat, worker, step)) for step in steps]
+            self.workers[flow.id] = FlowWorker(copier)
+            self._start(self.workers[flow.id])
+            if self._spawn is not None and not self._watchers:
+                watches = (self._wake_flows, HINT_S), (self.check_idle_flows, self.context.settings.poll_interval)
+                self._watchers = [self._spawn(partial(self._watch, *each)) for each in watches]
         return self.workers[flow.id]
+
+    def _start(self, worker: FlowWorker) -> None:
+        """Starts those green threads of a flow that are not running."""
+        if self._spawn is not None:
+            worker.tasks = [
+                self._spawn(partial(self._repeat, worker, step)) if task is None or task.is_done else task
+                for step, task in zip_longest((worker.follow, worker.look_after), worker.tasks)
+            ]
+
+    def _wake_flows(self) -> None:
+        for worker in self.workers.values():
+            if any(task.is_done for task in worker.tasks) and not worker.is_resting:
+                self._start(worker)
 
     def _end(self, name: str) -> None:
         worker = self.workers.pop(name)
         for task in worker.tasks:
             task.kill()
         worker.copier.sender.close()
+        while self._watchers and not self.workers:
+            self._watchers.pop().kill()
+
+    def _watch(self, check: Callable[[], None], interval_s: float) -> None:
+        while True:
+            _sleep_until_tick(interval_s)
+            try:
+                check()
+            except Exception:  # The job boundary.
+                _log.exception("unexpected error in the check of the idle buckets")
+                self.context.counts[FAILURES] += 1
 
     def _repeat(self, worker: FlowWorker, step: Callable[[], float]) -> None:
+        """Runs until the flow rests. Its last step has then seen the conditions of that rest."""
         while True:
+            was_resting = worker.is_resting
             if self._clock.monotonic() - self._beat_s > self.context.settings.takeover_time:
                 worker.copier.sender.lanes = 0  # Other nodes may have taken over.
             try:
@@ -251,8 +309,9 @@ class CopierNode:
                 _log.exception("bucket=%r: unexpected error in its replication", worker.copier.flow.bucket)
                 self.context.counts[FAILURES] += 1
                 worker.upkeep, pause_s = None, OUTAGE_RETRY_MAX_S
-            # Idle flows wake up together, which costs a fraction of what separate wakeups do.
-            green.sleep(HINT_S - green.monotonic() % HINT_S + _PAST_TICK_S if pause_s == HINT_S else pause_s)
+            if was_resting and worker.is_resting:
+                return
+            (_sleep_until_tick if pause_s == HINT_S else green.sleep)(pause_s)
 
     def _meter(self, target: ReplicationTarget, size_bytes: int) -> None:
         """Waits for this node's share of a target's limit, which is divided among the nodes that are sending."""
