@@ -225,7 +225,8 @@ def _push(rings: RingAdmin, arguments: argparse.Namespace, terminal: Terminal) -
         return _push_to_nodes(rings, rings.client, arguments, terminal)
     with as_command_errors():
         found = RingCoordinator(rings.directory.etc).rings()
-    _note(rings, terminal, "push")
+    if not arguments.plan:
+        _note(rings, terminal, "push")
     if arguments.json:
         digests = {name: digest for name, (digest, _) in found.files.items()}
         terminal.say(json.dumps({"version": found.version, "rings": digests}, indent=2))
@@ -250,7 +251,7 @@ def _push_to_nodes(
     were installed manually.
     """
     with as_command_errors():
-        facts = client.push(is_forced=False)
+        facts = client.facts() if arguments.plan else client.push(is_forced=False)
     replaced = [
         f"{node.name}: {', '.join(names)}" for node in facts.nodes if (names := _manually_installed(node, facts))
     ]
@@ -272,7 +273,8 @@ def _push_to_nodes(
             return FAILED
         with as_command_errors():
             facts = client.push(is_forced=True)
-    _note(rings, terminal, "push")
+    if not arguments.plan:
+        _note(rings, terminal, "push")
     return _print_push_result(facts, arguments.json, terminal)
 
 

@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from objstore.cluster.agent.client import CoordinatorClient
 from objstore.cluster.state.members import read
 from objstore.cluster.trust import join_token as tokens
 from tests.support.agents import Agents
@@ -112,7 +113,7 @@ def test_a_pipe_gets_the_token_alone_and_another_each_time(tmp_path):
         assert agents.blocking(objstore, "node", "token", root, "--dry-run")[1].startswith("no token was issued")
 
 
-def test_ring_status_names_nodes_and_their_rings(tmp_path):
+def test_ring_status_names_nodes_and_their_rings(tmp_path, monkeypatch):
     with Agents(tmp_path) as agents:
         first, second = agents.first(), agents.join("z2")
         first.round()
@@ -137,6 +138,8 @@ def test_ring_status_names_nodes_and_their_rings(tmp_path):
         assert second.ring() == first.ring()
         code, output, error = agents.blocking(objstore, "ring", "push", second.directory.root)
         assert code == 0 and "plan" not in output, error
+        monkeypatch.setattr(CoordinatorClient, "push", lambda *_, **__: pytest.fail("a dry run has pushed the rings"))
+        assert agents.blocking(objstore, "ring", "push", second.directory.root, "--dry-run")[0] == 0
 
 
 def test_a_ring_that_came_by_hand_to_the_coordinator_is_said_everywhere_and_not_pushed(tmp_path):
