@@ -5,6 +5,10 @@ import shutil
 
 import pytest
 
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.health.preflight import ring_problems
+from objstore.cluster.local.servers import read_servers
+from objstore.config.cluster import load_cluster
 from objstore.ring.formats.ring_file import load
 from tests.cluster.test_engine_conversion import wait_until_healthy
 from tests.cluster.test_policies import COLD, command, hurry
@@ -46,6 +50,13 @@ def test_drives_join_only_the_rings_of_their_group(stopped):
     }
     listed = json.loads(succeed("policy", "list", stopped, "--json"))
     assert [each["own_drives"][:3] for each in listed] == [[], ["n1/h1", "n1/h2", "n2/h2"]]
+
+
+def test_a_node_without_any_drive_of_a_policy_may_start(stopped):
+    succeed("policy", "add", stopped, "warm:1", "--own-drives", "n1/w1", "--yes")
+    directory = ClusterDirectory(stopped)
+    servers = [each for each in read_servers(directory) if each.node == "n2"]
+    assert servers and not list(ring_problems(load_cluster(directory.etc), servers))
 
 
 def test_a_drive_cannot_be_in_two_groups(stopped):
