@@ -143,6 +143,8 @@ def test_unreadable_objects_prevent_the_start_until_their_loss_is_accepted(origi
         served = served | {"plain": [row for row in served["plain"] if row["key"] != "sha1"]}
         assert histories(container.client("root", KEY)) == served
         assert "plain/sha1" in container.output and "the import was partial" in container.output
+        report = objstore("doctor", "--cluster", volume.drives[0], environ=container.environ)[1]
+        assert "warning: import: the import was partial" in report
     assert (
         (volume.drives[0] / OWN_FOLDER / "not-imported").read_text().startswith("plain/sha1: the body does not match")
     )

@@ -29,6 +29,7 @@ from objstore.cli.doctor.clock import describe_clock as shown_clock
 from objstore.cli.doctor.copies import copy_warnings
 from objstore.cli.doctor.drives import check_drives
 from objstore.cli.doctor.report_file import STANDARD_OUTPUT, write_report
+from objstore.cli.doctor.takeover import takeover_warnings
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.health.preflight import erasure_problems, ring_problems, secret_problems
@@ -88,7 +89,11 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         etc, rsync, root = directory.etc, admitted_to_rsync(directory), directory
     public, now = _public_servers(etc), datetime.now(UTC)
     findings += check_certificates(public, now)
-    warnings = [*clock_warnings(), *certificate_warnings(public, now), *(copy_warnings(root) if root else ())]
+    # Replication works without rsync, so its absence does not fail the check.
+    warnings = [each for each in findings if each.what == "rsync"]
+    findings = [each for each in findings if each not in warnings]
+    warnings += [*clock_warnings(), *certificate_warnings(public, now)]
+    warnings += [*copy_warnings(root), *takeover_warnings(root)] if root else []
     findings, warnings = ([_for_directory(each, root) for each in found] for found in (findings, warnings))
     lines = [
         *([f"storage servers admit: {' '.join(allowed)}, and this node"] if allowed else []),

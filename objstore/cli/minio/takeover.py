@@ -58,7 +58,7 @@ def plan(named: Sequence[Path], terminal: Terminal, *, has_peers: bool) -> tuple
         return named, None
     if result := next(filter(None, map(_result_on, own)), ""):
         if minios:
-            terminal.report_problem(_reminder(minios, own, result))
+            terminal.report_problem(_reminder(minios, own))
         _record(own, result)  # A drive may have been replaced, or the last start may have been killed halfway.
         return own, None
     if not minios:
@@ -130,7 +130,7 @@ class PendingImport:
             _record_losses(self.own, display.problem_lines)
         if not _record(self.own, result):
             raise CommandError(f"{self.own[0] / _END_FILE}: cannot be written", code=FAILED)
-        terminal.report_problem(_reminder(list(filter(is_minio_drive, self.named)), self.own, result))
+        terminal.report_problem(_reminder(list(filter(is_minio_drive, self.named)), self.own))
 
     def _arguments(self, directory: ClusterDirectory, *, is_json: bool) -> argparse.Namespace:
         """Returns the options of the equivalent `objstore import`."""
@@ -174,24 +174,37 @@ def _record_losses(own: Sequence[Path], lines: Iterable[str]) -> None:
             Fs().replace_file(str(folder / _LOSSES_FILE), content)
 
 
-def _reminder(minios: Sequence[Path], own: Sequence[Path], result: str) -> str:
-    """Says whether MinIO's files may be removed."""
-    files = f"MinIO's files in {minios[0]}{' and the other drives' * (len(minios) > 1)}"
+def reason_to_keep(own: Sequence[Path]) -> str:
+    """Returns why MinIO's files beside these hidden folders are still needed, or ""."""
+    minios = [folder.parent for folder in own if is_minio_drive(folder.parent)]
+    if not minios:
+        return ""
     # MinIO stages every write in this folder, and replaces the folder when it starts.
     used_ns = max(_modified_ns(drive / SYSTEM_FOLDER / "tmp" for drive in minios), default=0)
     if used_ns > min(_modified_ns(folder / _END_FILE for folder in own), default=used_ns):
         return (
-            f"warning: MinIO has run since the import, and objstore lacks whatever it has stored; keep {files} "
+            f"MinIO has run since the import, and objstore lacks whatever it has stored; keep {_files_in(minios)} "
             f"until you have copied that (see {_MANUAL})"
         )
-    if result == _PARTIAL:
+    if _PARTIAL in map(_result_on, own):
         lists = [folder / _LOSSES_FILE for folder in own]
         listed = next(filter(os.path.exists, lists), lists[0])
-        return f"warning: the import was partial, so {files} have the only copy of the items in {listed}"
+        return f"the import was partial, so {_files_in(minios)} have the only copy of the items in {listed}"
+    return ""
+
+
+def _reminder(minios: Sequence[Path], own: Sequence[Path]) -> str:
+    """Says whether MinIO's files may be removed."""
+    if reason := reason_to_keep(own):
+        return f"warning: {reason}"
     return (
-        f"note: {files} have been imported, and are no longer read or updated; when you are satisfied, remove "
-        f"everything except {OWN_FOLDER} from each drive"
+        f"note: {_files_in(minios)} have been imported, and are no longer read or updated; when you are satisfied, "
+        f"remove everything except {OWN_FOLDER} from each drive"
     )
+
+
+def _files_in(minios: Sequence[Path]) -> str:
+    return f"MinIO's files in {minios[0]}{' and the other drives' * (len(minios) > 1)}"
 
 
 def _modified_ns(paths: Iterable[Path]) -> Iterator[int]:

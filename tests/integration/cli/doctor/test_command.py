@@ -29,7 +29,7 @@ from objstore.runtime.net.listen import listen
 from tests.support.cluster import objstore
 
 NOW_S = 1_800_000_000.0
-OF_THE_TEST_MACHINE = {"ports", "space", "rsync", "limits", "fsync", "clock"}
+OF_THE_TEST_MACHINE = {"ports", "space", "limits", "fsync", "clock"}
 
 
 @pytest.fixture
@@ -165,6 +165,13 @@ def test_few_open_files_are_found(hard, count):
 def test_a_missing_rsync_is_said_once(directory):
     assert len(list(check_rsync(read_servers(directory), lambda _: None))) == 1
     assert not list(check_rsync(read_servers(directory), lambda _: "/usr/bin/rsync"))
+
+
+@pytest.mark.long
+def test_a_missing_rsync_is_only_a_warning(directory, monkeypatch):
+    monkeypatch.setenv("PATH", "")
+    report = json.loads(objstore("doctor", directory.root, "--json")[1])
+    assert ["rsync" in [each["what"] for each in report[kind]] for kind in ("findings", "warnings")] == [False, True]
 
 
 def test_rings_that_differ_between_two_servers_are_found(directory):

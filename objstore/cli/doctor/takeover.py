@@ -1,0 +1,23 @@
+"""The doctor's check that MinIO's files, on drives that `objstore server` has taken over, are no longer needed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+from objstore.cli.doctor.checks import DoctorFinding
+from objstore.cli.minio.takeover import reason_to_keep
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.recovery.drive_places import node_places
+from objstore.config.errors import ConfigError
+from objstore.runtime.disk.minio_drives import OWN_FOLDER
+
+
+def takeover_warnings(directory: ClusterDirectory) -> Iterator[DoctorFinding]:
+    try:
+        paths = [Path(path).resolve() for node in node_places(directory) for path in node.paths]
+        reason = reason_to_keep([each for path in paths for each in (path, path.parent) if each.name == OWN_FOLDER])
+    except (ConfigError, OSError):
+        return  # Other checks report these.
+    if reason:
+        yield DoctorFinding("import", reason, "copy the missing data from a running MinIO before you remove its files")
