@@ -14,6 +14,7 @@ from objstore.admin.check.listings import ListingReader, ListingState
 from objstore.cluster.local.identity import identity_of
 from objstore.config.cluster import Cluster
 from objstore.consistency.quorum import majority
+from objstore.core.account_names import short_account
 from objstore.core.entries import ENTRIES_FORMAT, HAS_ENTRIES, may_have_entries
 from objstore.core.errors import DomainError
 from objstore.core.format_conversion import SWIFT, running_conversion
@@ -36,7 +37,7 @@ class NativeBucket(NamedTuple):
     name: str
 
     def __str__(self) -> str:
-        text = f"{self.account}/{self.name}"
+        text = f"{short_account(self.account)}/{self.name}"
         return text if text.isprintable() else repr(text)
 
 

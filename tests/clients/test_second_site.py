@@ -151,7 +151,7 @@ def test_pairing_is_refused_with_itself_with_different_namesakes_and_with_a_used
     replaced, token = token_of(first), token_of(first)
     assert "from this cluster" in refused("join", first, token)
     assert "does not know this pairing or token" in refused("join", second, replaced)
-    assert "bucket AUTH_admin/both, user_other_bob;" in refused("join", second, token)
+    assert "bucket admin/both, user_other_bob;" in refused("join", second, token)
     assert second.request("DELETE", "/both")[0] == 204
     succeeds("user", "remove", second, "other:bob")
     assert "does not know" in refused("join", second, token, "--url", first.endpoint)

@@ -124,7 +124,7 @@ def test_the_native_buckets_of_all_accounts_are_converted_before_the_engine(clus
     before = cluster.directory.swift_conf.read_text()
     for word in ("stored_format=4", "stored_format", "consistency=available", "proxy-server.consistency=available"):
         code, _, error = objstore("config", "set" if "=" in word else "unset", root, word)
-        assert code == 1 and "AUTH_admin/few, AUTH_s3/locks, AUTH_s3/versions; convert each" in error, error
+        assert code == 1 and " admin/few, s3/locks, s3/versions; convert each" in error, error
     assert cluster.directory.swift_conf.read_text() == before
 
     with killed_after("engine", root, "files", "--policy", "gold"):
@@ -136,7 +136,7 @@ def test_the_native_buckets_of_all_accounts_are_converted_before_the_engine(clus
     all_agree(cluster, recorded)
 
     output = succeed("engine", root, "files")
-    assert "AUTH_s3/locks to Swift's format" in output and output.endswith("gold: files\ntin: files\n")
+    assert " s3/locks to Swift's format" in output and output.endswith("gold: files\ntin: files\n")
     assert state_of(cluster, "versions", features.USER) == ("swift", None)
     check(cluster, "few", written)
     check(cluster, "later", later)
@@ -155,10 +155,8 @@ def test_separate_services_are_not_converted_while_buckets_are_native_or_may_bec
         etc = tmp_path / "machine" / "etc"
         shutil.copytree(cluster.directory.etc, etc)
         code, _, error = objstore("engine", "--conf", etc, "files")
-        assert code == 1 and "AUTH_admin/few; convert each of them first with: objstore bucket convert" in error
-        succeed(
-            "bucket", "convert", "few", "--account", "AUTH_admin", "--to", "swift", "--cluster", cluster.directory.root
-        )
+        assert code == 1 and " admin/few; convert each of them first with: objstore bucket convert" in error
+        succeed("bucket", "convert", "few", "--account", "admin", "--to", "swift", "--cluster", cluster.directory.root)
         code, _, error = objstore("engine", "--conf", etc, "files")
         assert code == 1 and "set stored_format = 4" in error
     cluster.configure_cluster("objstore", "stored_format", 4)

@@ -13,6 +13,7 @@ from objstore.admin.reports.stored_buckets import cluster_buckets
 from objstore.admin.site.ledger import FieldValues
 from objstore.admin.site.store import SiteConflict, SiteError, SiteStore
 from objstore.authz.object_lock import BYPASSES, LIFTED_HOLD
+from objstore.core.account_names import short_account
 from objstore.core.entries import HAS_ENTRIES, null_name
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.core.names import RESERVED
@@ -252,3 +253,9 @@ def _checked(info: _Info) -> _Info:
     if not info.exists and info.status not in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE):
         raise SiteError(f"too few of its servers responded (status {info.status})")
     return info
+
+
+def with_short_account(label: str) -> str:
+    """Returns a label such as "bucket ACCOUNT/NAME" as users read it."""
+    kind, space, path = label.partition(" ")
+    return kind + space + short_account(path)

@@ -12,7 +12,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from objstore.admin.site import channel
-from objstore.admin.site.buckets import ID_FIELD, NAME_FIELD, AccountItems, BucketItems
+from objstore.admin.site.buckets import ID_FIELD, NAME_FIELD, AccountItems, BucketItems, with_short_account
 from objstore.admin.site.channel import Message, SiteToken
 from objstore.admin.site.identities import ConfigurationItem, IamItems
 from objstore.admin.site.ledger import SHARD_COUNT
@@ -218,7 +218,8 @@ def _refuse_conflicts(ours: dict[str, str], theirs: dict[str, str]) -> None:
                 "the clusters' owners have different access keys; start this cluster with the OBJSTORE_ACCESS_KEY and "
                 "OBJSTORE_SECRET_KEY of the other, and repeat the command"
             )
+        shown = ", ".join(map(with_short_account, names[:_NAMES_SHOWN]))
         raise SiteError(
-            f"both clusters have different things under the same name: {', '.join(names[:_NAMES_SHOWN])}{more}; "
+            f"both clusters have different things under the same name: {shown}{more}; "
             "remove them from one cluster, and repeat the command"
         )

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from objstore.admin.site import channel
-from objstore.admin.site.buckets import ID_FIELD, AccountItems, AppliedDifferently, BucketItems
+from objstore.admin.site.buckets import ID_FIELD, AccountItems, AppliedDifferently, BucketItems, with_short_account
 from objstore.admin.site.identities import ConfigurationItem, IamItems, is_key_field
 from objstore.admin.site.ledger import (
     SHARD_COUNT,
@@ -245,4 +245,4 @@ class SiteRounds:
 
 
 def _label(name: str) -> str:
-    return "users and keys" if name == USERS else name.replace("/", " ", 1)
+    return "users and keys" if name == USERS else with_short_account(name.replace("/", " ", 1))

@@ -89,7 +89,7 @@ def test_a_change_is_taken_back_if_a_bucket_becomes_native_meanwhile(confirmed, 
     found = iter([[], [NativeBucket("AUTH_a", "late")]])
     monkeypatch.setattr(format_rules, "check_none_native", lambda _, change: refuse_native(next(found), change))
     code, _, error = objstore("config", "set", confirmed, "consistency=available")
-    assert code == 1 and "AUTH_a/late" in error
+    assert code == 1 and " a/late" in error
     assert load_cluster(confirmed / "etc").is_strong
 
 
