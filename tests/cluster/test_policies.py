@@ -91,7 +91,8 @@ def test_a_policy_is_added_to_one_directory_while_clients_work(tmp_path):
                 until(
                     lambda: seen.append(tolerance(cluster)) or seen[-1] == (2, 2, 1), "four database replicas", 200, 1
                 )
-        assert seen[0] == (2, 1, 1) and min(map(min, seen)) >= 0
+        # The fourth replica may already be filling at the first look, which lowers the tolerance of writes.
+        assert seen[0] in ((2, 1, 1), (2, 1, 0), (2, 2, 1)) and min(map(min, seen)) >= 0
 
 
 @pytest.mark.long
