@@ -7,7 +7,7 @@ lag     Small writes arrive at a fixed rate. The lag of every fifth is the time 
 drain   Existing objects are copied, by objstore and by a pair of MinIO servers with four drives each, in turns. MinIO
         gets a resync, because it would otherwise wait for its scanner. The time runs from the first arrival.
 put     One client writes to a replicated and to a plain bucket in turns, while the daemon is copying.
-rest    The CPU time of the idle source, without any rule and with ten replicated buckets.
+rest    The CPU time of idle sources with 0, 10 and 100 replicated buckets, side by side, in their second five minutes.
 
 The lag is measured with and without versioning; all other buckets have it. Both sides and the clients share this
 machine.
@@ -27,6 +27,7 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass
+from functools import cache
 from itertools import count
 from pathlib import Path
 from typing import TextIO
@@ -41,8 +42,9 @@ from tests.support.cluster_pair import KEYS, ClusterPair, listed_keys, new_bucke
 BODY = bytes(range(256)) * 16
 WRITES_PER_S = 100
 _PATIENCE_S = 600
-_SETTLING_S = 50
-"""After this time and the first half of a measurement, an idle bucket is polled at its longest interval."""
+_IDLE_BUCKETS = (0, 10, 100)
+_CYCLE_S = 300
+"""The daemon reads the rows of an idle bucket once in this time."""
 _names = (f"measured-{number}" for number in count())
 
 
@@ -133,18 +135,25 @@ def put(stores: Stores, seconds: float) -> Iterator[str]:
     yield f"PUT: {plain:.2f} ms, replicated {replicated:.2f} ms, ratio {replicated / plain:.2f} (target: at most 1.2)"
 
 
-def rest(pair: ClusterPair, stores: Stores, seconds: float) -> Iterator[str]:
-    def percent() -> float:
-        time.sleep(seconds)
-        before_s = sum(by_role(pair.source.pids_by_role()).values())
-        time.sleep(seconds)
-        return 100 * (sum(by_role(pair.source.pids_by_role()).values()) - before_s) / seconds
+def new_pair(stack: ExitStack, folder: Path) -> tuple[ClusterPair, Stores]:
+    pair = stack.enter_context(ClusterPair(*(like_a_newcomers(folder / name) for name in ("source", "target"))))
+    return pair, Stores(pair.s3(pair.source), pair.s3(pair.target), pair.replicate)
 
-    without = percent()
-    for _ in range(10):
-        stores.replicate(stores.bucket())
-    time.sleep(_SETTLING_S)
-    yield f"at rest: {without:.1f} % of a core without rules, {percent():.1f} % with 10 replicated buckets"
+
+def rest(folder: Path) -> Iterator[str]:
+    with ExitStack() as stack:
+        sources = []
+        for buckets in _IDLE_BUCKETS:
+            pair, stores = new_pair(stack, folder / f"rest-{buckets}")
+            sources.append(pair.source)
+            for _ in range(buckets):
+                stores.replicate(stores.bucket())
+        time.sleep(_CYCLE_S)
+        before = [by_role(each.pids_by_role()) for each in sources]
+        time.sleep(_CYCLE_S)
+        for buckets, source, old in zip(_IDLE_BUCKETS, sources, before, strict=True):
+            used_s = sum(by_role(source.pids_by_role()).values()) - sum(old.values())
+            yield f"at rest with {buckets} replicated buckets: {100 * used_s / _CYCLE_S:.1f} % of a core"
 
 
 def minio_pair(stack: ExitStack, program: str, mc: str, folder: Path) -> Stores:
@@ -179,21 +188,23 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
     arguments = parser.parse_args(argv)
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="replication-")))
-        pair = stack.enter_context(ClusterPair(*(like_a_newcomers(folder / name) for name in ("source", "target"))))
-        ours = Stores(pair.s3(pair.source), pair.s3(pair.target), pair.replicate)
+
+        @cache
+        def ours() -> Stores:
+            return new_pair(stack, folder)[1]
 
         def minio() -> Stores | None:
             return minio_pair(stack, arguments.minio, arguments.mc, folder) if arguments.minio else None
 
         measurements = {
-            "rest": lambda: rest(pair, ours, arguments.seconds),
+            "rest": lambda: rest(folder),
             "lag": lambda: (
-                lag(ours, arguments.seconds, rate, is_versioned=is_versioned)
+                lag(ours(), arguments.seconds, rate, is_versioned=is_versioned)
                 for is_versioned in (False, True)
                 for rate in (WRITES_PER_S // 2, WRITES_PER_S)
             ),
-            "put": lambda: put(ours, arguments.seconds),
-            "drain": lambda: drain(ours, minio(), arguments.objects, arguments.runs),
+            "put": lambda: put(ours(), arguments.seconds),
+            "drain": lambda: drain(ours(), minio(), arguments.objects, arguments.runs),
         }
         for name, measure in measurements.items():
             for line in measure() if name in arguments.only.split(",") else ():
