@@ -135,7 +135,8 @@ def test_a_member_that_sends_nonsense_is_told_so_and_changes_nothing(served, met
         answer = ask(agents, first, method, target, request(first, method, target, body), body)
         # These need no body, and look at none.
         expected = (200,) if target in ("/v1/tokens", "/v1/here", "/v1/rotate") else (400, 409)
-        assert answer.status in expected
+        # All fields of a query of the logs are optional.
+        assert answer.status in ((200,) if target == "/v1/logs" and body.endswith(b"}") else expected)
     assert (read(first.etc), first.ring()) == before
 
 
