@@ -7,7 +7,7 @@ lag     Small writes arrive at a fixed rate. The lag of every fifth is the time 
 drain   Existing objects are copied, by objstore and by a pair of MinIO servers with four drives each, in turns. MinIO
         gets a resync, because it would otherwise wait for its scanner. The time runs from the first arrival.
 put     One client writes to a replicated and to a plain bucket in turns, while the daemon is copying.
-rest    The CPU time of idle sources with 0, 10 and 100 replicated buckets, side by side, in their second five minutes.
+rest    The CPU time of idle sources with 0, 10 and 100 replicated buckets, side by side, after five minutes.
 
 The lag is measured with and without versioning; all other buckets have it. Both sides and the clients share this
 machine.
@@ -43,8 +43,8 @@ BODY = bytes(range(256)) * 16
 WRITES_PER_S = 100
 _PATIENCE_S = 600
 _IDLE_BUCKETS = (0, 10, 100)
-_CYCLE_S = 300
-"""The daemon reads the rows of an idle bucket once in this time."""
+_SETTLING_S, _MEASURED_S = 300, 240
+"""The daemon stores the progress of idle buckets twice during the measurement. Their hourly read is not included."""
 _names = (f"measured-{number}" for number in count())
 
 
@@ -148,12 +148,12 @@ def rest(folder: Path) -> Iterator[str]:
             sources.append(pair.source)
             for _ in range(buckets):
                 stores.replicate(stores.bucket())
-        time.sleep(_CYCLE_S)
+        time.sleep(_SETTLING_S)
         before = [by_role(each.pids_by_role()) for each in sources]
-        time.sleep(_CYCLE_S)
+        time.sleep(_MEASURED_S)
         for buckets, source, old in zip(_IDLE_BUCKETS, sources, before, strict=True):
             used_s = sum(by_role(source.pids_by_role()).values()) - sum(old.values())
-            yield f"at rest with {buckets} replicated buckets: {100 * used_s / _CYCLE_S:.1f} % of a core"
+            yield f"at rest with {buckets} replicated buckets: {100 * used_s / _MEASURED_S:.1f} % of a core"
 
 
 def minio_pair(stack: ExitStack, program: str, mc: str, folder: Path) -> Stores:

@@ -17,6 +17,7 @@ from typing import NamedTuple
 
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.joint_quorum import replica_slots_of
+from objstore.core.bucket_replication.progress import CopierHeartbeat
 from objstore.core.change_tokens import UNSTABLE
 from objstore.core.format_conversion import CONVERSION
 from objstore.core.hashing import HashSecrets
@@ -28,7 +29,7 @@ from objstore.core.version_names import versions_container
 from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Reply
-from objstore.replication.buckets.state import REGISTRY_PATH, Registry, ReplicationUnavailable, registry_of
+from objstore.replication.buckets.state import REGISTRY_PATH, REVISION, ReplicationUnavailable, registry_of
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.wire.consistency.times import WANTS_DIGEST
 from objstore.wire.replication import change_tokens
@@ -169,15 +170,16 @@ class BucketFeed:
                     yield reply
                     paths += [shard for shard in reply.shards if shard not in paths]
 
-    def registry_of_one_replica(self) -> Registry | None:
-        """Returns the registry as a random replica has it, which may be stale, or None if that replica fails."""
+    def registry_of_one_replica(self) -> tuple[object, dict[str, CopierHeartbeat]] | None:
+        """Returns the revision and the heartbeats of a random replica, which may be stale, or None if it fails."""
         target, members = self._place(REGISTRY_PATH)
         (response,) = self.peers.request_all(
-            [random.choice(members)], "GET", f"{target}?format=json", answer_s=_ONE_REPLICA_S
+            [random.choice(members)], "GET", f"{target}?format=json&marker=node", answer_s=_ONE_REPLICA_S
         )
         if isinstance(response, Reply) and response.status == HTTPStatus.OK:
             with suppress(ValueError, KeyError, TypeError):
-                return registry_of((row["name"], json.loads(row["hash"])) for row in json.loads(response.body))
+                rows = {row["name"]: json.loads(row["hash"]) for row in json.loads(response.body)}
+                return rows.get(REVISION), registry_of(rows.items())[1]
         return None
 
     def _tokens_on(self, node: ReplicaLocation, partitions: Sequence[int]) -> dict[int, bytes]:

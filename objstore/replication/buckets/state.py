@@ -35,6 +35,8 @@ from objstore.wire.row_feed import ALL_LANES, LANES, earliest, lane_of
 ACCOUNT = ".replication"
 _REGISTRY = "flows"
 REGISTRY_PATH = f"{ACCOUNT}/{_REGISTRY}"
+REVISION = "revision"
+"""The registry's last row, which changes after the flows do. A node can then watch them without listing them."""
 _PAGE = 1000
 _T = TypeVar("_T")
 Registry = tuple[list[ReplicationFlow], dict[str, CopierHeartbeat]]
@@ -112,9 +114,11 @@ class ReplicationState:
 
     def register(self, flow: ReplicationFlow) -> None:
         self._replace(_REGISTRY, _flow_name(flow), asdict(flow))
+        self._replace(_REGISTRY, REVISION, {})
 
     def unregister(self, flow: ReplicationFlow) -> None:
         self._clear(_REGISTRY, _flow_name(flow))
+        self._replace(_REGISTRY, REVISION, {})
 
     def beat(self, node: str, heartbeat: CopierHeartbeat) -> None:
         self._store([_row(_REGISTRY, f"node/{node}/{heartbeat.process}", heartbeat.serial, asdict(heartbeat))])
@@ -145,8 +149,18 @@ class ReplicationState:
     def save_progress(self, flow: ReplicationFlow, progress: LaneProgress) -> LaneProgress:
         """Stores a statement, and returns it with its serial number."""
         progress = replace(progress, serial=self.serial_after(progress.serial))
-        self._store([_row(_container(flow), _progress_name(flow, progress), progress.serial, asdict(progress))])
+        self.save_statements([(flow, progress)])
         return progress
+
+    def save_statements(self, statements: Iterable[tuple[ReplicationFlow, LaneProgress]]) -> None:
+        """Stores statements that have new serial numbers, with one request for each container."""
+        rows: dict[str, list[ContainerUpdate]] = {}
+        for flow, progress in statements:
+            row = _row(_container(flow), _progress_name(flow, progress), progress.serial, asdict(progress))
+            rows.setdefault(row.container, []).append(row)
+        for some in rows.values():
+            for first in range(0, len(some), _PAGE):
+                self._store(some[first : first + _PAGE])
 
     def drop_progress(self, flow: ReplicationFlow, statements: Iterable[LaneProgress]) -> None:
         self._store([_row(_container(flow), _progress_name(flow, each), each.serial + 1) for each in statements])

@@ -115,6 +115,12 @@ class FlowCopier:
             point_s = self.quiet.point_s + max(at_s - self.quiet.started_s, 0.0)
             self.progress = replace(self.progress, point_s=min(point_s, self._clock.now().seconds))
 
+    def next_statement(self) -> LaneProgress:
+        """Returns the progress with a new serial number, for the caller to store. No round may be running."""
+        assert self.progress is not None
+        self.progress = replace(self.progress, serial=self._state.serial_after(self.progress.serial))
+        return self.progress
+
     # Following the rows
 
     def follow(self) -> float:
@@ -145,9 +151,6 @@ class FlowCopier:
         # A rule, a database or versioning that was added meanwhile may concern these rows.
         if self.replication.followed_bucket(flow.account, flow.bucket) != bucket:
             return 0.0
-        if page.rows and self._saved is not None and started_s - self._saved_s >= IDLE_SAVE_S:
-            self._save(is_urgent=True)  # The status would otherwise count a rest as a delay of these rows.
-            progress = self._saved
         nominations = nominations_of(page.rows, rules, has_versions=bucket.has_versions)
         self.deliver(rules, list(nominations), progress.point_s)
         # Only the end counts: a row that is overwritten before it is read moves there.

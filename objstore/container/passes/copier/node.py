@@ -18,7 +18,7 @@ import os
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial, reduce
+from functools import lru_cache, partial, reduce
 from itertools import zip_longest
 from operator import or_
 from typing import Protocol
@@ -42,6 +42,8 @@ from objstore.wire.row_feed import ALL_LANES, LANES
 
 SHARE_AFTER_S = 5.0
 """A node that has been behind for this long calls its flow busy. A handover takes a few seconds."""
+_RESTING_SAVE_S = 100.0
+"""The status counts the delay of a new change from the stored recovery point, which must therefore stay recent."""
 _PAST_TICK_S = 0.001
 _log = logging.getLogger("objstore.container-copier")
 
@@ -60,6 +62,13 @@ def lanes_of(node: str, order: Sequence[str], *, is_shared: bool) -> int:
     """Returns the lanes that a node should have."""
     index, count = order.index(node), len(order) if is_shared else 1
     return sum(1 << lane for lane in range(LANES) if lane * count // LANES == index)
+
+
+@lru_cache(maxsize=10_000)
+def _share_of(bucket: str, nodes: tuple[str, ...], near: tuple[str, ...], is_shared: bool) -> int:
+    """Returns the lanes of the first node. Those `near` have a replica of the database, and take precedence."""
+    order = sorted(rendezvous_order(bucket, nodes), key=lambda node: node not in near)
+    return lanes_of(nodes[0], order, is_shared=is_shared)
 
 
 def _sleep_until_tick(interval_s: float) -> None:
@@ -81,7 +90,7 @@ class FlowWorker:
     @property
     def is_resting(self) -> bool:
         """Whether the steps need not run."""
-        return self.is_at_rest and self.rest.is_valid
+        return self.is_at_rest and self.upkeep is not None and self.upkeep.is_settled and self.rest.is_valid
 
     @property
     def is_at_rest(self) -> bool:
@@ -148,6 +157,8 @@ class CopierNode:
         self._registry: Registry = [], {}
         self._registry_s = -math.inf
         """The monotonic time at which the registry was last read from a quorum."""
+        self._revision: object = None
+        self._idle_saved_s = -math.inf
         self._clock = self._state.clock
         self._others: dict[str, tuple[CopierHeartbeat, float]] = {}
         """The last heartbeat of each living node, and the monotonic time at which it was first seen."""
@@ -197,7 +208,7 @@ class CopierNode:
         return bool(flows)
 
     def check_idle_flows(self) -> None:
-        """Finds out which idle flows have changed, or have another endpoint."""
+        """Finds out which idle flows have changed or have another endpoint, and stores the progress of the others."""
         idle = {each: each.copier.quiet.paths for each in self.workers.values() if each.copier.quiet}
         asked_s, tokens, endpoints = self._clock.monotonic(), {}, {}
         try:
@@ -210,6 +221,11 @@ class CopierNode:
                 flow, found = worker.copier.flow, [tokens.get(path) for path in paths]
                 is_known = all(found) and endpoints.get(flow.target) == flow.endpoint
                 worker.rest.observe(found if is_known else None, asked_s)
+        if asked_s - self._idle_saved_s >= _RESTING_SAVE_S:
+            self._idle_saved_s = asked_s
+            resting = [each.copier for each in idle if each.is_resting]
+            with suppress(ReplicationUnavailable):  # The stored statements stay true.
+                self._state.save_statements([(each.flow, each.next_statement()) for each in resting])
 
     def close(self) -> None:
         for name in list(self.workers):
@@ -217,12 +233,13 @@ class CopierNode:
 
     def _renew_registry(self, now_s: float) -> bool:
         """Takes the serial numbers of the heartbeats from one replica. Returns False if a quorum has to be read."""
-        (flows, known), takeover_s = self._registry, self.context.settings.takeover_time
+        known, takeover_s = self._registry[1], self.context.settings.takeover_time
         is_late = any(now_s - seen_s > takeover_s / 2 for _, seen_s in self._others.values())
         if is_late or now_s - self._registry_s >= takeover_s or not (found := self._feed.registry_of_one_replica()):
             return False
         renewed = {name: replace(known[name], serial=beat.serial) for name, beat in found[1].items() if name in known}
-        if found != (flows, renewed) or renewed.keys() != known.keys():
+        if found != (self._revision, renewed) or renewed.keys() != known.keys():
+            self._revision, self._registry_s = found[0], -math.inf
             return False
         known.update((name, beat) for name, beat in renewed.items() if beat.serial > known[name].serial)
         return True
@@ -245,10 +262,9 @@ class CopierNode:
 
     def _lanes(self, flow: ReplicationFlow, *, is_shared: bool) -> int:
         """Returns the lanes of a flow that this node should have and that are free."""
-        nodes, near, key = [self.name, *self._others], self._places.nodes_with(flow), f"{flow.account}/{flow.bucket}"
-        order = sorted(rendezvous_order(key, nodes), key=lambda node: node not in near)
-        taken = reduce(or_, (beat.lanes.get(flow.id, 0) for beat, _ in self._others.values()), 0)
-        return lanes_of(self.name, order, is_shared=is_shared) & ~taken
+        nodes, near = (self.name, *self._others), tuple(self._places.nodes_with(flow))
+        due = _share_of(f"{flow.account}/{flow.bucket}", nodes, near, is_shared)
+        return due and due & ~reduce(or_, (beat.lanes.get(flow.id, 0) for beat, _ in self._others.values()), 0)
 
     def _is_busy(self, worker: FlowWorker, now_s: float) -> bool:
         """A flow stays shared until it has been idle for a while, so that its lanes do not move back and forth."""

@@ -12,8 +12,8 @@ from collections.abc import Callable
 
 from objstore.container.passes.copier.flow import FlowCopier
 
-POLLS_SKIPPED = 10
-"""With the default poll_interval, the stored progress stays so recent that writers do not think the flow far behind."""
+POLLS_SKIPPED = 120
+"""With the default poll_interval, a rest lasts an hour."""
 
 
 class FlowRest:

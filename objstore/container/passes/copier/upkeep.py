@@ -126,12 +126,15 @@ class FlowUpkeep:
 
     # Rows
 
-    def _is_tidy_due(self, now_s: float) -> bool:
-        """A flow whose only statement has the cursors that the databases know is tidied less often."""
+    @property
+    def is_settled(self) -> bool:
+        """Whether the flow has only one statement, and the databases know its cursors."""
         progress = self._copier.progress
         is_kept = progress is not None and progress.lanes == ALL_LANES and progress.needed == self._kept[1]
-        is_settled = is_kept and self._has_one_statement
-        return now_s >= self._tidy_s + (_SETTLED_PAUSE_S if is_settled else 0.0)
+        return is_kept and self._has_one_statement
+
+    def _is_tidy_due(self, now_s: float) -> bool:
+        return now_s >= self._tidy_s + (_SETTLED_PAUSE_S if self.is_settled else 0.0)
 
     def _tidy(self, rules: ReplicationRules, now_s: float) -> None:
         """Removes the statements that better ones have replaced, and releases the rows that all lanes have passed."""

@@ -477,6 +477,7 @@ def test_a_routine_check_reads_one_replica_until_more_than_a_heartbeat_changes(w
     world.replicate(world.rule())
     first, second = world.daemon, world.new_daemon("n1")
     world.copy(first, second, first, second)
+    assert first.coordinate(is_routine=True) and second.coordinate(is_routine=True)  # They learn the revision.
     quorum_reads, registry = [], ReplicationState.registry
     monkeypatch.setattr(ReplicationState, "registry", lambda state: quorum_reads.append(1) or registry(state))
     for _ in range(3):
