@@ -86,6 +86,16 @@ def slots_per_node(rows: Sequence[Row[int]], devices: Sequence[Device | None]) -
     return most
 
 
+def slots_depending_on_node(ring: Ring, devices: Sequence[Device | None]) -> int:
+    """The same as slots_per_node(), but a moving replica may still be only on its source. `devices` are the ring's."""
+    node_of = {device.id: device.machine for device in filter(None, devices)}
+    most = slots_per_node(ring.rows, devices)
+    for partition, move in ring.moves.items():
+        before = (move.source if each == move.destination else each for each in primary_ids(ring.rows, partition))
+        most = max(most, *Counter(node_of.get(each, each) for each in before).values())
+    return most
+
+
 def fewest_available(ring: Ring, unavailable: Collection[int], stale: Mapping[int, Set[int]] | None = None) -> int:
     """Returns the fewest drives that any partition has left without the drives that have these IDs.
 

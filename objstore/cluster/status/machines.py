@@ -16,10 +16,9 @@ from typing import Any
 
 from objstore.cluster.policies.layout import predicted_layout
 from objstore.cluster.rebalance.spreading import REPLICAS
-from objstore.consistency.fault_tolerance import FailureCounts, object_tolerance, slots_per_node
+from objstore.consistency.fault_tolerance import FailureCounts, object_tolerance, slots_depending_on_node
 from objstore.core.policy import Policies, Policy
 from objstore.ring.groups import group_of
-from objstore.ring.lookup import primary_ids
 from objstore.ring.model import Device, Ring
 
 
@@ -39,14 +38,9 @@ class _RingSpread:
     def most_on_one(self) -> int:
         """The largest number of a partition's replicas that depend on one machine."""
         ring = self.ring
-        address = {device.id: device.ip for device in ring.devices if device is not None}
-        if len(set(address.values())) == 1:
+        if len({device.ip for device in ring.devices if device is not None}) == 1:
             return len(ring.rows)
-        most = slots_per_node(ring.rows, [device and replace(device, region=0, zone=0) for device in ring.devices])
-        for partition, move in ring.moves.items():
-            before = (move.source if each == move.destination else each for each in primary_ids(ring.rows, partition))
-            most = max(most, *Counter(address[each] for each in before).values())
-        return most
+        return slots_depending_on_node(ring, [each and replace(each, region=0, zone=0) for each in ring.devices])
 
     @property
     def is_erasure_coded(self) -> bool:
@@ -128,7 +122,7 @@ def _needed(short: Sequence[_RingSpread], directory: str, is_growing: bool) -> s
         only = f" --policy {shlex.quote(policy.name)}" if policy is not None else ""
         return f"raise the replica count: objstore ring replicas --cluster {directory} {REPLICAS}{only}"
     if few or any(each.most_on_one > each.goal[1] for each in short):
-        return f"the data has yet to spread; see: objstore ring status --cluster {directory}"
+        return f"the data has yet to spread; see: objstore status --all --cluster {directory}"
     name = next(each.policy.name for each in short if each.policy is not None)
     return f"writes to the policy {name} need all its fragments; use a scheme with two parity fragments"
 

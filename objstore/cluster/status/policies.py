@@ -25,7 +25,7 @@ from objstore.consistency.fault_tolerance import (
     database_tolerance,
     fewest_available,
     object_tolerance,
-    slots_per_node,
+    slots_depending_on_node,
     weakest,
 )
 from objstore.core.policy import Policies, Policy
@@ -158,7 +158,7 @@ def policy_rows(
         drives = weakest([serving, FailureCounts(*(max(count, 0) for count in in_sync))])
         if policy is not None and (health := report.policies.get(policy.index)) is not None:
             drives = weakest([drives, drives._replace(data=health.tolerance, reads=health.tolerance)])
-        nodes = drives.in_nodes(slots_per_node(ring.rows, ring.devices))
+        nodes = drives.in_nodes(slots_depending_on_node(ring, ring.devices))
         return _RingTolerance(drives, nodes, is_upper_bound=in_sync.data < 0 <= serving.data)
 
     databases, rows = [tolerance(name) for name in _DATABASES], []

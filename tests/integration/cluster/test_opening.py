@@ -184,7 +184,7 @@ def test_replicas_spread_and_grow_to_one_on_each_of_three_machines(tmp_path, opt
         "add 1 machine: objstore node token --cluster DIR"
     )
     add(directory, 3)
-    assert machines(directory).endswith("the data has yet to spread; see: objstore ring status --cluster DIR")
+    assert machines(directory).endswith("the data has yet to spread; see: objstore status --all --cluster DIR")
     take_steps(directory)
     assert machines(directory) == "3; data and requests survive the loss of any one"
     assert machines(directory, [((node(2).ip, 6200), "")]) == (

@@ -1,5 +1,7 @@
 """The further failures that status reports for each policy, and the health of erasure-coded rings."""
 
+from dataclasses import replace
+
 import pytest
 
 from objstore.cluster.health.diagnosis import request_impact
@@ -8,6 +10,7 @@ from objstore.cluster.status.collect import available_replica_counts
 from objstore.cluster.status.policies import fragment_problems, policy_lines, policy_rows
 from objstore.core.policy import ErasureScheme, Policies, Policy
 from objstore.daemon.reconstruction_report import FragmentHealth, ReconstructionReport, combined_report
+from objstore.ring.model import Move, Ring
 from tests.support.ring_holder import PORTS, make_builder, node
 
 POLICIES = Policies([Policy(0, "gold", is_default=True), Policy(1, "cold", erasure=ErasureScheme(4, 2))])
@@ -94,3 +97,12 @@ def test_the_reports_of_the_nodes_are_combined():
         "          writes tolerate 1 more failed drive or 1 failed node",
         "Repair:   2 of 8 fragments restored (25 %)",
     ]
+
+
+def test_replicas_that_are_still_leaving_one_node_do_not_survive_its_failure():
+    ring = RINGS["object"]
+    first, second, _ = ring.primaries(0)
+    beside = replace(first.device, id=len(ring.devices), device="other")
+    moving = Ring(ring.header, ring.rows, [*ring.devices, beside], {0: Move(beside.id, second.id)})
+    gold, _ = policy_rows(POLICIES, RINGS | {"object": moving}, (), RINGS.keys(), NO_REPORT)
+    assert tuple(gold["node_failures"].values()) == (1, 0, 0)
