@@ -13,9 +13,9 @@ from objstore.cluster.trust.channel import ChannelError
 from objstore.core.errors import DomainError
 from objstore.runtime.net.listen import Address, format_address
 
-REQUEST_TIMEOUT_S = 0.4
-"""The share of status's two seconds that this request may take. The agent is local and responds from memory."""
-FETCH_TIMEOUT_S = 1.0
+REQUEST_TIMEOUT_S = 3.0
+"""The local agent responds from memory, but a busy machine must not look degraded. A stopped agent refuses at once."""
+FETCH_TIMEOUT_S = 3.0
 """The timeout for fetching the view of a large cluster from the coordinator."""
 UNRESPONSIVE_S = 25.0
 """The age at which the coordinator's view is no longer used, which is three rounds."""
