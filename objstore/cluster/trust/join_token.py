@@ -52,8 +52,8 @@ def new(fingerprint: str, address: str) -> Token:
 
 
 def parse(text: str) -> Token:
-    """Raises TokenError."""
-    text = text.strip()
+    """Raises TokenError. Whitespace is ignored, because a terminal or a mail program may have wrapped the token."""
+    text = "".join(text.split())
     if not text.startswith(PREFIX):
         raise TokenError(
             f"is not a join token: expected one that begins with {PREFIX}, as printed by: objstore node token"

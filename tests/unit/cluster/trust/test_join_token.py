@@ -35,7 +35,6 @@ GOOD = tokens.Token("01020304", "ab" * 16, FINGERPRINT, "10.0.0.1:6199").text()
         pytest.param(GOOD[:-1], "is incomplete or damaged", id="cut"),
         pytest.param(GOOD + "A", "is incomplete or damaged", id="longer"),
         pytest.param(GOOD[:30] + ("A" if GOOD[30] != "A" else "B") + GOOD[31:], "is incomplete or damaged", id="typo"),
-        pytest.param(GOOD[:40] + " " + GOOD[40:], "is incomplete or damaged", id="a space"),
         pytest.param(PREFIX, "is incomplete or damaged", id="nothing"),
         pytest.param(PREFIX + "A" * 5000, "is incomplete or damaged", id="huge"),
         pytest.param(of_version(9), "has version 9", id="later release"),
@@ -54,3 +53,8 @@ def test_a_secret_is_in_no_repr():
 def test_only_the_secret_itself_matches_its_digest():
     assert tokens.is_secret_of(tokens.digest_of("ab" * 16), "ab" * 16)
     assert not tokens.is_secret_of(tokens.digest_of("ab" * 16), "ab" * 15 + "ac")
+
+
+@pytest.mark.parametrize("space", [" ", "\n", "\r\n  "])
+def test_a_wrapped_token_is_read(space):
+    assert parse(GOOD[:40] + space + GOOD[40:]) == parse(GOOD)
