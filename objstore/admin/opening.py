@@ -49,11 +49,13 @@ def opening_lines(directory: ClusterDirectory, opening: Opening) -> Iterator[str
     cluster, ports = load_cluster(directory.etc), ", ".join(str(port) for _, port in opening.addresses)
     yield "To take in other machines, this cluster changes once:"
     yield f"  The storage servers and an agent listen on {opening.ip}, ports {ports}. Keep that address."
+    if opening.ip.startswith("127.") or opening.ip == "::1":
+        yield "  Warning: other machines cannot reach that address. Choose another with --ip."
     if cluster.traffic is TrafficMode.ENCRYPTED:
         yield "  They require the cluster key, and encrypt their traffic."
     else:
         yield "  They require the cluster key. Use a private network, or encrypt their traffic with: objstore traffic"
-    yield "  Each new machine runs a proxy on its own address, for the same users and keys."
+    yield "  Each new machine runs a proxy for the same users and keys, on port 8080 unless you pass join --port."
     if opening.merged:
         nodes = ", ".join(dict.fromkeys(drive.node for drive in opening.merged))
         yield f"  {opening.node} takes over the drives of {nodes}, because they are on one machine. No data moves."

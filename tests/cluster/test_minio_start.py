@@ -16,12 +16,15 @@ from pathlib import Path
 
 import pytest
 
+from objstore.cluster.configuration.record import read_record
+from objstore.cluster.directory import ClusterDirectory
 from tests.clients import tools
 from tests.clients.machine import MC
 from tests.support.certificates import make_authority
 from tests.support.cluster import objstore, until
 from tests.support.events import Webhook, notification, queue_rule, summary
 from tests.support.minio_start import BOTH, DEFAULT_KEYS, Container, quietly
+from tests.support.ports import PortBlock
 
 pytestmark = pytest.mark.cluster
 KEYS = ("root", "a root's password")
@@ -301,3 +304,19 @@ def test_a_drive_that_minio_has_written_is_refused_and_stays_usable_for_it(tmp_p
         assert snapshot() == before
         with minio.running("server", drive):
             assert root.get("/photos/a").body == b"content"
+
+
+@pytest.mark.long
+def test_the_first_token_makes_the_variables_settings_of_the_cluster(ours, tmp_path):
+    drive, ports = tmp_path / "data", PortBlock()
+    try:
+        with ours.running("server", drive, MINIO_REGION="eu-west-1"):
+            token = "node", "token", "--cluster", drive, "--ip", "127.0.0.2", "--agent-port", ports.first
+            assert "s3api.location, s3api.minio_defaults" in objstore(*token, "--dry-run")[1]
+            assert objstore(*token, "--yes")[0] == 0
+            config = read_record(ClusterDirectory.named(drive)).config
+            assert [config.value(f"s3api.{name}") for name in ("location", "minio_defaults")] == ["eu-west-1", "yes"]
+        with ours.running("server", drive, MINIO_REGION="eu-west-1"):
+            assert "overrides" not in ours.output
+    finally:
+        ports.release()

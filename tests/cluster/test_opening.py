@@ -123,6 +123,8 @@ def test_no_request_fails_while_the_store_grows_and_its_first_machine_is_then_di
                 serving.append(host)
             first.wait_until_spread()
         assert client.wrong == [] and client.count > 50
+        for host in serving:
+            assert ("yes" in host.run("config", "get", "s3api.minio_defaults")) == (kind == "server")
         assert_survives(client, first, others)
 
 

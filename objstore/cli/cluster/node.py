@@ -6,10 +6,12 @@ import argparse
 import ipaddress
 
 from objstore.admin import opening
+from objstore.admin.configuration.settings import change_settings
 from objstore.admin.drive_changes import ChangeRequest
 from objstore.admin.nodes import AnyNodes, JoinToken, LocalNodes
 from objstore.cli.cluster.arguments import add_cluster
 from objstore.cli.cluster.init import own_address
+from objstore.cli.cluster.options.declared import unshared_settings
 from objstore.cli.cluster.ring_changes import add_change_arguments, confirm_change, nodes_of, request_change
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.agent.client import connect, is_multi_node
@@ -110,13 +112,19 @@ def _open(nodes: LocalNodes, arguments: argparse.Namespace, terminal: Terminal) 
         raise CommandError(f"{directory.root}: not running; start it with: objstore up {directory.root}")
     opening.check_running(directory)
     plan = opening.checked_opening(directory, arguments.ip or own_address(), arguments.agent_port)
-    for line in opening.opening_lines(directory, plan):
+    lines, declared = list(opening.opening_lines(directory, plan)), unshared_settings(directory)
+    if declared:
+        lines.append(f"  These settings of objstore server become the cluster's: {', '.join(declared)}.")
+        lines.append("  Change them with objstore config from then on, because variables apply to one machine only.")
+    for line in lines:
         # A script captures the token alone.
         print(line, file=terminal.stdout if arguments.plan or terminal.is_interactive else terminal.stderr)
     if arguments.plan:
         return OK
     if not confirm_change(arguments, terminal):
         return FAILED
+    if declared:
+        change_settings(directory, declared, nodes.author)
     opening.open_running(directory, plan, nodes.author)
     return None
 

@@ -5,7 +5,8 @@ DIR/etc/declared.json records what the previous declaration has changed:
     {"settings": {"s3api.location": null}, "targets": ["PRIMARY"]}
 
 Each setting has the value that the node had before, or null if it had none. The settings are lines in this node's
-files, because a cluster that has not started cannot store a shared version. Every node gets the same variables.
+files, because a cluster that has not started cannot store a shared version. Every peer gets the same variables.
+A machine that joins with a token does not, so the first token makes them settings of the cluster.
 """
 
 from __future__ import annotations
@@ -30,6 +31,8 @@ from objstore.core.events.targets import EventTarget
 from objstore.runtime.disk.fs import Fs
 
 _FILE_NAME = "declared.json"
+_LOCAL_SECRET = "console.openid_client_secret_file"
+"""Only this node has that file, without which another console's single sign-on would fail."""
 
 
 @dataclass(slots=True)
@@ -89,6 +92,16 @@ class Declaration:
         _write(directory, {**record, "settings": earlier | before})
         draft.write()
         _write(directory, {**record, "settings": before})
+
+
+def unshared_settings(directory: ClusterDirectory) -> dict[str, str]:
+    """Returns the declared settings that other machines can use, and that the cluster's configuration lacks."""
+    config, node = read_record(directory).config, NodeCatalog(directory, IniDraft())
+    names = [name for name in _read(directory)["settings"] if config.value(name) is None]
+    if _LOCAL_SECRET in names:
+        names = [name for name in names if not name.startswith("console.openid_")]
+    values = {name: node.value(each.place) for name in names for each in node.places(name)[:1]}
+    return {name: value for name, value in sorted(values.items()) if value is not None}
 
 
 def _set_targets(declaration: Declaration, directory: ClusterDirectory, account: Account) -> None:
