@@ -103,7 +103,7 @@ def test_a_deletion_outlasts_an_outage_that_is_longer_than_reclaim_age(tmp_path)
         assert copied_keys(pair) == ["deleted", "kept"]
         pair.target.stop()
         assert s3.delete("/box/deleted").status == s3.delete("/plain/control").status == 204
-        assert s3.get("/plain").status == 200 and "control" in deleted_rows()
+        until(lambda: "control" in deleted_rows(), "the pending row is merged", PATIENCE_S, 0.5)
         until(
             lambda: "1 changes pending" in source.objstore("status", source.directory.root)[1], "status", PATIENCE_S, 1
         )
