@@ -2,8 +2,8 @@
 
 Each node keeps a heartbeat in the registry, with the lanes on which it works. A node is alive while its heartbeat
 changes, which needs no agreement between clocks. One node has all lanes of a flow, so that a quiet bucket is polled
-only once. If that node falls behind, it calls the flow busy, and all nodes take a share. A lane is taken only when no
-living node has it. If two nodes have one nevertheless, the destination only receives duplicates.
+only once. If that node falls behind, it calls the flow busy, and all nodes take a share. A node uses a lane only if it
+has stored its claim, and then sees no other. After a false takeover, the destination may receive duplicates.
 
 At rest, only the serial numbers of the heartbeats change. One replica of the registry suffices to show that, and
 anything else is read from a quorum before the node acts on it. Idle flows rest (rest.py), and two green threads watch
@@ -200,6 +200,7 @@ class CopierNode:
             beat = replace(beat, serial=self._state.serial_after(beat.serial))
             self._state.beat(self.name, beat)
             self._beat, self._beat_s = beat, now_s
+        wanted = self._uncontested(wanted, now_s)
         for flow in flows:
             if wanted[flow.id] or flow.id in self.workers:
                 worker = self._worker(flow)
@@ -264,7 +265,19 @@ class CopierNode:
         """Returns the lanes of a flow that this node should have and that are free."""
         nodes, near = (self.name, *self._others), tuple(self._places.nodes_with(flow))
         due = _share_of(f"{flow.account}/{flow.bucket}", nodes, near, is_shared)
-        return due and due & ~reduce(or_, (beat.lanes.get(flow.id, 0) for beat, _ in self._others.values()), 0)
+        return due and due & ~self._taken(flow.id)
+
+    def _taken(self, flow_id: str) -> int:
+        return reduce(or_, (beat.lanes.get(flow_id, 0) for beat, _ in self._others.values()), 0)
+
+    def _uncontested(self, claimed: dict[str, int], now_s: float) -> dict[str, int]:
+        """Leaves out new lanes that another node claims too. Of two such nodes, at least one sees the other's claim."""
+        own = {name: worker.copier.sender.lanes for name, worker in self.workers.items()}
+        if not any(lanes & ~own.get(name, 0) for name, lanes in claimed.items()):
+            return claimed
+        self._registry, self._registry_s = self._state.registry(), now_s
+        self._note_heartbeats({name: beat for name, beat in self._registry[1].items() if name != self.name}, now_s)
+        return {name: lanes & (own.get(name, 0) | ~self._taken(name)) for name, lanes in claimed.items()}
 
     def _is_busy(self, worker: FlowWorker, now_s: float) -> bool:
         """A flow stays shared until it has been idle for a while, so that its lanes do not move back and forth."""

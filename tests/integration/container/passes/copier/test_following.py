@@ -473,6 +473,26 @@ def test_the_nodes_divide_a_bandwidth_limit(world, monkeypatch):
     assert seconds_for_100_kb(daemons[0]) - first == pytest.approx(300, abs=20), "now it is"
 
 
+def test_nodes_that_see_the_first_flow_at_the_same_time_do_not_both_send(world, monkeypatch):
+    world.replicate(world.rule())
+    first, second, beat = world.daemon, world.new_daemon("n1"), ReplicationState.beat
+
+    def beat_after_the_other(state, name, heartbeat):
+        if name == first.name and not second.workers:
+            second.coordinate()
+        beat(state, name, heartbeat)
+
+    def lanes():
+        return [sum(each.copier.sender.lanes for each in daemon.workers.values()) for daemon in (first, second)]
+
+    with monkeypatch.context() as patch:
+        patch.setattr(ReplicationState, "beat", beat_after_the_other)
+        first.coordinate()
+    assert lanes() == [0, ALL_LANES]
+    world.copy(*[first, second] * 3)
+    assert lanes() == [ALL_LANES, 0]
+
+
 def test_a_routine_check_reads_one_replica_until_more_than_a_heartbeat_changes(world, monkeypatch):
     world.replicate(world.rule())
     first, second = world.daemon, world.new_daemon("n1")
