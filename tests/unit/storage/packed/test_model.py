@@ -45,7 +45,9 @@ def random_change(chance, now_s):
 
     def hand_off(engine):
         found = engine.partition("sda", 0, "0")
-        found.remove_confirmed(address(name).suffix, found.inventory(address(name).suffix), None)
+        # A tombstone stays in a pass that still finds the file whose removal was postponed.
+        for _ in range(2):
+            found.remove_confirmed(address(name).suffix, found.inventory(address(name).suffix), None)
 
     return chance.choice(
         [
