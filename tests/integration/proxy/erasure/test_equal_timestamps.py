@@ -220,19 +220,20 @@ def test_the_retry_of_an_import_keeps_the_original_id(site, monkeypatch):
 
 
 @pytest.mark.long
+@pytest.mark.both_formats
 @pytest.mark.parametrize("scheme", [None, ErasureScheme(2, 2)], ids=["replicas", "fragments"])
-def test_a_version_that_reaches_a_server_twice_is_acknowledged(tmp_path, monkeypatch, scheme):
+def test_a_version_that_reaches_a_server_twice_is_acknowledged(tmp_path, monkeypatch, scheme, stored_format):
     handle, repeats = PutHandler.__call__, [1]
 
     def twice(self, request):
-        if "versions" in request.environ["PATH_INFO"] and repeats and repeats.pop():
+        if "key" in request.environ["PATH_INFO"] and repeats and repeats.pop():
             body = request.body.read()
             handle(self, Request(request.environ | {"wsgi.input": FakeBody([body])}))
             request = Request(request.environ | {"wsgi.input": FakeBody([body])})
         return handle(self, request)
 
     monkeypatch.setattr(PutHandler, "__call__", twice)
-    with StorageNodes(tmp_path, 4, consistency="strong", scheme=scheme) as nodes:
+    with StorageNodes(tmp_path, 4, consistency="strong", scheme=scheme, stored_format=stored_format) as nodes:
         s3 = S3Site(nodes.proxy())
         bucket = s3.bucket()
         assert s3("PUT", bucket, query={"versioning": ""}, body=ENABLED).status == 200
