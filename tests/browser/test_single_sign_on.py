@@ -4,7 +4,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from tests.browser.test_identities import bucket_policy, creates, iam_of
+from tests.browser.test_identities import bucket_policy, iam_of
 from tests.support.cluster import Cluster, until
 from tests.support.glewlwyd import CLIENT, running_glewlwyd
 from tests.support.iam import MockIssuer, trusting
@@ -127,7 +127,10 @@ def test_a_role_with_full_access_manages_buckets_and_identities_but_not_the_clus
         person.presses("Delete")
         person.sees_no("created")
         person.follows("Users")
-        creates(person, "user", "colleague")
+        person.presses("New user")
+        person.types("Name", "colleague")
+        person.ticks("All buckets of the account, with full access")
+        person.presses("Create")
         person.sees("New access key")
         assert iam("GetUser", UserName="colleague")["UserName"] == "colleague"
         person.goes_to("#/cluster")
