@@ -91,12 +91,12 @@ def test_a_bucket_keeps_every_feature_through_splits_and_merges(tmp_path):
         keys = json.loads(model.read_text())["versions"].keys()
         wait(lambda: {unquote_plus(key) for _, key in summary(hook.records)} >= keys, "every key has an event")
 
-        largest = shard_counts(cluster)["photos"]
+        wait(lambda: shard_counts(cluster)["photos"] >= 7, "the 62 versions and markers are in shards of at most 10")
         command("snapshot", "delete", "photos", "monday")
         boto3("expire")
         boto3("shrink")
         wait(lambda: boto3("count_expiring") == "0", "the lifecycle rule has removed its versions")
-        wait(lambda: shard_counts(cluster)["photos"] < largest, "shards are merged")
+        wait(lambda: shard_counts(cluster)["photos"] < 7, "shards are merged")
         wait(lambda: boto3("read_copy", remote) == "True", "MinIO has the deletions")
         wait(has_exact_counts, "the root has the counts of its shards")
         boto3("check")
