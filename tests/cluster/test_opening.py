@@ -214,7 +214,15 @@ def test_a_directory_of_an_earlier_release_grows(tmp_path, name):
             host.configure("account-upload-reaper", "abandoned_after_days", 0, kind="account")
             host.start()
         until(lambda: not first.has_steps, "the last step has ended", 2 * SPREAD_S, 1)
-        until(lambda: first.machines()["data_survives"], "status reports that the data is safe", SPREAD_S, 5)
+
+        def is_safe():
+            # Only the default policy gains replicas by itself, so the test follows the advice for the others.
+            found = first.machines()
+            if found["needed"].startswith("raise the replica count") and not first.has_steps:
+                first.run("ring", "replicas", *found["needed"].split()[-3:], "--yes")
+            return found["data_survives"] and not first.has_steps
+
+        until(is_safe, "status reports that the data is safe", 2 * SPREAD_S, 5)
         assert not differences(first, recorded)
 
 
