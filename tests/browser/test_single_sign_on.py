@@ -131,7 +131,7 @@ def test_a_role_with_full_access_manages_buckets_and_identities_but_not_the_clus
         person.types("Name", "colleague")
         person.ticks("All buckets of the account, with full access")
         person.presses("Create")
-        person.sees("New access key")
+        person.sees("Keys of colleague")
         assert iam("GetUser", UserName="colleague")["UserName"] == "colleague"
         person.goes_to("#/cluster")
         person.sees("Only a cluster administrator")

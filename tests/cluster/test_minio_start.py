@@ -297,7 +297,7 @@ def test_a_drive_that_minio_has_written_is_refused_and_stays_usable_for_it(tmp_p
         with minio.running("server", drive):
             assert (root.put("/photos").status, root.put("/photos/a", b"content").status) == (200, 200)
         before = snapshot()
-        with pytest.raises(AssertionError, match="objstore import mc:old"), new.running("server", drive):
+        with pytest.raises(AssertionError, match="OBJSTORE_IMPORT_MINIO=true"), new.running("server", drive):
             pass
         with new.running("server", tmp_path / "new", OBJSTORE_CLUSTER=drive):
             pass
