@@ -87,6 +87,9 @@ def test_a_change_ends_the_rest(world, own_nodes, change):
     replicate_new_bucket(world)
     world.write("old")
     worker = resting_worker(world)
+    world.daemon.coordinate()
+    world.daemon.check_idle_flows()
+    assert worker.is_resting, "the same steps without a change leave it at rest"
     point_s = worker.copier.progress.point_s
     CHANGES[change](world, own_nodes)
     world.daemon.coordinate()
