@@ -19,6 +19,7 @@ from objstore.cluster.local.traffic_settings import networks_text, read_settings
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.spreading import REPLICAS
 from objstore.config.cluster import load_cluster
+from objstore.core.addresses import is_loopback
 from objstore.core.traffic import TrafficMode
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.disk.fs import Fs
@@ -49,7 +50,7 @@ def opening_lines(directory: ClusterDirectory, opening: Opening) -> Iterator[str
     cluster, ports = load_cluster(directory.etc), ", ".join(str(port) for _, port in opening.addresses)
     yield "To take in other machines, this cluster changes once:"
     yield f"  The storage servers and an agent listen on {opening.ip}, ports {ports}. Keep that address."
-    if opening.ip.startswith("127.") or opening.ip == "::1":
+    if is_loopback(opening.ip):
         yield "  Warning: other machines cannot reach that address. Choose another with --ip."
     if cluster.traffic is TrafficMode.ENCRYPTED:
         yield "  They require the cluster key, and encrypt their traffic."

@@ -7,7 +7,6 @@ a response reports only what that filter has reported. A proxy without the filte
 
 from __future__ import annotations
 
-import ipaddress
 import json
 import os
 from base64 import b64decode
@@ -15,6 +14,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from objstore.authz.admission import VersionEffect, VersionState
+from objstore.core.addresses import is_loopback
 from objstore.core.encryption import (
     CUSTOMER_KEY_BYTES,
     DEFAULT_KMS_KEY,
@@ -196,10 +196,7 @@ def _is_confidential(call: S3Call) -> bool:
     """Returns whether the request has not crossed a network in plaintext, or the operator accepts that."""
     if call.environ.get("wsgi.url_scheme") == "https" or call.settings.allow_sse_c_over_http:
         return True
-    try:
-        return ipaddress.ip_address(call.environ.get("REMOTE_ADDR", "").removeprefix("::ffff:")).is_loopback
-    except ValueError:
-        return False
+    return is_loopback(call.environ.get("REMOTE_ADDR", ""))
 
 
 def _invalid(name: str, why: str) -> S3Error:

@@ -37,7 +37,8 @@ def test_an_upload_in_progress_outlasts_the_opening_and_strangers_are_refused(tm
         root, (ip, port) = cluster.directory.root, cluster.address
         token = "node", "token", root, "--ip", "127.0.0.2", "--agent-port", port + 1
         assert cluster.request("PUT", "/c")[0] == cluster.request("PUT", "/c/old", b"before")[0] == 201
-        assert "n1 takes over the drives of n2" in objstore(*token, "--plan")[1]
+        plan = objstore(*token, "--plan")[1]
+        assert "n1 takes over the drives of n2" in plan and "other machines cannot reach that address" in plan
         assert objstore(*token)[0] == 2 and not cluster.directory.members_file.exists()
 
         results = []

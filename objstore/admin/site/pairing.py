@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ipaddress
 import secrets
 import ssl
 import time
@@ -22,6 +21,7 @@ from objstore.authz.built_in_users import BUILT_IN_USERS
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.self_signed import SelfSignedFiles
 from objstore.config.site import ACTIVE, CHECK_INTERVAL_S, INVITING, JOINING, LEAVING, STANDBY, SitePairing
+from objstore.core.addresses import is_loopback
 from objstore.core.rate_limits import is_limit_entry
 from objstore.core.site import json_digest
 from objstore.middleware.auth.tempauth.access_keys import CHOSEN_LINE, cluster_key
@@ -170,7 +170,7 @@ def _own_fields(directory: ClusterDirectory, url: str, authorities: str, allows_
         parts = urlsplit(url)
         is_origin = url == f"{parts.scheme}://{parts.netloc}" and "@" not in url and url.isascii() and len(url) < 300
         is_valid = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0 and is_origin
-        is_local = parts.hostname == "localhost" or ipaddress.ip_address(parts.hostname or "").is_loopback
+        is_local = is_loopback(parts.hostname or "")
     if not (is_valid and url.isprintable() and " " not in url):
         raise SiteError("--url: expected the endpoint at which the other site reaches this one, as https://HOST:PORT")
     if url.startswith("http:") and not (is_local or allows_http):

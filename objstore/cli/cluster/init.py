@@ -19,6 +19,7 @@ from objstore.cluster.setup.drives import DriveError, prepare_drives
 from objstore.cluster.setup.first_node import AGENT_PORT, FirstNode
 from objstore.cluster.setup.init import InitError, InitPlan, PolicyPlan, check_plan, initialise
 from objstore.cluster.state.members import MembersError
+from objstore.core.addresses import is_loopback
 from objstore.core.policy import OFFERED_ENGINES, ErasureScheme
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.interfaces import local_addresses
@@ -227,8 +228,7 @@ def _make_first_node(directory: ClusterDirectory, arguments: argparse.Namespace,
 
 def own_address() -> str:
     """Returns the only non-loopback address of this node. Raises CommandError if there is none or more than one."""
-    loopback = ("127.", "::1", "fe80:")
-    addresses = sorted(address for address in local_addresses() if not address.startswith(loopback))
+    addresses = sorted(each for each in local_addresses() if not (is_loopback(each) or each.startswith("fe80:")))
     if len(addresses) != 1:
         some = f"this machine has {', '.join(addresses)}" if addresses else "this machine has only loopback addresses"
         raise CommandError(f"--ip is needed to set the address at which other nodes reach this one: {some}", code=USAGE)

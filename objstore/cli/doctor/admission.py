@@ -3,7 +3,6 @@ rsync."""
 
 from __future__ import annotations
 
-import ipaddress
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -14,6 +13,7 @@ from objstore.cluster.local.peer_allowlist import allowlist_of
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile
 from objstore.cluster.trust.live_traffic import read_policy
 from objstore.config.errors import ConfigError
+from objstore.core.addresses import is_loopback
 from objstore.runtime.net.listen import format_address
 
 _KEY_HOLDERS = "cluster-key"
@@ -24,7 +24,7 @@ def check_admission(servers: Sequence[ServerFile]) -> Iterator[DoctorFinding]:
     open_ones = [
         server
         for server in servers
-        if server.node != PROXY_NODE and allowlist_of(server) is None and not _is_loopback(server.address[0])
+        if server.node != PROXY_NODE and allowlist_of(server) is None and not is_loopback(server.address[0])
         if not _key_holders(server.swift_dir)
     ]
     if open_ones:
@@ -67,10 +67,3 @@ def _key_holders(swift_dir: Path) -> list[str]:
     except ConfigError:
         return []
     return [_KEY_HOLDERS, *map(str, policy.exempt)] if policy.mode.requires_key else []
-
-
-def _is_loopback(host: str) -> bool:
-    try:
-        return ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return False

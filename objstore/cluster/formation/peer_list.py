@@ -6,13 +6,13 @@ by name may change its address.
 
 from __future__ import annotations
 
-import ipaddress
 import re
 import socket
 from collections.abc import Mapping, Sequence
 from functools import partial
 
 from objstore.cluster.state.members import is_host_name, normal_host
+from objstore.core.addresses import is_loopback
 from objstore.core.ellipses import expanded
 from objstore.core.errors import DomainError
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
@@ -97,7 +97,7 @@ def require_own_address(host: str, addresses: Mapping[str, Sequence[str]]) -> No
     if not _is_local(found[0]):
         raise NotYet(f"this node's name, {host}, resolves to {found[0]}, which is not an address of this machine")
     others = [each[0] for peer, each in addresses.items() if peer != host and each]
-    if _is_loopback(found[0]) and not all(map(_is_loopback, others)):
+    if is_loopback(found[0]) and not all(map(is_loopback, others)):
         raise NotYet(
             f"this node's name, {host}, resolves to the loopback address {found[0]}, which the other peers cannot "
             "reach; give it the machine's network address in /etc/hosts"
@@ -113,10 +113,6 @@ def _addresses(host: str) -> list[str]:
 
 def _is_local(address: str) -> bool:
     return is_free((address, 0))
-
-
-def _is_loopback(address: str) -> bool:
-    return ipaddress.ip_address(address).is_loopback
 
 
 def _shown(host: str, addresses: Sequence[str]) -> str:

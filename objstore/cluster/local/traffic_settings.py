@@ -20,6 +20,7 @@ from objstore.cluster.trust.live_traffic import read_policy
 from objstore.cluster.trust.rsync_access import SECRETS_FILE, write_access
 from objstore.config.cluster import EXEMPT_KEY, FILE_NAME, OWN_SECTION, TRAFFIC_KEY, load_cluster
 from objstore.config.server import ADMIT_ALL, networks
+from objstore.core.addresses import is_loopback
 from objstore.core.traffic import HostNetwork, TrafficMode
 from objstore.runtime.disk.fs import Fs
 
@@ -65,7 +66,7 @@ def read_settings(directory: ClusterDirectory) -> TrafficSettings:
     guests: dict[HostNetwork, None] = {}
     for server in scan_servers(directory):
         if server.node != PROXY_NODE:
-            is_open = server.settings.admit == ADMIT_ALL and not server.address[0].startswith("127.")
+            is_open = server.settings.admit == ADMIT_ALL and not is_loopback(server.address[0])
             guests |= dict.fromkeys(networks.parse(_EVERY_ADDRESS) if is_open else server.settings.admit_hosts)
     return TrafficSettings(cluster.traffic, cluster.unauthenticated_hosts, tuple(guests))
 

@@ -11,8 +11,7 @@ filters out of the pipeline.
 
 from __future__ import annotations
 
-import ipaddress
-
+from objstore.core.addresses import is_loopback
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import RESELLER, Environ
 from objstore.http.wsgi.response import Response, page
@@ -41,7 +40,7 @@ def refusal(environ: Environ) -> Response | None:
 def _is_local(environ: Environ) -> bool:
     if any(name in environ for name in _FORWARDING_HEADERS):
         return False
-    return _is_loopback(environ.get("REMOTE_ADDR", "")) and _is_loopback(_host(environ.get("HTTP_HOST", "")))
+    return is_loopback(environ.get("REMOTE_ADDR", "")) and is_loopback(_host(environ.get("HTTP_HOST", "")))
 
 
 def _host(value: str) -> str:
@@ -49,14 +48,3 @@ def _host(value: str) -> str:
     if value.startswith("["):
         return value[1:].partition("]")[0]
     return value.partition(":")[0]
-
-
-def _is_loopback(address: str) -> bool:
-    if address.lower() == "localhost":
-        return True
-    try:
-        found = ipaddress.ip_address(address)
-    except ValueError:
-        return False
-    mapped = getattr(found, "ipv4_mapped", None)
-    return (mapped or found).is_loopback
