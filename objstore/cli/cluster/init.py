@@ -220,6 +220,8 @@ def _make_first_node(directory: ClusterDirectory, arguments: argparse.Namespace,
     except (InitError, DriveError, MembersError) as error:
         raise CommandError(str(error)) from None
     address = format_address((ip, arguments.agent_port))
+    for note in drives.notes():
+        terminal.say(note)
     terminal.say(f"{directory.root}: created the first node of a cluster, n1 in zone {arguments.zone}")
     terminal.say("start it, then run join on the next machine (the token is valid for one use within an hour):")
     terminal.say(f"  objstore up {directory.root}")

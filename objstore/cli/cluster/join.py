@@ -93,6 +93,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         raise CommandError(f"{directory.root}: already contains a node; start it with: objstore up {directory.root}")
     try:
         plan, token = _plan(arguments), _token(arguments, directory, terminal)
+        for note in plan.drives.notes():
+            terminal.say(note)
         node = join(directory, plan, token, Fs(), terminal.say)
     except InitError as error:
         raise CommandError(str(error)) from None

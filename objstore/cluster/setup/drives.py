@@ -44,6 +44,14 @@ class NodeDrives:
     def paths(self) -> list[Path]:
         return [self.root / name for name in self.names]
 
+    def notes(self) -> list[str]:
+        """Says where the data goes if the drives are plain directories, as after a typo or a forgotten mount."""
+        if self.is_mounted:
+            return []
+        mount_point = next(filter(os.path.ismount, (self.root, *self.root.parents)), self.root.anchor)
+        paths = ", ".join(map(str, self.paths))
+        return [f"note: no drive is mounted at {paths}, so the data goes to the file system of {mount_point}"]
+
 
 def prepare_drives(paths: Sequence[Path], fs: Fs) -> NodeDrives:
     """Validates the paths of a node's drives, and creates the directories that are missing. Raises DriveError."""

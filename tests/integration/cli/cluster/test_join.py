@@ -1,6 +1,7 @@
 """objstore init --zone, join, node token and node holder: what they say, without starting anything."""
 
 import re
+import subprocess
 
 import pytest
 
@@ -87,6 +88,14 @@ def test_join_says_what_is_wrong_without_quoting_the_token(tmp_path, ports, addr
     assert found == code and reason in error
     assert TOKEN[20:60] not in output + error
     assert not (tmp_path / "c" / "etc").exists()
+
+
+def test_join_says_which_file_system_gets_the_data_of_a_drive_that_is_not_mounted(tmp_path, ports):
+    drive = tmp_path / "mistyped" / "d1"
+    words = ["join", "127.0.0.1:1", "--token", TOKEN, "--drives", drive, "--dir", tmp_path / "c", "--ip", "127.0.0.1"]
+    output = objstore(*words, *ports)[1]
+    mount_point = subprocess.check_output(["stat", "--format=%m", tmp_path], text=True)
+    assert f"no drive is mounted at {drive}, so the data goes to the file system of {mount_point}" in output
 
 
 def test_join_never_touches_a_directory_that_is_a_node(tmp_path, ports):
