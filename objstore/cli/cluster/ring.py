@@ -148,7 +148,8 @@ def settled_status(fetch: Callable[[], dict[str, Any]], pause: Callable[[float],
 def _show(found: Mapping[str, Any], where: str, terminal: Terminal) -> None:
     facts = found["rings"]
     terminal.say(f"{where}: rings at version {'-' if found['version'] is None else found['version']}")
-    for line in table([_row(fact) for fact in facts], _COLUMNS):
+    is_automatic = bool(found["steps"]) and not found["steps"].startswith(RELEASING)
+    for line in table([_row(fact, is_automatic=is_automatic) for fact in facts], _COLUMNS):
         terminal.say(line)
     if found["nodes"]:
         terminal.say()
@@ -158,7 +159,7 @@ def _show(found: Mapping[str, Any], where: str, terminal: Terminal) -> None:
         terminal.say(f"note: {note}")
     if found["steps"]:
         terminal.say(f"steps: {found['steps']}")
-    if any(fact["draining"] for fact in facts) and (not found["steps"] or found["steps"].startswith(RELEASING)):
+    if any(fact["draining"] for fact in facts) and not is_automatic:
         terminal.say(_next_step(where, facts))
 
 
@@ -169,8 +170,9 @@ def _next_step(where: str, facts: Sequence[Mapping[str, Any]]) -> str:
     return f"drained drives still have partitions to move{when}: objstore ring continue --cluster {where}"
 
 
-def _row(fact: Mapping[str, Any]) -> dict[str, object]:
-    """Formats a RingSummary, given as JSON, as a table row."""
+def _row(fact: Mapping[str, Any], *, is_automatic: bool) -> dict[str, object]:
+    """Formats a RingSummary, given as JSON, as a table row. An automatic step does not wait for the clock."""
+    until = "the next step" if is_automatic and fact["waiting"] else f"{fact['wait_s'] // 60} min"
     return {
         "ring": fact["ring"],
         "version": "-" if fact["version"] is None else str(fact["version"]),
@@ -179,7 +181,7 @@ def _row(fact: Mapping[str, Any]) -> dict[str, object]:
         "drives": str(fact["drives"]),
         "balance": f"{fact['balance']:.2f} %",
         "dispersion": f"{fact['dispersion']:.2f} %",
-        "waiting": "-" if fact["waiting"] is None else f"{fact['waiting']} for {fact['wait_s'] // 60} min",
+        "waiting": "-" if fact["waiting"] is None else f"{fact['waiting']} for {until}",
         "draining": str(fact["draining"]),
         "differs": ", ".join(fact["differs"]),
     }

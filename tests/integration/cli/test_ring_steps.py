@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import threading
 import time
 
@@ -69,6 +70,8 @@ def test_the_next_step_follows_when_every_nodes_replicators_have_been_round(node
     nodes.round()
     assert "waiting for: n3" in nodes.status(2)["steps"]
     assert "steps: the next step follows when" in nodes.run(3, "ring", "status")[1]
+    on_coordinator = nodes.run(1, "ring", "status")[1]
+    assert "for the next step" in on_coordinator and not re.search(r"for [1-9]\d* min", on_coordinator)
     assert nodes.draining() > 0
     for _ in range(4):
         nodes.settle(1, 2, 3)
