@@ -34,6 +34,7 @@ def test_the_status_page_follows_the_failures(operator, cluster):
         )
 
     until(lambda: cells() == ["2 drives or 2 nodes", "2 drives or 2 nodes", "1 drive or 1 node"], "full tolerance")
+    operator.sees("Machines: 1; its loss is not survived; add ")
     operator.fits(360, 500)
     assert operator.runs("const box = document.querySelector('table').getBoundingClientRect(); return box.right <= 360")
     operator.fits(1280, 800)

@@ -17,6 +17,7 @@ from objstore.admin.rings import RingAdmin
 from objstore.admin.supervisor import request_supervisor
 from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.status.collect import load_rings_in
+from objstore.cluster.status.machines import machine_lines
 from objstore.cluster.status.policies import configured_policies
 from objstore.cluster.status.report import status_json
 from objstore.cluster.strict_json import BadFields
@@ -56,6 +57,7 @@ def status(asked: AdminRequest) -> Mapping[str, Any]:
         "takes_nodes": is_multi_node(asked.directory),
         "moving": moving,
         "capacity": capacity,
+        "machines_text": "".join(machine_lines(found)),
         **found,
     }
 
