@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.support.cluster import until
+from tests.support.cluster import PATIENCE_S, until
 from tests.support.machines import Machines
 
 pytestmark = pytest.mark.long
@@ -32,6 +32,19 @@ def test_a_new_node_learns_the_size_from_another_and_is_not_counted_once_it_is_d
         second.crash()
         until(lambda: "(last response" in status(first, "--verbose"), "the node is missed")
         assert "Other nodes: 0 of 1 responding" in status(first) and "backfilling" not in status(first, "--verbose")
+
+
+def test_requests_count_as_served_after_the_loss_of_one_of_three_machines(tmp_path):
+    with Machines(tmp_path) as machines:
+        first, _, last = machines.add(), machines.add(), machines.add()
+        until(lambda: "survive the loss of any one" in status(first, "--all"), "the data has spread", 3 * PATIENCE_S)
+        until(lambda: status(first).startswith("Health: OK"), "the coordinator has seen that")
+
+        last.crash()
+        until(lambda: "(last response" in status(first, "--verbose"), "the node is missed")
+        assert first.request("PUT", "/c")[0] == 201
+        for scope in (), ("--all",):
+            until(lambda scope=scope: "served by the remaining" in status(first, *scope), "status says so")
 
 
 @pytest.mark.parametrize("options", [(), ("--encrypt-traffic",)], ids=["plain", "encrypted"])

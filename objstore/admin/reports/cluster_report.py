@@ -15,6 +15,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.availability import DrivePlace
 from objstore.cluster.health.diagnosis import cause_indexes, health_fields, request_impact
 from objstore.cluster.health.rules import (
+    STATE_UNKNOWN,
     ClusterHealth,
     ClusterSnapshot,
     HealthProblem,
@@ -30,7 +31,7 @@ from objstore.cluster.status.consistency import consistency
 from objstore.cluster.status.engines import engine_rows
 from objstore.cluster.status.policies import configured_policies, fragment_problems, hides_stale_replicas, policy_status
 from objstore.cluster.status.progress import FillProgress, progress_of, progress_rows
-from objstore.cluster.status.remote_nodes import STATE_UNKNOWN, lost_places
+from objstore.cluster.status.remote_nodes import lost_places
 from objstore.cluster.status.site import site_summary
 from objstore.cluster.status.verification import VerificationSummary, combined_verification, verification_in
 from objstore.cluster.strict_json import BadFields, Fields

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from objstore.cluster.health.rules import ClusterHealth, HealthProblem, MissingReplicas, overall_health
+from objstore.cluster.health.rules import STATE_UNKNOWN, ClusterHealth, HealthProblem, MissingReplicas, overall_health
 from objstore.consistency.quorum import fragment_read_quorum, fragment_write_quorum, quorum_size, required_replicas
 
 OUTAGE = "OUTAGE"
@@ -166,13 +166,20 @@ def request_impact(
         return RequestImpact("failing", "Uploads that need the full drives are failing. Downloads are served.")
     if fenced := [problem.node for problem in problems if problem.what == "unconfirmed"]:
         return RequestImpact("failing", f"Requests to {', '.join(fenced)} are failing (503).")
-    if kinds & {"unknown", "ring"}:
+    if "ring" in kinds or _has_unknown_replicas(problems):
         return RequestImpact("uncertain", "Requests may be failing: the state of some replicas is not known.")
     if "full" in kinds and writable is None:
         return RequestImpact("uncertain", "Uploads that need the full drives may be failing. Downloads are served.")
     if "votes" in kinds and any(fact.is_strong for fact in (*known, *(writable or ()))):
         return RequestImpact("uncertain", "Requests that depend on a backfilling replica may be failing.")
     return RequestImpact("served", "Requests are served" + (" by the remaining replicas." if known else "."))
+
+
+def _has_unknown_replicas(problems: Sequence[HealthProblem]) -> bool:
+    """The replicas of an unreachable node already count as unavailable, so its silence hides nothing."""
+    unreachable = {problem.node for problem in problems if problem.what == "unreachable"}
+    unknown = (problem for problem in problems if problem.what == "unknown")
+    return any(each.node not in unreachable or each.text.startswith(STATE_UNKNOWN) for each in unknown)
 
 
 def _accepts_writes(fact: MissingReplicas) -> bool:

@@ -34,6 +34,7 @@ from objstore.ring.model import Ring
 from objstore.runtime.host.block_devices import DriveHardware
 from objstore.runtime.net.listen import Address
 
+STATE_UNKNOWN = "the state of other nodes is unknown"
 NEAR_FULL = 0.90
 """The used share of a drive at which it is reported, so that drives can be added before uploads are refused."""
 FULL = 0.99

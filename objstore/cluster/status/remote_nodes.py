@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 
 from objstore.cluster.agent.client import connect, is_multi_node
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.health.rules import OtherNodes
+from objstore.cluster.health.rules import STATE_UNKNOWN, OtherNodes
 from objstore.cluster.state.members import Members
 from objstore.cluster.state.node_state import ClusterView, ObservedNode
 from objstore.cluster.trust.channel import ChannelError
@@ -19,7 +19,6 @@ FETCH_TIMEOUT_S = 3.0
 """The timeout for fetching the view of a large cluster from the coordinator."""
 UNRESPONSIVE_S = 25.0
 """The age at which the coordinator's view is no longer used, which is three rounds."""
-STATE_UNKNOWN = "the state of other nodes is unknown"
 
 
 def remote_node_states(directory: ClusterDirectory, local: Collection[str]) -> OtherNodes:

@@ -3,7 +3,7 @@
 import pytest
 
 from objstore.cluster.health.diagnosis import cause_indexes, request_impact, step_for
-from objstore.cluster.health.rules import ClusterHealth, HealthProblem, MissingReplicas
+from objstore.cluster.health.rules import STATE_UNKNOWN, ClusterHealth, HealthProblem, MissingReplicas
 
 
 def problems(kinds):
@@ -42,10 +42,18 @@ def test_consequences_are_left_out_while_a_failure_explains_them(kinds, expected
         ("full", [], left(1), "failing"),
         ("full", [], None, "uncertain"),
         ("unknown", [], [], "uncertain"),
+        ("unknown unreachable", left(2), [], "served"),
+        ("unknown unreachable", left(1), [], "failing"),
     ],
 )
 def test_requests_fail_below_the_quorum(kinds, copies, writable, state):
     assert request_impact(problems(kinds), copies, writable).state == state
+
+
+@pytest.mark.parametrize(("node", "text"), [("n2", "n2: its agent does not respond"), ("n1", STATE_UNKNOWN)])
+def test_an_unreachable_node_does_not_explain_what_is_unknown_of_other_nodes(node, text):
+    found = [*problems("unreachable"), HealthProblem(ClusterHealth.DEGRADED, "unknown", node, text)]
+    assert request_impact(found, left(2), []).state == "uncertain"
 
 
 @pytest.mark.parametrize(
