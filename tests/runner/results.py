@@ -67,8 +67,12 @@ class PartRecord:
         return bool(self.attempts) and self.attempts[-1].exit_code == 0
 
     def latest(self):
-        """Returns the latest record of each test, by its name."""
-        return {test["test"]: test for attempt in self.attempts for test in attempt.tests}
+        """Returns the latest record of each test, by its name.
+
+        Every attempt repeats the failed tests. If the part has passed without one, that test no longer exists.
+        """
+        found = {test["test"]: test for attempt in self.attempts for test in attempt.tests}
+        return {name: test for name, test in found.items() if not (self.has_passed and test["outcome"] == "failed")}
 
     def passed(self):
         return sorted(name for name, test in self.latest().items() if test["outcome"] == "passed")

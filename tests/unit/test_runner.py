@@ -135,8 +135,11 @@ def test_the_evidence_counts_only_what_passed_and_names_the_rest(tmp_path):
     def test(name, outcome="passed", **more):
         return {"test": f"tests/sim/{name}", "outcome": outcome, "long": True, "cpu_s": 1, **more}
 
+    def begin(commit="c" * 40):
+        return {"commit": commit, "date": "2027-01-01", "python": "3.11"}
+
     def record(name, *lines, commit="c" * 40):
-        lines = [{"commit": commit, "date": "2027-01-01", "python": "3.11"}, *lines]
+        lines = [begin(commit), *lines]
         (tmp_path / f"{name}.jsonl").write_text("\n".join(map(json.dumps, lines)))
         return results.PartRecord(tmp_path, Part(name, ()), {"c" * 40})
 
@@ -148,7 +151,8 @@ def test_the_evidence_counts_only_what_passed_and_names_the_rest(tmp_path):
         record("cut", test("d")),
         record("old", test("e"), {"exit_code": 0}, commit="0" * 40),
     ]
-    page = evidence.page([record("default", good, {"exit_code": 0})], complete)
+    default = record("default", test("renamed", "failed"), {"exit_code": 1}, begin(), good, {"exit_code": 0})
+    page = evidence.page([default], complete)
     for line in (
         "| `./bin/runtests --all` | cccccccc | 2027-01-01 | 3.11 | 1 of 4 |",
         "| sim | 2 | 2 | 7 |  |  | 4 |",
@@ -160,4 +164,4 @@ def test_the_evidence_counts_only_what_passed_and_names_the_rest(tmp_path):
         "- 1 test was skipped: `needs 'root' |`",
     ):
         assert line in page.splitlines()
-    assert "from 0.4" not in page
+    assert "from 0.4" not in page and "renamed" not in page
