@@ -78,6 +78,7 @@ class ObjectVersion:
     is_versioned: The source bucket has versions, so that the id `null` does not mean an unversioned bucket.
     is_withdrawn: This removal undoes a write that was refused or repeated with a later id. No client has asked for it.
     is_update: Only the attributes are to be merged, and only if the target has the version.
+    is_expired: A lifecycle rule of the source has added this delete marker.
     """
 
     key: str
@@ -106,6 +107,7 @@ class ObjectVersion:
     is_versioned: bool = True
     is_withdrawn: bool = False
     is_update: bool = False
+    is_expired: bool = False
 
     @property
     def last_change(self) -> Timestamp:

@@ -31,7 +31,7 @@ from objstore.core.stubs import STORED_CLASS
 from objstore.core.timestamp import ZERO, InvalidTimestamp, Timestamp
 from objstore.core.undo import RESTORED_PARAMETER
 from objstore.core.uploads import S3_ETAG
-from objstore.core.version_names import NULL, is_deleted
+from objstore.core.version_names import EXPIRED_PARAMETER, NULL, is_deleted
 from objstore.object_access.links import LINK_HEADERS, TARGET, TARGET_ACCOUNT, TARGET_BYTES, TARGET_ETAG
 from objstore.object_access.store import written_time
 from objstore.wire.container_update import ROW_ETAG
@@ -70,7 +70,13 @@ def described(key: str, version_id: str, headers: Mapping[str, str], *, is_versi
     is_from_pair, content_type = is_replica and headers[REPLICA] == FROM_PAIR, headers.get("content-type", "")
     if is_deleted(content_type):
         return ObjectVersion(
-            key, version_id, time, VersionKind.MARKER, is_replica=is_replica, is_from_pair=is_from_pair
+            key,
+            version_id,
+            time,
+            VersionKind.MARKER,
+            is_replica=is_replica,
+            is_from_pair=is_from_pair,
+            is_expired=EXPIRED_PARAMETER in content_type,
         )
 
     def changed(name: str) -> Timestamp:

@@ -69,6 +69,8 @@ def wanted_form(
     """
     if version.is_withdrawn:
         return version  # The destination may have received it before its write was refused.
+    if version.is_expired and not is_for_site(rules):
+        return None  # Its own row is never nominated, but the tombstone of a conversion leads to it.
     if version.kind is VersionKind.OBJECT:
         kind = ChangeKind.METADATA if version.is_modified else ChangeKind.VERSION
     elif version.kind is VersionKind.MARKER and version.is_versioned:
