@@ -16,6 +16,7 @@ from tests.model.client import Client, Failed
 from tests.model.driver import CHANGES, POLICIES, Driver, Hold
 from tests.model.facts import Ids, difference
 from tests.model.program import HELD, Program, Step, step
+from tests.model.spec.replication import may_return
 from tests.model.spec.store import Place, Store
 from tests.model.spec.values import ANY_ID, COMPLIANCE, ENABLED, S3, SWIFT, Id, Refused, Unspecified
 
@@ -320,7 +321,15 @@ class Runner:
                 self.client.send(at._replace(api=SWIFT), "POST", {"bucket-move": POLICIES[number % 2]})
                 self.counts["moved"] += 1
 
-        self.driver.move(at.site, start)
+        if not self._may_resend(at):
+            self.driver.move(at.site, start)
+
+    def _may_resend(self, at: Place) -> bool:
+        """A move or a conversion sends every version again, like a comparison, which the model does not have."""
+        if (at.site, at.bucket) not in self.model.flows:
+            return False
+        source, target = (self.model.sites[site][at.bucket] for site in (at.site, 1 - at.site))
+        return may_return(source, target, self.model.now)
 
     def _do_convert(self, at: Place, windows: int = 1000) -> None:
         """Continues the bucket's conversion, or begins one to the other format."""
@@ -328,6 +337,8 @@ class Runner:
         if bucket is None or not bucket.versioning or at.site not in self.model.native_sites:
             return
         is_to_native, done = bucket.conversion or (True, None)
+        if done is None and self._may_resend(at):
+            return
         is_to_native ^= done is None
         self._outwait_clocks()
         for _ in range(windows):

@@ -8,6 +8,8 @@ from dataclasses import dataclass, replace
 from tests.model.spec.bucket import Bucket, Key, Removal
 from tests.model.spec.values import NEVER, Moment, Version
 
+REMEMBERED_DAYS = 7
+
 
 @dataclass
 class Flow:
@@ -40,6 +42,15 @@ def deliver(flow: Flow, source: Bucket, target: Bucket, now: Moment) -> None:
             for each in theirs.versions:
                 each.is_plain &= each is theirs.current
     flow.sent = now
+
+
+def may_return(source: Bucket, target: Bucket, now: Moment) -> bool:
+    """Returns whether the source has a version whose removal the target may have forgotten."""
+    return any(
+        now.day - each.at.day >= REMEMBERED_DAYS and name in source.keys and source.keys[name].find(each.version.label)
+        for name, key in target.keys.items()
+        for each in key.removed
+    )
 
 
 def _is_wanted(flow: Flow, version: Version) -> bool:
