@@ -2,6 +2,7 @@
 
 import hashlib
 import itertools
+import json
 import random
 import time
 from base64 import b64encode
@@ -14,9 +15,11 @@ from objstore.copying.stores import SourceUnavailable, TargetFacts
 from objstore.copying.version import ObjectVersion, VersionKind
 from objstore.core.entries import entry_name, null_name
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
+from objstore.core.uploads import PARTS_PREFIX
 from objstore.core.version_names import version_name, versions_container
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import call
+from objstore.object_access.bound import BoundStore
 from objstore.object_access.store import InDoubt
 from objstore.object_layer.versions.key import KeyVersions
 from objstore.wire.object_read import CHANGED
@@ -192,15 +195,18 @@ def test_nested_manifests_and_swifts_large_objects_arrive_as_parts(pair, monkeyp
 
 @pytest.mark.long
 @pytest.mark.parametrize("mode", ["", "Suspended"])
-def test_the_parts_of_a_replaced_object_are_released(pair, mode):
+def test_the_parts_of_a_replaced_object_are_released(pair, mode, monkeypatch):
     a, b = pair(mode)
     b.take(a, a.upload({1: b"a", 2: b"b"}))
     hidden = f"/v1/AUTH_main/\0uploads\0{b.name}", {"x-backend-allow-reserved-names": "true"}
-    assert b"\0done\0" in b.site.system.get(*hidden).body.replace(b"\\u0000", b"\0")
+    names = [row["name"] for row in json.loads(b.site.system.get(*hidden).body)]
+    assert sum(name.startswith(PARTS_PREFIX) for name in names) == 2
+    # If the expirer's queue refuses them, the parts are deleted at once.
+    monkeypatch.setattr(BoundStore, "delete_later", lambda *_: False)
 
     assert b.take(a, a.put(b"plain")) == ["applied"]
 
-    assert b"done" not in b.site.system.get(*hidden).body
+    assert json.loads(b.site.system.get(*hidden).body) == []
     assert b.history() == a.history()
 
 
