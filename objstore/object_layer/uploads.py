@@ -363,7 +363,9 @@ class StoredUpload:
                 self._write(self._done, {**record, **own})
             self._uploads.records.note(self._at(self.name), None)
             # Another completion of this upload may have stored a locked version that uses the other parts.
-            self.delete([self.name, *markers, *map(self.part_name, () if self._info.has_object_lock else unused)])
+            self.delete([self.name, *map(self.part_name, () if self._info.has_object_lock else unused)])
+            # While the record exists, the client can complete the upload again, so the marker must outlast it.
+            self.delete(markers)
         return response
 
     def _mark_record(self) -> bool:

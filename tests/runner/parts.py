@@ -66,7 +66,7 @@ SWIFT_FORMAT = Part(
     (
         *(f"tests/integration/{name}" for name in ("s3", "iam", "container/passes", "proxy/classes", "proxy/moves")),
         "tests/authorization",
-        *("-m", "not swift_format and not both_formats"),
+        *("-m", "not (swift_format or native_format or both_formats)"),
     ),
     environ=(("OBJSTORE_TEST_FORMAT", "4"),),
 )

@@ -3,6 +3,7 @@
 Without a marker, a test has the format of a new cluster, or that in the environment variable OBJSTORE_TEST_FORMAT.
 
 @pytest.mark.swift_format      the test inspects the hidden container or the link, or injects faults into their steps
+@pytest.mark.native_format     the test depends on the steps of the native format
 @pytest.mark.both_formats      the test runs once in each format
 
 A test's own marker overrides that of its module. The markers apply to servers that use the fixture `stored_format`.
@@ -14,7 +15,7 @@ import re
 import pytest
 
 STORED_FORMAT = int(os.environ.get("OBJSTORE_TEST_FORMAT", "5"))
-_FORMATS_OF_MARKERS = {"swift_format": [4], "both_formats": [4, 5]}
+_FORMATS_OF_MARKERS = {"swift_format": [4], "native_format": [5], "both_formats": [4, 5]}
 
 
 @pytest.fixture(scope="module")

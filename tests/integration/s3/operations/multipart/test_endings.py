@@ -221,6 +221,7 @@ def test_an_abort_and_a_completion_that_run_at_once_leave_a_whole_object_or_none
     record_property("seeds", 60)
 
 
+@pytest.mark.native_format
 def test_a_mark_that_counts_as_overwritten_does_not_let_the_completion_pass(nodes):
     """The proxy can report success for a POST that a concurrent deletion has superseded without seeing it."""
 
@@ -236,6 +237,7 @@ def test_a_mark_that_counts_as_overwritten_does_not_let_the_completion_pass(node
     assert (upload.complete().code, s3("GET", bucket, "k").status) == ("NoSuchUpload", 404)
 
 
+@pytest.mark.both_formats
 def test_an_upload_that_stays_open_after_its_object_is_stored_keeps_its_parts(nodes):
     s3 = site_of(nodes)
     bucket = s3.bucket()
@@ -247,6 +249,7 @@ def test_an_upload_that_stays_open_after_its_object_is_stored_keeps_its_parts(no
     assert (upload.complete().status, s3("GET", bucket, "k").body) == (200, BODY)
 
 
+@pytest.mark.native_format
 def test_a_deletion_only_queues_the_release_even_for_the_longest_key(nodes):
     s3, key = site_of(nodes), "a/" * 512
     bucket = new_bucket(s3, is_versioned=True)
@@ -259,6 +262,7 @@ def test_a_deletion_only_queues_the_release_even_for_the_longest_key(nodes):
     assert to_go(s3, bucket) == behind(s3, bucket) == [part_name(upload.id, number) for number in (1, 2)]
 
 
+@pytest.mark.native_format
 def test_the_releases_of_a_delete_objects_request_are_queued_together(nodes):
     s3, keys = site_of(nodes), [f"k{number}" for number in range(6)]
     bucket = s3.bucket()
