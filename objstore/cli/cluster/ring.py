@@ -161,6 +161,8 @@ def _show(found: Mapping[str, Any], where: str, terminal: Terminal) -> None:
         terminal.say(f"steps: {found['steps']}")
     if any(fact["draining"] for fact in facts) and not is_automatic:
         terminal.say(_next_step(where, facts))
+    elif any(fact["waiting"] for fact in facts) and not found["steps"]:
+        terminal.say("waiting: these partitions have moved recently; the time matters only for a further change")
 
 
 def _next_step(where: str, facts: Sequence[Mapping[str, Any]]) -> str:

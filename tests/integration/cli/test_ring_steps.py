@@ -78,6 +78,7 @@ def test_the_next_step_follows_when_every_nodes_replicators_have_been_round(node
         nodes.round()
     assert nodes.draining() == 0
     assert nodes.status(3)["steps"] == ""
+    assert "matters only for a further change" in nodes.run(1, "ring", "status")[1]
     assert load(nodes.all[2].etc / "object.ring.gz").rows == load(nodes.all[0].etc / "object.ring.gz").rows
 
 
