@@ -280,10 +280,10 @@ def test_a_conditional_delete_that_is_overtaken_after_its_promises_leaves_a_mark
     if nodes.has_native_format and other == "-":  # The DELETE is decided again, after the other one.
         status, history = 404, "- a"
     key.write("a")
-    acquire, others = PromiseRound.acquire, [other]
+    acquire, others, rounds = PromiseRound.acquire, [other], []
 
     def then_overtake(*arguments, **options):
-        outcome = acquire(*arguments, **options)
+        rounds.append(outcome := acquire(*arguments, **options))
         if others:
             key.write(others.pop())
         return outcome
@@ -291,9 +291,9 @@ def test_a_conditional_delete_that_is_overtaken_after_its_promises_leaves_a_mark
     monkeypatch.setattr(PromiseRound, "acquire", then_overtake)
     assert key("DELETE", headers=matching("a")).status == status
     assert key.history() == history.split()
-    nodes.seen.clear()
+    rounds.clear()
     key.write("c", {"if-none-match": "*"} if other == "-" else matching("b"))
-    assert len(nodes.asked("object", "PROMISE")) == 3  # No promise was left in the way.
+    assert len(rounds) == 1  # No promise was left in the way.
 
 
 # Refused writes
