@@ -149,9 +149,9 @@ def delete(store: ObjectStore, request: ObjectRequest) -> SubResponse:
         if is_there or not response.is_success:
             return response
         return request.respond(page(HTTPStatus.NOT_FOUND, "", {VERSION_ID: response.headers[SHOWN_ID]}))
-    # That a version is hidden is not replicated, but a delete marker is.
+    # That a version is hidden is not replicated, but a delete marker is. It has an id, so it replaces no null version.
     needs_marker = REPLICATION in request.info.sysmeta and key.current_id() not in ("", NULL)
-    terms = WriteTerms(entry=None if needs_marker else _LEAVES_KEY_ABSENT)
+    terms = WriteTerms(entry=EntryTerms(is_version=True) if needs_marker else _LEAVES_KEY_ABSENT)
     response = store.execute(request.without_id().with_terms(terms))
     return _for_swift(response, request, NULL) if request.version_id else response
 
