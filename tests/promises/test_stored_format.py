@@ -146,7 +146,7 @@ def test_the_confirmation_needs_all_nodes_and_then_excludes_the_earlier_release(
         assert first.request("PUT", "/c", None, {"X-Versions-Enabled": "true"})[0] == 201
         assert first.request("PUT", "/c/o", b"native")[0] == 201
         code, output, error = objstore("engine", second.directory.root, "files")
-        assert code == 0 and "the versions of AUTH_admin/c" in output, error
+        assert code == 0 and "the versions of admin/c" in output, error
         assert first.request("GET", "/c/o")[::2] == (200, b"native")
 
         token = first.join_token()

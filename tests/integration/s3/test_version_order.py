@@ -280,15 +280,15 @@ def test_a_conditional_delete_that_is_overtaken_after_its_promises_leaves_a_mark
     if nodes.has_native_format and other == "-":  # The DELETE is decided again, after the other one.
         status, history = 404, "- a"
     key.write("a")
-    acquire, others, rounds = PromiseRound.acquire, [other], []
+    accept, others, rounds = PromiseRound.accept, [other], []
 
     def then_overtake(*arguments, **options):
-        rounds.append(outcome := acquire(*arguments, **options))
+        rounds.append(outcome := accept(*arguments, **options))
         if others:
             key.write(others.pop())
         return outcome
 
-    monkeypatch.setattr(PromiseRound, "acquire", then_overtake)
+    monkeypatch.setattr(PromiseRound, "accept", then_overtake)
     assert key("DELETE", headers=matching("a")).status == status
     assert key.history() == history.split()
     rounds.clear()
