@@ -111,7 +111,7 @@ def test_a_standby_encrypts_all_objects_if_the_active_site_does_and_names_what_e
     ok(here.put("/bucket/copied", b"a secret of the first site"))
     caught_up(second, first)
     warnings = switch("failover", second)
-    assert "has an audit log" in warnings and "schedule of snapshots for AUTH_admin/bucket" in warnings
+    assert "has an audit log" in warnings and "schedule of snapshots for admin/bucket" in warnings
     assert "encrypt" not in warnings
     ok(there.put("/bucket/written", b"a secret of the second site"))
     assert there.get("/bucket/copied").body == b"a secret of the first site"

@@ -13,6 +13,7 @@ from objstore.admin.configuration.ini_edits import IniDraft
 from objstore.admin.configuration.settings import change_settings
 from objstore.admin.site.store import SiteError
 from objstore.cluster.directory import ClusterDirectory
+from objstore.core.account_names import short_account
 from objstore.core.bucket_replication.rules import own_replication
 from objstore.core.http.headers import is_true
 from objstore.core.info import ContainerInfo
@@ -49,7 +50,7 @@ def cluster_safeguards(directory: ClusterDirectory) -> list[str]:
 def bucket_safeguards(infos: Mapping[str, ContainerInfo]) -> Iterator[str]:
     """infos: The buckets by their names in the ledger."""
     for name, info in sorted(infos.items()):
-        bucket, catalog = name.partition("/")[2], catalog_of(info.sysmeta)
+        bucket, catalog = short_account(name.partition("/")[2]), catalog_of(info.sysmeta)
         if catalog.schedule is not None:
             yield f"a schedule of snapshots for {bucket}"
         if own_replication(info.sysmeta).enabled:
