@@ -235,9 +235,11 @@ def test_writes_splits_a_move_and_a_new_drive_cause_no_false_alarm_and_a_lost_sh
         drives = Drives(cluster)
         shards = drives.sql("plain", "SELECT name FROM shard_range WHERE state = 40 AND NOT deleted AND lower = ''")
         drives.lose_database(f"/{shards[0][0]}")
-        found = {(each["kind"], each["bucket"]) for each in check_store(cluster.directory.etc)["findings"]}
+        # A queue that was created just before the stop has not been reported, so its account may not exist yet.
+        report = check_store(cluster.directory.etc, grace_s=3600)
+        found = {(each["kind"], each["bucket"]) for each in report["findings"]}
         assert {("lost_listing", "plain"), ("unlisted", "plain")} <= found
-        assert {bucket for kind, bucket in found if kind.startswith("lost")} == {"plain"}
+        assert {bucket for kind, bucket in found if kind.startswith("lost")} == {"plain"}, problems_in(report)
 
 
 def _write(bucket, is_over, written):
