@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Collection
 from dataclasses import replace
+from functools import partial
 from hashlib import md5
 from typing import NamedTuple
 
@@ -524,12 +525,12 @@ class Store:
                 if self.is_paired and site != self.active:
                     lifecycle.apply_transitions(bucket, today)
                 else:
-                    lifecycle.apply(bucket, self.now, today, self._lifecycle_marker)
+                    lifecycle.apply(bucket, self.now, today, partial(self._lifecycle_marker, bucket))
         return {}
 
-    def _lifecycle_marker(self) -> Version:
+    def _lifecycle_marker(self, bucket: Bucket) -> Version:
         self.tick()
-        return self._new(is_expiry=True)
+        return self._new(is_expiry=bucket.is_replicated)
 
     # The second cluster
 

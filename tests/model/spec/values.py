@@ -62,7 +62,7 @@ class Version:
     archived: When it ceased to be plain.
     posted: Its last change while it was plain.
     shares_body: It was restored without a copy of its body.
-    is_expiry: It is a delete marker that a lifecycle rule has added.
+    is_expiry: It is a delete marker that a lifecycle rule has added while the bucket was replicated.
     """
 
     label: str
