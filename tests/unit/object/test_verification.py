@@ -80,10 +80,10 @@ def test_a_range_stops_before_a_damaged_block(node, file, writer, first, last):
 @pytest.mark.parametrize("iterate", [False, True], ids=["transfer", "iterate"])
 def test_a_whole_body_stops_before_a_damaged_block(node, file, writer, iterate):
     WRITERS[writer](file)
-    flip_bit(file, 1_100_000)
+    flip_bit(file, 2_200_000)  # On a disk, the first 2 MiB are verified before the response begins.
     answer = node.call("GET", PATH, iterate=iterate)
     assert (answer.headers[VERIFIED], answer.broke is None, file.exists()) == ("yes", False, False)
-    assert BODY[:1_100_000].startswith(answer.body)
+    assert BODY[:2_200_000].startswith(answer.body)
 
 
 @pytest.mark.parametrize("size", [300_000, len(BODY)])
