@@ -5,7 +5,7 @@ import os
 import shutil
 import signal
 import subprocess
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 import pytest
 
@@ -96,7 +96,8 @@ def test_a_bucket_is_converted_both_ways_despite_kills_and_is_moved_to_swifts_la
         with killed_after(*words):
             until(lambda it=phase: phase_of(cluster, "many") is it, f"the phase is {phase.value}", poll_s=0.05)
         for pid in proxies:
-            os.kill(pid, signal.SIGKILL)
+            with suppress(ProcessLookupError):  # A worker from before the reload may have ended meanwhile.
+                os.kill(pid, signal.SIGKILL)
         until(lambda old=proxies: not {*old} & {*cluster.pids()}, "the proxy is replaced")
         cluster.wait_ready()
         assert state_of(cluster, "many")[1] == wanted
