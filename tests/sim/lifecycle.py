@@ -21,7 +21,6 @@ from functools import partial
 from typing import Any
 
 import eventlet
-import eventlet.event
 from greenlet import GreenletExit
 
 from objstore.config.cluster import load_cluster
@@ -31,6 +30,7 @@ from objstore.core.lifecycle.rules import DAY_S, STORED, LifecycleRule, Lifecycl
 from objstore.core.long_values import split_long_value
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.runner import Runner, Schedule
+from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from tests.sim.clients import ACCOUNT
@@ -72,7 +72,7 @@ class LifecycleScenario:
     def __init__(self, world: World) -> None:
         self._world = world
         self._objects: dict[str, _Object] = {}
-        self._listed = {bucket: eventlet.event.Event() for bucket in (PLAIN, VERSIONED)}
+        self._listed = {bucket: green.Future() for bucket in (PLAIN, VERSIONED)}
         self.counts: Counter[str] = Counter()
 
     def run(self, seed: int) -> list[str]:
@@ -196,7 +196,7 @@ class LifecycleScenario:
             listed = self._listed.get(environ["PATH_INFO"])
             body = app(environ, start_response)
             if listed is not None:
-                HOST.hub.schedule_plainly(0, lambda: listed.ready() or listed.send())
+                HOST.hub.schedule_plainly(0, lambda: listed.is_set or listed.set())
             return body
 
         return announcing

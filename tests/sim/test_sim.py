@@ -231,7 +231,11 @@ def test_what_a_seed_has_found_stays_fixed(mix, seed):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("mix", [(), ("--mix", "reads", "--faults", "frozen,moved,emptied")], ids=["plain", "reads"])
+@pytest.mark.parametrize(
+    "mix",
+    [(), ("--mix", "reads", "--faults", "frozen,moved,emptied"), ("--mix", "lifecycle")],
+    ids=["plain", "reads", "lifecycle"],
+)
 def test_a_seed_is_the_same_run_again_whatever_ran_before_it(mix):
     first, second = [simulate(*mix, "--seeds", seeds, "--digest").stdout for seeds in ("6..8", "7..8")]
     assert "seed 7" in first and first.splitlines()[1:3] == second.splitlines()[:2]
