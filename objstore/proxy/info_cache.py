@@ -231,8 +231,11 @@ class InfoCache:
         policy = policies.default if policy_index is None else policies.by_index(policy_index)
         if services.cluster.stored_format < ENTRIES_FORMAT or policy is None or not policy.accepts_entries:
             return False
-        index = policy.index
-        return self.is_strong and services.object_place(index, "account", "container", "object").settings.is_strong
+        return self.is_strong_for(policy.index)
+
+    def is_strong_for(self, policy_index: int) -> bool:
+        place = self._services.object_place(policy_index, "account", "container", "object")
+        return self.is_strong and place.settings.is_strong
 
     def storage_classes(self) -> Mapping[str, Policy]:
         return self._services.cluster.policies.by_class

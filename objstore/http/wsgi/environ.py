@@ -231,6 +231,9 @@ class InfoService(Protocol):
     def keeps_entries(self, policy_index: int | None) -> bool:
         """Returns whether buckets in a policy, or in the default one, may have the native format of versions."""
 
+    def is_strong_for(self, policy_index: int) -> bool:
+        """Returns whether the buckets in a policy, and their objects, have strong consistency."""
+
     def storage_classes(self) -> Mapping[str, Policy]:
         """Returns the policy of each storage class that has one."""
 

@@ -60,10 +60,13 @@ def _hide(key: KeyVersions, request: ObjectRequest, *, is_null: bool) -> tuple[T
     first, changed = new_id(key, current, is_marker=True)
     key.keep_restored(current, first)
     is_expired = request.is_expiry and REPLICATION in request.info.sysmeta
+    # A lifecycle rule's backdated tombstone is kept if an upload may not notice a later one. While versioning is
+    # suspended, uploads are not repeated. Without strong consistency, handoffs may acknowledge one.
+    infos: keys.InfoService = key.environ[keys.INFO]
+    is_backdated = request.is_expiry and (is_null or not infos.is_strong_for(request.info.policy_index))
 
     def unlink(at: Timestamp) -> WriteResult:
-        # While versioning is suspended, uploads are not repeated, so a lifecycle rule's backdated tombstone is kept.
-        order = None if is_null and request.is_expiry else Committing(max(at, changed))
+        order = None if is_backdated else Committing(max(at, changed))
         result = key.store.delete_as_client(key.environ, order)
         return Refused(result.response) if NOT_WRITTEN in result.response.headers else result
 

@@ -10,9 +10,9 @@ The condition reads from quorums, and requires that
 - a noncurrent version is still noncurrent, and the newer versions that make it due still exist.
 
 The tombstone of a current object is backdated. An upload has the timestamp of its start, so one that is still in
-progress then supersedes the tombstone, instead of being superseded by it. While versioning is enabled, the tombstone
-follows the delete marker instead, and the object service orders the upload after both. Among entries,
-expiry only adds a delete marker, and the proxy orders the upload after that.
+progress then supersedes the tombstone, instead of being superseded by it. With enabled versioning and strong
+consistency, the tombstone follows the delete marker instead, and the object service orders the upload after both. Among
+entries, expiry only adds a delete marker, and the proxy orders the upload after that.
 """
 
 from __future__ import annotations

@@ -8,6 +8,7 @@ import pytest
 
 from objstore.authz.removal import RULES
 from objstore.container.passes.lifecycle import daemon, scan
+from objstore.container.passes.lifecycle.removal import LifecycleRemover
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.pass_ import FAILURES
 from objstore.proxy.consistency.promises import PromiseRound
@@ -128,7 +129,12 @@ def test_a_write_follows_the_marker_of_a_daemon_whose_clock_was_fast(world, monk
         patch.setattr(time, "time_ns", lambda: real_ns() + 600 * 10**9)
         assert world.run(bucket, days=2)["expired"] == 1
     second = world.put(bucket, "k")
-    assert world.versions(bucket) == [second, "marker", first]
+    is_strong = world.nodes.proxy_settings["consistency"] == "strong"
+    # Without strong consistency, the clocks order the listing. The write is current nevertheless, and stays.
+    assert world.versions(bucket) == ([second, "marker", first] if is_strong else ["marker", second, first])
+    world.set_rules(bucket, rule(noncurrent(1)), rule(LONE_MARKERS))
+    world.run(bucket, days=3)
+    assert world.s3("HEAD", bucket, "k").headers["x-amz-version-id"] == second
 
 
 @pytest.mark.long
@@ -343,6 +349,34 @@ def test_an_upload_that_began_before_the_removal_and_ends_after_it_is_kept(world
     may_end.set()
     assert upload.join().status == 201
     assert world.s3("GET", bucket, "k").body == piece * 2
+
+
+@pytest.mark.parametrize("versioning", [pytest.param(None, marks=long), "Enabled"])
+def test_an_overwrite_that_needed_a_handoff_for_its_quorum_is_kept(tmp_path, monkeypatch, versioning):
+    with StorageNodes(tmp_path, consistency="available", stored_format=4) as nodes:
+        nodes.unknown_methods = {"WRITES"}  # The writes of a batch cannot be refused one by one.
+        world = LifecycleWorld(nodes)
+        bucket = world.bucket(rule(expire(1)), versioning=versioning)
+        world.put(bucket, "k", b"old")
+        writes = [seen for seen in object_requests(world) if seen[2] == "PUT" and seen[3].endswith(f"/{bucket}/k")]
+        two_primaries = set(sorted({seen[1] for seen in writes})[:2])
+
+        def refuse(away):
+            nodes.refuses = lambda kind, node, environ: (
+                kind == "object" and node in away and environ["PATH_INFO"].endswith(f"/{bucket}/k")
+            )
+
+        def after_an_overwrite(*args, remove=LifecycleRemover.remove):
+            refuse(two_primaries)
+            world.put(bucket, "k", b"new")
+            refuse({0, 1, 2, 3} - two_primaries)
+            return remove(*args)
+
+        monkeypatch.setattr(LifecycleRemover, "remove", after_an_overwrite)
+        assert world.run(bucket, days=2)["expired"] == 1
+        refuse(())
+        newest = world.s3.swift.get(f"{ACCOUNT}/{bucket}/k", {"x-newest": "true"})
+        assert (newest.status, newest.body) == (200, b"new")
 
 
 @pytest.mark.long
