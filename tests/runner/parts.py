@@ -27,7 +27,7 @@ GROUPS = {
     "filters": "tests/integration/middleware tests/integration/s3",
     "cluster": "tests/cluster",
     "functional": "tests/functional",
-    "generated": "tests/model tests/sim tests/authorization tests/crash tests/property",
+    "generated": "tests/model tests/sim tests/damage tests/authorization tests/crash tests/property",
     "unit": "tests/unit",
     "s3": "tests/s3",
     "proxy": "tests/integration/proxy",

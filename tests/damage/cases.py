@@ -1,0 +1,49 @@
+"""Directed damage, for faults that random seeds rarely meet. `python -m tests.damage --case NAME` runs one."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from tests.damage.damage import Harm
+
+
+class Case(NamedTuple):
+    """The arguments of Candidates.find(), and the details of the damage.
+
+    database: The path of the database to damage.
+    drives: The number of drives to damage.
+    creates_again: Clients send CreateBucket for their buckets after the damage.
+    """
+
+    layout: str
+    kind: str
+    structure: str
+    subject: str = ""
+    database: str = ""
+    harm: Harm = Harm.BIT
+    position: float = 0.0
+    bit: int = 0
+    drives: int = 1
+    creates_again: bool = False
+
+
+def _lost(bucket: str, **more: bool) -> Case:
+    return Case("single", "container database", "header", database=f"AUTH_admin/{bucket}", harm=Harm.ZEROS, **more)
+
+
+CASES = {
+    "account-deleted": Case("replicas", "account database", "stat row", "^delete_timestamp", "AUTH_admin", bit=1),
+    "older-version": Case("single", "volume", "object body", "/native/native-history"),
+    "older-fragments": Case("2+2", "volume", "object body", "/native/native-history", position=0.99, drives=2),
+    "lost-bucket": _lost("plain"),
+    "lost-snapshots": _lost("hidden"),
+    "recreated-bucket": _lost("locked", creates_again=True),
+    "damaged-manifest": Case("single", "volume", "object body", "/plain/plain-joined "),
+    "spreading-quota": Case(
+        "replicas", "container database", "setting value", "Quota-Bytes", "AUTH_admin/guarded", bit=3
+    ),
+    "truncated-log": Case("single", "volume", "object header", "/plain/plain-replaced", harm=Harm.TRUNCATION),
+    "bad-row": Case("single", "container database", "table object", "plain-small name", "AUTH_admin/plain"),
+    "iam-register": Case("single", "volume", "register body", r"^/\.iam/.directories"),
+    "pending-row": Case("single", "pending file", "row", "native-recent", "AUTH_admin/native", position=0.02),
+}

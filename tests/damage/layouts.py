@@ -1,0 +1,17 @@
+"""The layouts of the campaign's clusters."""
+
+from typing import NamedTuple
+
+
+class Layout(NamedTuple):
+    """Each drive has its own node, and a replica or a fragment of every object. Databases have up to three replicas.
+
+    fragments: The numbers of data and parity fragments, or None for replicas.
+    """
+
+    name: str
+    drives: int
+    fragments: tuple[int, int] | None = None
+
+
+LAYOUTS = {each.name: each for each in (Layout("single", 1), Layout("replicas", 3), Layout("2+2", 4, (2, 2)))}
