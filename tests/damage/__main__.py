@@ -85,7 +85,8 @@ def _totals(runs: list[_Run]) -> Iterator[str]:
     for layout in dict.fromkeys(layout for layout, *_ in runs):
         own = [outcome for each, _, outcome in runs if each == layout]
         clean, new = sum(not each.violations for each in own), sum(map(_is_new, own))
-        yield f"{layout}: {len(own)} runs, {clean} clean, {len(own) - clean - new} with open faults, {new} with new ones"
+        known = len(own) - clean - new
+        yield f"{layout}: {len(own)} runs, {clean} clean, {known} with open faults, {new} with new ones"
 
 
 def _tolerance(outcome: Outcome) -> str:

@@ -60,7 +60,10 @@ class Aftermath(NamedTuple):
                 if right.get(write[:2], write.digest) != write.digest:
                     yield Violation(Broken.NOT_REPAIRED, f"{node} has a damaged copy of {write.path!r} {write.name}")
             for name, database in self.before[node].databases.items():
-                own, peers = end.databases.get(name), [each.databases[name] for each in others if name in each.databases]  # fmt: skip
+                own, peers = (
+                    end.databases.get(name),
+                    [each.databases[name] for each in others if name in each.databases],
+                )
                 if peers and (own is None or not own.is_sound):
                     yield Violation(Broken.NOT_REPAIRED, f"{node} has no sound replica of {database.path!r}")
                 elif peers and database != self.after[node].databases.get(name) and own not in peers:

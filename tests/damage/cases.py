@@ -13,6 +13,7 @@ class Case(NamedTuple):
     database: The path of the database to damage.
     drives: The number of drives to damage.
     creates_again: Clients send CreateBucket for their buckets after the damage.
+    reads_early: Clients read everything before any daemon has run.
     """
 
     layout: str
@@ -25,6 +26,7 @@ class Case(NamedTuple):
     bit: int = 0
     drives: int = 1
     creates_again: bool = False
+    reads_early: bool = False
 
 
 def _lost(bucket: str, **more: bool) -> Case:
@@ -34,7 +36,9 @@ def _lost(bucket: str, **more: bool) -> Case:
 CASES = {
     "account-deleted": Case("replicas", "account database", "stat row", "^delete_timestamp", "AUTH_admin", bit=1),
     "older-version": Case("single", "volume", "object body", "/native/native-history"),
-    "older-fragments": Case("2+2", "volume", "object body", "/native/native-history", position=0.99, drives=2),
+    "older-fragments": Case(
+        "2+2", "volume", "object body", "/native/native-history", position=0.99, drives=2, reads_early=True
+    ),
     "lost-bucket": _lost("plain"),
     "lost-snapshots": _lost("hidden"),
     "recreated-bucket": _lost("locked", creates_again=True),

@@ -46,6 +46,7 @@ _DRIVE = r"nodes/[^/]+/[^/]+/"
 _OBJECTS = _DRIVE + r"objects(-\d+)?/"
 _LOG = _OBJECTS + "packed/"
 _HASH = r"\d+/[0-9a-f]{3}/[0-9a-f]{32}/"
+_FILES = _OBJECTS + _HASH
 _DATABASE = _HASH + r"[0-9a-f]{32}(_[\d.]+)?\.db"
 _EITHER = _DRIVE + "(accounts|containers)/"
 
@@ -59,9 +60,9 @@ KINDS = (
     FileKind("log witness", _DRIVE + r"votes/objects(-\d+)?\.head", Scope.DRIVE, 1),
     FileKind("log manifest", _LOG + "manifest", Scope.DRIVE, 3),
     FileKind("log reserve", _LOG + "reserve", Scope.NOTHING, 1),
-    FileKind("object file", _OBJECTS + _HASH + r"[^./][^/]*\.data", Scope.OBJECTS, 10, structures.of_object_file),
-    FileKind("metadata file", _OBJECTS + _HASH + r"[^/]+\.(meta|ts|durable)", Scope.OBJECTS, 4, structures.of_object_file),
-    FileKind("side file", _OBJECTS + _HASH + r"\.[^/]+", Scope.OBJECTS, 2),
+    FileKind("object file", _FILES + r"[^./][^/]*\.data", Scope.OBJECTS, 10, structures.of_object_file),
+    FileKind("metadata file", _FILES + r"[^/]+\.(meta|ts|durable)", Scope.OBJECTS, 4, structures.of_object_file),
+    FileKind("side file", _FILES + r"\.[^/]+", Scope.OBJECTS, 2),
     FileKind("suffix hashes", _OBJECTS + r"\d+/hashes\.(pkl|invalid)", Scope.NOTHING, 2),
     FileKind("async pending", _DRIVE + r"async_pending(-\d+)?/.+", Scope.DRIVE, 2),
     FileKind("intent marker", _DRIVE + r"untold/[^/]+", Scope.NOTHING, 1),

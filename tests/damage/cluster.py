@@ -157,7 +157,9 @@ class SimulatedDirectory:
         environ = {"objstore.raw_target": target}
         try:
             with eventlet.Timeout(_PATIENCE_S):
-                answer = process.run(client.request, method, unquote(path, "latin-1"), headers, body, query, None, environ)  # fmt: skip
+                answer = process.run(
+                    client.request, method, unquote(path, "latin-1"), headers, body, query, None, environ
+                )
         except (Exception, eventlet.Timeout) as error:  # A server would close the connection.
             response = Response(BROKEN_OFF, {}, repr(error).encode())
         else:

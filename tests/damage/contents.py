@@ -109,7 +109,9 @@ def log_records(volume: Path) -> Iterator[LogRecord]:
         is_intact = kind != records.FILLER and sums == [crc32(metadata), crc32c(data[body_at:end])]
         path = metadata.partition(b"\x1f")[0].decode(errors="replace")
         if state != records.ERASED:
-            yield LogRecord(kind, key.hex(), name, path, tuple(sums) if is_intact else None, at, metadata_at, body_at, end)  # fmt: skip
+            yield LogRecord(
+                kind, key.hex(), name, path, tuple(sums) if is_intact else None, at, metadata_at, body_at, end
+            )
         at = end
 
 
@@ -165,7 +167,9 @@ def _database(path: Path) -> DatabaseContents:
         with suppress(sqlite3.Error, MemoryError, UnicodeDecodeError, ValueError, TypeError, AttributeError):
             connection.deserialize(path.read_bytes())
             columns = "put_timestamp, delete_timestamp" if is_account else "created_at, size, content_type, etag"
-            rows += connection.execute(f"SELECT name, {columns}, deleted FROM {'container' if is_account else 'object'}")  # fmt: skip
+            rows += connection.execute(
+                f"SELECT name, {columns}, deleted FROM {'container' if is_account else 'object'}"
+            )
             _add_stat_row(found, connection, is_account)
             found.is_sound = connection.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
     with suppress(FileNotFoundError):

@@ -106,7 +106,12 @@ class Candidates:
         """
         (kind,) = (each for each in KINDS if each.name == kind_name)
         paths = [each for each in self._files[kind] if directory in ("", Path(each).parent.name)]
-        places = [(path, each) for path in paths if node_of(path) == node_of(paths[0]) for each in self._regions(kind, path, harm)]  # fmt: skip
+        places = [
+            (path, each)
+            for path in paths
+            if node_of(path) == node_of(paths[0])
+            for each in self._regions(kind, path, harm)
+        ]
         *_, last = (each for each in places if each[1].structure == structure and re.search(subject, each[1].subject))
         return Damage(kind, harm, [last, *self.replicas_of(kind, harm, *last)])
 

@@ -242,7 +242,9 @@ class Judge:
             self._report(Broken.OLD_DATA, request, "it has been deleted, but is returned")
         elif wrong := self._differs_from_all(present, actual):
             body = actual.get("body", b"")
-            is_old = all(body != each["body"] for each in present) and md5(body).hexdigest() in self.expected.bodies[at.key]  # fmt: skip
+            is_old = (
+                all(body != each["body"] for each in present) and md5(body).hexdigest() in self.expected.bodies[at.key]
+            )
             broken = Broken.WEAKER_PROTECTION if wrong[0] in ("hold", "retention") else Broken.WRONG_DATA
             self._report(Broken.OLD_DATA if is_old else broken, request, wrong[1])
 
@@ -301,7 +303,8 @@ class Judge:
         """Records an error in response to a request that should have succeeded."""
         if (status := actual.get("status")) is None:
             return False
-        text = f"{status} {actual.get('code', '')} {actual['text'].partition('<Message>')[2].partition('<')[0] or actual['text']}"  # fmt: skip
+        message = actual["text"].partition("<Message>")[2].partition("<")[0] or actual["text"]
+        text = f"{status} {actual.get('code', '')} {message}"
         if status >= 500:
             self.failures.append(Failure(request, at, is_plain_write, status, text))
         elif "is_garbled" in actual:

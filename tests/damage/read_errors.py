@@ -16,7 +16,9 @@ from typing import Any, NamedTuple
 from tests.sim.host import current_process
 
 _pread, _open = os.pread, io.open
-_PREAD = ctypes.CFUNCTYPE(ctypes.c_ssize_t, ctypes.c_int, ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int64, use_errno=True)  # fmt: skip
+_PREAD = ctypes.CFUNCTYPE(
+    ctypes.c_ssize_t, ctypes.c_int, ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int64, use_errno=True
+)
 
 
 class _BadBlock(NamedTuple):

@@ -39,8 +39,8 @@ from tests.sim.disk import SimFs  # noqa: E402
 from tests.sim.host import HOST  # noqa: E402
 
 _CPU_S_MAX = 180
-_FILTERS = """catch_errors gatekeeper healthcheck proxy_logging memcache s3api listing_formats metrics container_sync bulk
-tempurl formpost ratelimit tempauth staticweb copy container_quotas account_quotas slo dlo versioned_writes symlink
+_FILTERS = """catch_errors gatekeeper healthcheck proxy_logging memcache s3api listing_formats metrics container_sync
+bulk tempurl formpost ratelimit tempauth staticweb copy container_quotas account_quotas slo dlo versioned_writes symlink
 keymaster encryption recon"""
 _STOPPED_S = 10.0
 
@@ -72,7 +72,9 @@ def build(layout: Layout, buckets: Sequence[str], place: Path) -> BuiltStore:
         _begin(0, place, None)
         root = place / "store"
         save_earlier = partial(copy_directory, root, place / "earlier")
-        return BuiltStore(layout, place, store.build(SimulatedDirectory(root), layout, buckets, save_earlier), HOST.now_s)  # fmt: skip
+        return BuiltStore(
+            layout, place, store.build(SimulatedDirectory(root), layout, buckets, save_earlier), HOST.now_s
+        )
 
     built, _ = _finish(*_fork(child))
     assert built is not None, "the store could not be built"
@@ -109,7 +111,9 @@ def _run_trial(built: BuiltStore, root: Path, fields: dict[str, Any], traces: bo
         trial.run()
     except (Exception, host.Stuck, host.Ended, eventlet.Timeout) as error:
         trial.outcome.violations.append(Violation(Broken.CRASH, "".join(traceback.format_exception(error)[-6:])))
-    trial.outcome.violations = [Violation(broken, text.replace(str(root), "DIR")) for broken, text in trial.outcome.violations]  # fmt: skip
+    trial.outcome.violations = [
+        Violation(broken, text.replace(str(root), "DIR")) for broken, text in trial.outcome.violations
+    ]
     return trial.outcome
 
 

@@ -215,7 +215,9 @@ def steps_for(steps: list[Step], expected: Expectations) -> list[Step]:
 
 def encryption_probe(key: str) -> Probe:
     """Returns the request which shows that an object of the bucket `guarded` is encrypted."""
-    return Probe(_OWNER, "HEAD", f"/guarded/{key}", header="x-amz-server-side-encryption", status=200, content=b"AES256")  # fmt: skip
+    return Probe(
+        _OWNER, "HEAD", f"/guarded/{key}", header="x-amz-server-side-encryption", status=200, content=b"AES256"
+    )
 
 
 def _configure(files: Cluster) -> None:

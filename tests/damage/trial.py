@@ -57,6 +57,7 @@ class Trial:
         """Fills in `outcome`."""
         chance = self._chance = random.Random(f"{self.layout.name} {self.seed}")
         is_serving, reads_early, is_remote = (chance.random() < 0.5 and not self.case for _ in range(3))
+        reads_early |= bool(self.case and self.case.reads_early)
         self._cluster = SimulatedDirectory(self.root, reads_drives=not is_remote)
         self._judge = Judge(self._cluster, self.expected)
         if is_serving:
@@ -101,7 +102,9 @@ class Trial:
             damage = candidates.choose(self._chance, drive_count, self._names, self.only)
         scope, database = damage.kind.scope, self._database_of(damage)
         self.outcome.structure, self.outcome.harm = damage.structure, damage.harm
-        self.outcome.description = f"{damage}{f' of {database!r}' * bool(database)}, {'while serving' if is_serving else 'at rest'}"  # fmt: skip
+        self.outcome.description = (
+            f"{damage}{f' of {database!r}' * bool(database)}, {'while serving' if is_serving else 'at rest'}"
+        )
         is_one_of_several = self.layout.drives > 1 and len(damage.places) == 1
         self.outcome.is_tolerated = scope is Scope.NOTHING or (is_one_of_several and scope is not Scope.CLUSTER)
         HOST.trace(f"damage: {self.outcome.description}")
@@ -159,7 +162,9 @@ class Trial:
         if self.case.creates_again if self.case else self.is_control or chance.random() < 0.3:
             for bucket in sorted(buckets):
                 judge.create_again(bucket)
-        steps = [each for each in store.steps_for(store.WRITES, self.expected) if not is_random or chance.random() < 0.6]  # fmt: skip
+        steps = [
+            each for each in store.steps_for(store.WRITES, self.expected) if not is_random or chance.random() < 0.6
+        ]
         taken = {*store.EXPIRING, *(place_of(each).key for each in (*steps, *store.FORBIDDEN))} | store.PROBED
         keys = [(name, key) for name, bucket in buckets.items() for key in bucket.keys if key not in taken]
         harmed = [each for each in keys if self._is_harmed(each[1])]
