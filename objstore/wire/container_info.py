@@ -43,7 +43,7 @@ SHARD_GENERATION = "x-backend-objstore-shard-generation"
 ENTRY_COUNT = "x-backend-objstore-entry-count"
 UNUSED = "x-backend-objstore-unused"
 """The proxy adds this header to the result of a quorum read in which all members have reported no database."""
-_PUT = "x-backend-put-timestamp"
+_CREATED, _PUT = "x-backend-timestamp", "x-backend-put-timestamp"
 DELETED = "x-backend-delete-timestamp"
 _POLICY_USAGE = "x-backend-objstore-policy-usage"
 _USAGE_ITEM = re.compile(r"([0-9]{1,18})=([0-9]{1,20})/([0-9]{1,20})")
@@ -63,7 +63,7 @@ class ContainerTimestamps(NamedTuple):
 
     def headers(self) -> dict[str, str]:
         return {
-            "x-backend-timestamp": self.created_at,
+            _CREATED: self.created_at,
             _PUT: self.put_timestamp,
             DELETED: self.delete_timestamp,
             "x-backend-status-changed-at": self.status_changed_at,
@@ -127,6 +127,10 @@ def last_modified(headers: Mapping[str, str]) -> str | None:
     return http_date(posted.ceil_seconds) if posted > put_at(headers) else None
 
 
+def created_at(headers: Mapping[str, str]) -> Timestamp:
+    return timestamp_in(headers, _CREATED)
+
+
 def put_at(headers: Mapping[str, str]) -> Timestamp:
     return timestamp_in(headers, _PUT)
 
@@ -165,7 +169,7 @@ def settings(info: ContainerInfo) -> list[tuple[str, str]]:
 def known_policy(headers: Mapping[str, str]) -> int | None:
     """Returns the container's policy, or None if the server has no database or does not report the policy."""
     index = headers.get(POLICY_INDEX, "")
-    has_database = headers.get("x-backend-timestamp", ZERO.internal) != ZERO.internal
+    has_database = headers.get(_CREATED, ZERO.internal) != ZERO.internal
     return int(index) if has_database and index.isascii() and index.isdigit() and len(index) < 10 else None
 
 

@@ -10,19 +10,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum
 
-from objstore.consistency.in_sync_replicas import InSyncReplicas
-from objstore.consistency.joint_quorum import replica_slots_of
 from objstore.core.hashing import HashSecrets
-from objstore.core.http.headers import title
-from objstore.core.names import quoted
-from objstore.http.status import HTTPStatus
-from objstore.peers.fragment_calls import NamedObject, at_main_address
+from objstore.peers.deletion_proof import is_complete, is_majority, query_replicas, replicas_with_deletion
+from objstore.peers.fragment_calls import NamedObject
 from objstore.peers.node_client import Headers, NodeClient, Reply
 from objstore.ring.model import ReplicaLocation
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.wire import container_info, update_targets
-from objstore.wire.consistency.times import WANTS_DIGEST
 
 _PAUSES_S = (0.1, 0.4, 1.5, 2.0, 4.0)
 """The pauses while a container is closed. Their sum exceeds the time for which a working proxy keeps it closed."""
@@ -59,10 +54,7 @@ class ContainerChecks:
 
     def _query(self, subject: NamedObject) -> ContainerFate:
         partition, members = self._locate(subject)
-        path = quoted("/".join((f"/{partition}", *_names(subject))))
-        responses = self.client.request_all(map(at_main_address, members), "HEAD", path, [(title(WANTS_DIGEST), "yes")])
-        replies = [each for each in responses if isinstance(each, Reply)]
-        return _fate_in([each for each in replies if each.is_success or each.status == HTTPStatus.NOT_FOUND], members)
+        return _fate_in(query_replicas(self.client, members, partition, *_names(subject)), members)
 
     def _locate(self, subject: NamedObject) -> tuple[int, Sequence[ReplicaLocation]]:
         ring = self.ring.current
@@ -76,16 +68,11 @@ def _names(subject: NamedObject) -> list[str]:
 
 def _fate_in(replies: Sequence[Reply], members: Sequence[ReplicaLocation]) -> ContainerFate:
     """Judges the responses to a HEAD. A missing database is no evidence of a deletion."""
-    slots = replica_slots_of(members)
-    in_sync = InSyncReplicas(slots)
-    for reply in replies:
-        in_sync.record(reply.node, reply.headers)
-    if len(in_sync.slots) < slots.majority and len(replies) < len(members):
+    if not is_complete(replies, members):
         return ContainerFate.UNKNOWN
-    put = max(container_info.put_at(each.headers) for each in replies)
-    deleting = {each.node.index or 0 for each in replies if container_info.deleted_at(each.headers) > put}
+    deleting = replicas_with_deletion(replies)
     infos = [container_info.decode(each.status, each.headers) for each in replies]
-    if len(slots.touched(deleting)) >= slots.majority:
+    if is_majority(deleting, members):
         return ContainerFate.REVIVED if any(each.entry_count for each in infos) else ContainerFate.DELETED
     if any(each.is_closed for each in infos):
         return ContainerFate.CLOSED
