@@ -23,7 +23,7 @@ from typing import NamedTuple
 from objstore.consistency.joint_quorum import ReplicaSlots
 from objstore.wire.entries import EntryPage, EntryState, KeyHead
 
-_LIVE = (EntryState.COMMITTED, EntryState.PREPARED)
+LIVE = (EntryState.COMMITTED, EntryState.PREPARED)
 
 
 class Position(NamedTuple):
@@ -75,10 +75,13 @@ class EntryQuorum:
         self._in_sync = in_sync
 
     def shared_head(self, needed: int, *, ignores_prepared: bool = False) -> KeyHead | None:
-        """Returns a head that the members of `needed` slots have, or that all counted ones have."""
+        """Returns a head that the in-sync members of `needed` slots have, or that all counted members have.
+
+        Stale members can agree because they have all lost the key, as two replaced drives have.
+        """
         heads = {member: page.head.settled if ignores_prepared else page.head for member, page in self._pages.items()}
         for head, count in Counter(heads.values()).items():
-            having = [member for member, each in heads.items() if each == head]
+            having = [member for member, each in heads.items() if each == head and member in self._in_sync]
             if not head.is_unsettled and (count == len(heads) or self._slots.filled(having, self._in_sync) >= needed):
                 return head
         return None
@@ -102,7 +105,7 @@ class EntryQuorum:
             states = {member: _state(page, position) for member, page in self._pages.items()}
             known = [member for member, state in states.items() if state is not None]
             committed = [member for member in known if states[member] is EntryState.COMMITTED]
-            removed = [member for member in known if states[member] not in _LIVE]
+            removed = [member for member in known if states[member] not in LIVE]
             is_open = self._possible(known) >= self._write_quorum or (is_thorough and bool(committed or removed))
             is_held = not is_thorough and self._slots.is_majority(committed, self._in_sync)
             if (is_held or (is_open and not removed)) and position not in excluded:

@@ -34,3 +34,18 @@ def verdict(*drives):
 )
 def test_the_first_row_that_applies_decides(drives, candidate, repairs):
     assert verdict(*drives) == (Position(candidate, candidate > 0), repairs)
+
+
+@pytest.mark.parametrize(
+    ("positions", "in_sync", "shared"),
+    [
+        pytest.param((5, 5, 0), {0, 1, 2}, 5, id="two in-sync drives agree"),
+        pytest.param((5, 0, 0), {0}, None, id="two replaced drives agree"),
+        pytest.param((5, 5, 7), {0}, None, id="only one of the two is in sync"),
+        pytest.param((0, 0, 0), {0}, 0, id="all drives agree"),
+    ],
+)
+def test_stale_drives_share_a_head_only_with_all_others(positions, in_sync, shared):
+    pages = {member: EntryPage(KeyHead(at), {}, 0, {}, at) for member, at in enumerate(positions)}
+    head = EntryQuorum(ReplicaSlots(3), 2, pages, in_sync, set(pages)).shared_head(2)
+    assert head == (None if shared is None else KeyHead(shared))
