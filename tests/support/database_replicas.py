@@ -95,7 +95,14 @@ class Replicas:
     def replicator(self, node, *, rsync=None, per_diff=1000, max_diffs=100, node_timeout_s=20, **options):
         peers = DatabasePeers(self.pool, conn_timeout_s=2, node_timeout_s=node_timeout_s)
         files = DatabaseFileSender(peers, rsync)
-        sender = DatabaseSender(peers, files, self.cluster.policies, self.clock, RowLimits(per_diff, max_diffs))
+        sender = DatabaseSender(
+            peers,
+            files,
+            self.cluster.policies,
+            self.clock,
+            RowLimits(per_diff, max_diffs),
+            secrets=self.cluster.secrets,
+        )
         rings = lambda: self.ring  # noqa: E731
         kindred = (
             AccountReplicationHooks()

@@ -23,6 +23,7 @@ from objstore.db.location import ACCOUNTS
 from objstore.db.merge import ContainerRow
 from objstore.db.pending import records
 from objstore.db.rows import merge_container_rows
+from objstore.db.stat_times import NEVER, raise_time, valid_deletion
 from objstore.db.walk import Row, walk
 
 DELETED = "DELETED"
@@ -67,9 +68,12 @@ class AccountStat(NamedTuple):
 
     @property
     def is_deleted(self) -> bool:
-        return self.status == DELETED or (
-            self.container_count in (None, 0) and self.delete_timestamp > self.put_timestamp
-        )
+        return self.status == DELETED or (self.container_count in (None, 0) and self.was_deleted)
+
+    @property
+    def was_deleted(self) -> bool:
+        """Whether a DELETE has followed the last PUT."""
+        return NEVER != self.delete_timestamp > self.put_timestamp
 
 
 @dataclass(frozen=True, slots=True)
@@ -244,7 +248,10 @@ def read_info(connection: sqlite3.Connection) -> AccountStat:
     row = connection.execute(_INFO).fetchone()
     if row is None:
         raise MissingStat
-    return AccountStat._make(row)
+    info = AccountStat._make(row)
+    if info.delete_timestamp != NEVER:
+        return info._replace(delete_timestamp=valid_deletion(info.put_timestamp, info.delete_timestamp))
+    return info
 
 
 def read_policies(connection: sqlite3.Connection) -> dict[int, AccountPolicyUsage]:
@@ -258,10 +265,7 @@ def read_policies(connection: sqlite3.Connection) -> dict[int, AccountPolicyUsag
 
 def raise_timestamp(connection: sqlite3.Connection, column: str, timestamp: Timestamp) -> None:
     """Sets a timestamp column to `timestamp`, unless the column already holds a newer one."""
-    assert column in ("put_timestamp", "delete_timestamp")
-    connection.execute(
-        f"UPDATE account_stat SET {column} = ? WHERE {column} < ?", (timestamp.internal, timestamp.internal)
-    )
+    raise_time(connection, "account_stat", column, timestamp.internal)
 
 
 def update_metadata(

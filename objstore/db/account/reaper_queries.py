@@ -12,10 +12,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import partial
 
-from objstore.core.timestamp import InvalidTimestamp, Timestamp
+from objstore.core.timestamp import Timestamp
 from objstore.db.account.broker import DELETED, AccountStat, read_info
 from objstore.db.location import Location
 from objstore.db.scanner import UnreadableDatabase, read_file
+from objstore.db.stat_times import valid_time
 
 NAMES_AT_ONCE = 1000
 _NAMES = "SELECT name, object_count FROM container WHERE deleted = 0 AND name > ? ORDER BY name LIMIT ?"
@@ -28,14 +29,17 @@ class DeletedAccount:
 
 
 def deleted_account(location: Location) -> DeletedAccount | None:
-    """Returns the account if it is marked deleted, or None if it is missing or live. Raises UnreadableDatabase."""
+    """Returns the account if this replica is marked deleted, or None if it is missing or live.
+
+    Raises UnreadableDatabase, also if the deletion has no valid time after the account's creation.
+    """
     info = _info(location)
     if info is None or info.status != DELETED:
         return None
-    try:
-        return DeletedAccount(info.account, Timestamp.parse(info.delete_timestamp))
-    except InvalidTimestamp as error:
-        raise UnreadableDatabase(f"{location.directory}: {error!r}") from error
+    # The creation has the server's time, and the PUT that of the proxy. A PUT can also follow the deletion.
+    if info.delete_timestamp <= min(valid_time(info.created_at), valid_time(info.put_timestamp)):
+        raise UnreadableDatabase(f"{location.directory}: the account's deletion has no valid time")
+    return DeletedAccount(info.account, Timestamp.parse(info.delete_timestamp))
 
 
 def live_account(location: Location) -> str | None:

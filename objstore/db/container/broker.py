@@ -30,6 +30,7 @@ from objstore.db.location import CONTAINERS, epoch_of
 from objstore.db.merge import ObjectRow, merge_objects
 from objstore.db.pending import records
 from objstore.db.rows import merge_object_rows, merge_policies
+from objstore.db.stat_times import NEVER, raise_time, valid_deletion
 from objstore.db.walk import rows_and_tombstones, walk
 from objstore.runtime.disk.errors import disk_errors
 from objstore.wire.container_change import CLOSED_ITEM, is_confirmed
@@ -133,20 +134,25 @@ class ContainerStat(NamedTuple):
         """
         if self.unlisted_count and not shards.is_root(self):
             return self.object_count + (self.unlisted_count << _UNLISTED_SHIFT)
-        return self.listed_count or int(self.object_count > 0 and self.delete_timestamp > self.put_timestamp)
+        return self.listed_count or int(self.object_count > 0 and self.was_deleted)
 
     def with_counts(self, object_count: int, bytes_used: int, unlisted_count: int) -> ContainerStat:
         return self._replace(object_count=object_count, bytes_used=bytes_used, unlisted_count=unlisted_count)
 
     @property
+    def was_deleted(self) -> bool:
+        """Whether a DELETE has followed the last PUT."""
+        return NEVER != self.delete_timestamp > self.put_timestamp
+
+    @property
     def is_deleted(self) -> bool:
         is_empty_for_good = not self.object_count or is_confirmed(self.delete_timestamp)
-        return is_empty_for_good and self.delete_timestamp > self.put_timestamp
+        return is_empty_for_good and self.was_deleted
 
     @property
     def is_revived(self) -> bool:
         """Whether the container was deleted, and exists only because it has object rows."""
-        return self.delete_timestamp > self.put_timestamp and not self.is_deleted
+        return self.was_deleted and not self.is_deleted
 
     @property
     def path(self) -> str:
@@ -676,6 +682,8 @@ def read_info(connection: sqlite3.Connection) -> ContainerStat:
     if row is None:
         raise MissingStat
     info = ContainerStat._make(row)
+    if info.delete_timestamp != NEVER:
+        info = info._replace(delete_timestamp=valid_deletion(info.put_timestamp, info.delete_timestamp))
     if info.has_entries:
         if not connection.in_transaction:  # Both counts must be those of one moment.
             with read_transaction(connection):
@@ -743,10 +751,7 @@ def is_empty(connection: sqlite3.Connection) -> bool:
 
 def raise_timestamp(connection: sqlite3.Connection, column: str, timestamp: Timestamp) -> None:
     """Sets a timestamp column to `timestamp`, unless the column already holds a newer one."""
-    assert column in ("put_timestamp", "delete_timestamp")
-    connection.execute(
-        f"UPDATE container_info SET {column} = ? WHERE {column} < ?", (timestamp.internal, timestamp.internal)
-    )
+    raise_time(connection, "container_info", column, timestamp.internal)
 
 
 def mark_deleted(connection: sqlite3.Connection, info: ContainerStat, timestamp: Timestamp) -> None:

@@ -28,6 +28,7 @@ from objstore.db.location import ACCOUNTS, CONTAINERS
 from objstore.db.merge import ContainerRow, ObjectRow
 from objstore.db.replication.policy_conflict import PolicyClaim, winner
 from objstore.db.rows import merge_container_rows, merge_object_rows
+from objstore.db.stat_times import raise_time, valid_time
 from objstore.db.sync_points import INCOMING, max_row, note_original, raise_sync_points, sync_point, sync_points
 from objstore.runtime.disk.fs import Fs
 from objstore.wire.replication.replicate_database import DatabaseState
@@ -64,7 +65,7 @@ def is_behind(connection: sqlite3.Connection, datadir: str, remote: DatabaseStat
     known = meta.parse(ours.metadata)
     return (
         remote.created_at < ours.created_at
-        or remote.put_timestamp > ours.put_timestamp
+        or remote.put_timestamp > valid_time(ours.put_timestamp)
         or remote.delete_timestamp > ours.delete_timestamp
         or meta.merged(known, remote.metadata) != known
         or (datadir == CONTAINERS and remote.policy_index not in (None, ours.storage_policy_index))
@@ -289,20 +290,17 @@ def _merge_timestamps(connection: sqlite3.Connection, datadir: str, remote: Data
     result."""
     stat = _STAT[datadir]
     was_deleted = _info(connection, datadir).is_deleted
-    connection.execute(
-        f"UPDATE {stat} SET created_at = min(created_at, ?), put_timestamp = max(put_timestamp, ?), "
-        "delete_timestamp = max(delete_timestamp, ?)",
-        (remote.created_at, remote.put_timestamp, remote.delete_timestamp),
-    )
-    if _info(connection, datadir).is_deleted != was_deleted:
+    connection.execute(f"UPDATE {stat} SET created_at = min(created_at, ?)", (remote.created_at,))
+    raise_time(connection, stat, "put_timestamp", remote.put_timestamp)
+    raise_time(connection, stat, "delete_timestamp", remote.delete_timestamp)
+    info = _info(connection, datadir)
+    if info.is_deleted != was_deleted:
         connection.execute(f"UPDATE {stat} SET status_changed_at = ?", (now,))
-    if datadir == ACCOUNTS:
+    if datadir == ACCOUNTS and info.was_deleted and not info.is_marked_deleted:
         # Only a DELETE sets an account's delete timestamp. A replica that missed the DELETE is marked deleted here,
         # even if it still has containers, so that its reaper does its share of the work.
         connection.execute(
-            "UPDATE account_stat SET status = ?, status_changed_at = delete_timestamp "
-            "WHERE status != ? AND delete_timestamp > put_timestamp",
-            (broker.DELETED, broker.DELETED),
+            "UPDATE account_stat SET status = ?, status_changed_at = delete_timestamp", (broker.DELETED,)
         )
 
 

@@ -59,6 +59,7 @@ def make_replicator(
             cluster.policies,
             surroundings.clock,
             RowLimits(settings.per_diff, settings.max_diffs, growth_max=8),
+            secrets=cluster.secrets,
         ),
         kindred=kindred(lambda: reloading.current),
         clock=surroundings.clock,

@@ -74,7 +74,7 @@ class DatabaseRepairHandlers:
     @classmethod
     def of(cls, node: DatabaseServer) -> DatabaseRepairHandlers:
         peers = DatabasePeers(ConnectionPool(), conn_timeout_s=_CONNECT_S, node_timeout_s=PEER_TIMEOUT_S)
-        sender = DatabaseSender(peers, DatabaseFileSender(peers), node.policies, node.clock)
+        sender = DatabaseSender(peers, DatabaseFileSender(peers), node.policies, node.clock, secrets=node.secrets)
         return cls(node, sender, 3 if node.databases.kind.server == "account" else 4)
 
     @property

@@ -21,6 +21,7 @@ from typing import Any
 
 from objstore.core.change_tokens import UNSTABLE
 from objstore.core.errors import DomainError
+from objstore.core.hashing import HashSecrets
 from objstore.core.policy import Policies
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.db import metadata as meta
@@ -117,7 +118,10 @@ class SendResult:
 
 @dataclass(frozen=True, slots=True)
 class DatabaseSender:
-    """A drive sends one large file at a time and receives one, so that threads and processors stay free for clients."""
+    """A drive sends one large file at a time and receives one, so that threads and processors stay free for clients.
+
+    secrets: With them, a database is only sent if the names in its stat row belong to its hash.
+    """
 
     peers: DatabasePeers
     files: DatabaseFileSender
@@ -125,6 +129,7 @@ class DatabaseSender:
     clock: Clock
     limits: RowLimits = RowLimits()
     _turns: KeyedLock = field(default_factory=KeyedLock)
+    secrets: HashSecrets | None = None
 
     def send(
         self,
@@ -148,6 +153,9 @@ class DatabaseSender:
         reclaimed_before: The time before which the caller has reclaimed the removals of metadata.
         """
         exchange = _Exchange(self, database, state, place, is_handoff, is_far, is_urgent, reclaimed_before)
+        # A misplaced block can have the stat row of a deleted database, whose deletion the peers would accept.
+        if self.secrets is not None and self.secrets.hash_path(*state.names) != database.location.hash:
+            return exchange.failed(f"the database is damaged: its stat row has the names {state.names!r}")
         try:
             try:
                 return exchange.run(may_create)
