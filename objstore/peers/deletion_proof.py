@@ -7,14 +7,13 @@ record of a deletion, because no checksum covers it. The table in doc/architectu
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from enum import Enum
-from typing import NamedTuple
 
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.joint_quorum import replica_slots_of
+from objstore.core.existence import ContainerProof, Existence
 from objstore.core.http.headers import title
 from objstore.core.names import quoted
-from objstore.core.timestamp import ZERO, Timestamp
+from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus
 from objstore.peers.fragment_calls import at_main_address
 from objstore.peers.node_client import NodeClient, Reply
@@ -24,27 +23,6 @@ from objstore.wire.consistency.times import WANTS_DIGEST
 
 CLOCK_ERROR_S = 3600.0
 """A deletion that is dated further ahead does not count yet. A damaged digit usually moves it much further."""
-
-
-class Existence(Enum):
-    """Only DELETED permits the removal of data. Each value completes a sentence about the account or container."""
-
-    PRESENT = "exists"
-    DELETED = "has been deleted"
-    ABSENT = "has no database, and no record of a deletion"
-    UNKNOWN = "has too few replicas that respond and agree"
-
-
-class ContainerProof(NamedTuple):
-    """What the replicas of a container show.
-
-    created: The earliest time that a replica has for its creation. Its listing knows nothing of the time before.
-    policy_index: Its storage policy, or the one that it had when it was deleted.
-    """
-
-    existence: Existence
-    created: Timestamp = ZERO
-    policy_index: int = 0
 
 
 def query_replicas(client: NodeClient, members: Sequence[ReplicaLocation], partition: int, *names: str) -> list[Reply]:

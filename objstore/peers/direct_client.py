@@ -12,11 +12,13 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote
 
+from objstore.core.existence import Existence
 from objstore.core.hashing import HashSecrets
 from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import quoted
 from objstore.http.status import HTTPStatus
 from objstore.peers.clocks import agreed_time
+from objstore.peers.deletion_proof import account_existence, query_replicas
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Reply, Timeouts
 from objstore.peers.recent_timeouts import RecentTimeouts
@@ -66,6 +68,12 @@ class DirectClient:
     def shards(self, ring: Ring, secrets: HashSecrets, root: str) -> list[str]:
         """Returns the shards that may have rows of account/container. Raises ShardsUnknown."""
         return ShardLookup(self._client, lambda: ring, secrets).of(root).in_use
+
+    def account_existence(self, ring: Ring, secrets: HashSecrets, account: str) -> Existence:
+        """Returns what the replicas of an account prove."""
+        partition = ring.partition(secrets.digest(account))
+        members = ring.members(partition)
+        return account_existence(query_replicas(self._client, members, partition, account), members)
 
     def close(self) -> None:
         """Closes idle connections."""

@@ -5,6 +5,9 @@ DELETE with the current time, so repeating it is harmless, and an unavailable no
 fails, because a node is down or a container has new objects, waits for the next pass. The replicators remove the
 databases. A sharded container is emptied shard by shard. See doc/formats/servers.md.
 
+One replica's record only creates the jobs. They delete nothing unless a majority of the account's replicas reports the
+deletion too (peers/deletion_proof.py).
+
 The reaper does not use the proxy, so it runs the removal check itself (authz/removal.py). It needs no conditional
 write, because clients cannot change the objects of a deleted account. A protected object keeps its container, and the
 parts of multipart uploads stay until their guarded bucket is gone.
@@ -25,6 +28,7 @@ from objstore.account.passes.reap_settings import AccountReaperSettings
 from objstore.authz.removal import ObjectRemoval, check_removal, is_guarded
 from objstore.config.settings import reads
 from objstore.consistency.quorum import majority
+from objstore.core.existence import Existence
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import title
 from objstore.core.info import ContainerInfo
@@ -122,6 +126,7 @@ class AccountReaper:
     warn_after_s: float = 2_592_000.0
     name: str = "account-reaper"
     _progress: dict[tuple[str, str], _Progress] = field(default_factory=dict, init=False)
+    _existence: dict[str, Existence] = field(default_factory=dict, init=False)
     _deleted: DatabaseScanner[DeletedAccount | None] = field(init=False)
 
     def __post_init__(self) -> None:
@@ -130,7 +135,7 @@ class AccountReaper:
     # Finding jobs
 
     def jobs(self, scope: PassScope) -> Iterator[ReapContainerJob | UnreadableAccountJob]:
-        self._progress = {}
+        self._progress, self._existence = {}, {}
         ring = self.rings("account")
         return jobs_of_accounts(
             self.devices, ring, self.addresses, self.port, scope, self._jobs_in, self._deleted.matches
@@ -155,6 +160,8 @@ class AccountReaper:
         if isinstance(job, UnreadableAccountJob):
             _log.error("job=%s problem=%s: the account could not be read", job.key, job.reason)
             return {FAILURES: 1}
+        if not self._is_proven_deleted(job.account):
+            return {"containers_remaining": 1, FAILURES: 1}
         counts: Counter[str] = Counter()
         progress = self._progress.setdefault(
             (job.account, job.container), _Progress([f"{job.account}/{job.container}"])
@@ -170,6 +177,16 @@ class AccountReaper:
     def finished(self, report: PassReport) -> Mapping[str, object]:
         """Returns no recon values, like Swift's reaper. `objstore status` shows the counts."""
         return {}
+
+    def _is_proven_deleted(self, account: str) -> bool:
+        """Returns whether a majority has the account's deletion. The replicas are queried once in each pass."""
+        if account not in self._existence:
+            found = self.peers.account_existence(self.rings("account"), self.secrets, account)
+            self._existence[account] = found
+            if found is not Existence.DELETED:
+                why = "this replica is marked deleted, but no majority confirms that; nothing is deleted"
+                _log.warning("account=%r existence=%s: %s", account, found.name.lower(), why)
+        return self._existence[account] is Existence.DELETED
 
     def _next_page(self, job: ReapContainerJob, progress: _Progress, counts: Counter[str]) -> _Names | None:
         """Returns the next page to delete, or None at the end of the listing. The last job deletes the container."""

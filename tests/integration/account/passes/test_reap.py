@@ -20,19 +20,10 @@ from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from tests.support.database_replicas import Replicas
+from tests.support.late_daemons import LateClock
 from tests.support.storage_nodes import FILES, StorageNodes
 
 ACCOUNT = "AUTH_v"
-
-
-class LateClock(SystemClock):
-    """Wall time that runs some seconds ahead."""
-
-    def __init__(self, ahead_s):
-        self.ahead_s = ahead_s
-
-    def now(self):
-        return Timestamp.from_seconds(super().now().seconds + self.ahead_s)
 
 
 class World:
@@ -247,3 +238,69 @@ def test_scope_narrows_the_jobs(world):
         for job in world.reaper(position).jobs(PassScope(partitions=frozenset({partition + 1})))
     ]
     assert found == []
+
+
+def set_stat(replicas, position, assignments, name="c"):
+    """Changes the stat row of one replica, as damage does."""
+    table = "account_stat" if replicas.kind == "account" else "container_info"
+    database = replicas.broker(position, name).database
+    database.write(lambda connection: connection.execute(f"UPDATE {table} SET {assignments}"))
+
+
+@pytest.mark.long_except("the 0 of never becomes a 2", "marked without a majority")
+@pytest.mark.parametrize(
+    "damage",
+    [
+        pytest.param("delete_timestamp = '2'", id="the 0 of never becomes a 2"),
+        pytest.param("delete_timestamp = 'p'", id="it becomes a letter"),
+        pytest.param("put_timestamp = '!' || substr(put_timestamp, 2)", id="the PUT sorts before never"),
+        pytest.param("status = 'DELETED', delete_timestamp = '2'", id="marked by an earlier release"),
+        pytest.param("status = 'DELETED', delete_timestamp = '9000000000.00000'", id="marked in the future"),
+        pytest.param(
+            "status = 'DELETED', delete_timestamp = created_at || '_0000000000000001'", id="marked without a majority"
+        ),
+    ],
+)
+def test_one_damaged_replica_deletes_nothing(world, damage):
+    world.fill("c1", ["a"])
+    set_stat(world.accounts, 0, damage)
+    if "status" not in damage:
+        world.fill("c2", ["b"])
+        for position in (1, 0, 2):
+            world.accounts.replicate(position)
+        infos = [world.accounts.broker(position).info() for position in range(3)]
+        assert {(each.is_deleted, each.put_timestamp[0], each.delete_timestamp) for each in infos} == {
+            (False, "1", "0")
+        }
+    assert "objects_deleted" not in world.reap(ahead_s=2 * SHARED_FOR_S)
+    assert world.listings("c1") == [["a"]] * 3
+
+
+@pytest.mark.long
+def test_a_real_deletion_replaces_a_damaged_time(world):
+    world.fill("c1", ["a"])
+    set_stat(world.accounts, 0, "delete_timestamp = '2'")
+    world.delete_account(positions=(1, 2))
+    world.accounts.replicate(1)
+    assert world.reap(positions=[0], ahead_s=2 * SHARED_FOR_S)["objects_deleted"] == 1
+
+
+@pytest.mark.long
+def test_the_stat_row_of_another_account_does_not_spread(world):
+    world.fill("c1", ["a"])
+    deleted = SystemClock().now().internal
+    set_stat(world.accounts, 0, f"account = 'AUTH_other', status = 'DELETED', delete_timestamp = '{deleted}'")
+    assert world.accounts.replicate(0)[FAILURES]
+    world.proxy.head(f"/v1/{ACCOUNT}")  # The read repairs replicas that differ.
+    assert [world.accounts.broker(position).info().is_deleted for position in (1, 2)] == [False, False]
+
+
+@pytest.mark.long
+def test_a_damaged_time_does_not_delete_a_container(world):
+    world.fill("c", [])
+    set_stat(world.containers, 0, "delete_timestamp = '2'")
+    for position in range(3):
+        world.containers.replicate(position)
+    assert world.listings("c") == [[]] * 3
+    assert world.proxy.delete(f"/v1/{ACCOUNT}/c").status == 204
+    assert world.listings("c") == [404] * 3

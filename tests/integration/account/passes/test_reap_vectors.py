@@ -32,8 +32,8 @@ def test_our_reaper_asks_as_recorded(tmp_path):
     recorded = {each["id"]: each for each in exchanges("reaper")}
     talk = [recorded[name] for name in ASKED_BY_THE_REAPER]
     answers = [(each["response"]["status"], each["response"]["body"].encode()) for each in talk]
-    # After the listing, objstore also checks whether the container has object lock.
-    server = ReplicaServer([answers[0], (204, b""), *answers[1:]])
+    # objstore first has the deletion confirmed. After the listing, it checks whether the container has object lock.
+    server = ReplicaServer([(404, b""), answers[0], (204, b""), *answers[1:]], [("X-Account-Status", "Deleted")])
     with running_server(server) as running:
         device = make_device(0, port=running.port, replication_port=running.port, device="sdb1")
         ring = Ring(RingHeader(24), [array("H", [0] * 256)], [device])
@@ -45,7 +45,7 @@ def test_our_reaper_asks_as_recorded(tmp_path):
         with contextlib.closing(peers):
             counts = reaper.run(ReapContainerJob("key", "sdb1", "AUTH_reap", "rc", 0.0))
     assert counts == {"objects_deleted": 1, "containers_deleted": 1, "success": 1}
-    assert server.asked.pop(1).method == "HEAD"
+    assert server.asked.pop(0).method == server.asked.pop(1).method == "HEAD"
     assert [shape(asked.method, asked.target, asked.header_lines) for asked in server.asked] == [
         shape(each["request"]["method"], each["request"]["path"], each["request"]["headers"]) for each in talk
     ]
