@@ -6,11 +6,13 @@ are being rebuilt, or if this node is partitioned from the others. An object the
 these hold:
 
 - Every primary of its container has responded from an existing database, and none has the row.
+- These databases are older than the object, or record a later deletion. Otherwise they may replace lost ones.
 - The object is older than grace_age, and has been on this drive for that long.
 - No update for it is pending on this drive.
 
 A 404 without timestamps means that there is no database, which is not evidence. In a sharded container, the same
-must hold for the object's shard, which must not be changing. In any doubt, the object is kept.
+must hold for the object's shard, which must not be changing. In any doubt, the object is kept. It is deleted or
+quarantined only if the same process has also found it dark at least grace_age earlier.
 """
 
 from __future__ import annotations
@@ -27,6 +29,8 @@ from objstore.config.settings import Settings, choice, decimal, setting
 from objstore.core.errors import BadRequest
 from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import quoted
+from objstore.core.timestamp import Timestamp
+from objstore.daemon.orphans import OrphanTimes
 from objstore.db.container.broker import SHARDED, UNSHARDED
 from objstore.http.status import HTTPStatus
 from objstore.object.passes.watchers import DELETE, KEEP, QUARANTINE, SeenObject, WatcherContext
@@ -39,7 +43,16 @@ from objstore.ring.reload import ReloadingRing
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.storage.address import ObjectAddress
 from objstore.storage.drive import DriveDirectories
-from objstore.wire.container_info import SHARDING_STATE, known_policy, lists_objects_of, may_be_sharded, sharding_state
+from objstore.wire.container_info import (
+    SHARDING_STATE,
+    created_at,
+    deleted_at,
+    known_policy,
+    lists_objects_of,
+    may_be_sharded,
+    put_at,
+    sharding_state,
+)
 from objstore.wire.request import of_policy
 from objstore.wire.shard_range import ShardState
 
@@ -78,10 +91,12 @@ class DarkData:
         self._calls = calls or direct_client("object-auditor")
         self._ring = ring or _container_ring(context)
         self._counts: Counter[str] = Counter()
+        self._orphans = OrphanTimes(self._settings.grace_age)
         self._threads = DeviceThreads(1, context.devices_root)
 
     def start(self, mode: str) -> None:
         self._counts.clear()
+        self._orphans.current(self._context.clock.now().seconds)
 
     def see(self, seen: SeenObject) -> str:
         age_s = self._context.clock.now().seconds - seen.timestamp.seconds
@@ -89,20 +104,27 @@ class DarkData:
             self._counts["young"] += 1
             return KEEP
         account, container, obj = seen.address.name.split("/", 3)[1:]
-        is_dark, why = self._classify(f"{account}/{container}", obj, seen.address.policy_index)
+        is_dark, why = self._classify(f"{account}/{container}", obj, seen)
         if is_dark and self._threads.read(
             seen.address.device, _is_row_waiting, self._context.devices_root, seen.address
         ):
             is_dark, why = False, "its row is waiting to be sent"
         if is_dark and self._settings.grace_age and seen.is_recent(self._settings.grace_age):
             is_dark, why = False, "it has arrived recently, so its row may still be on its way"
+        orphan = f"{seen.address.device}/{seen.address.hash_hex}/{seen.timestamp.internal}"
         if not is_dark:
+            self._orphans.forget(orphan)
             self._counts["listed" if not why else "undecided"] += 1
             if why:
                 _log.debug("name=%r: cannot determine whether it is dark data: %s", seen.address.name, why)
             return KEEP
         self._counts["dark"] += 1
         action = self._settings.action
+        if action != "log":
+            if self._orphans.has_waited(orphan, self._context.clock.now().seconds):
+                self._orphans.forget(orphan)
+            else:
+                action = "wait"
         _log.warning(
             "dark data: device=%s partition=%s hash=%s name=%r age_s=%.0f action=%s",
             seen.address.device, seen.address.partition, seen.address.hash_hex, seen.address.name, age_s, action,
@@ -112,9 +134,19 @@ class DarkData:
     def end(self) -> None:
         _log.info("dark data: %s", " ".join(f"{name}={count}" for name, count in sorted(self._counts.items())))
 
-    def _classify(self, root: str, obj: str, policy_index: int) -> tuple[bool, str]:
+    def _classify(self, root: str, obj: str, seen: SeenObject) -> tuple[bool, str]:
         """Returns the same as classify_object(), for a container and its shards."""
+        policy_index = seen.address.policy_index
         replies = self._query_listings(root, obj, policy_index)
+        verdict = self._classify_rows(replies, root, obj, policy_index)
+        if verdict[0] and not any(_covers(each.headers, seen.timestamp) for each in replies if isinstance(each, Reply)):
+            return False, "it is older than the databases of its container"
+        return verdict
+
+    def _classify_rows(
+        self, replies: Sequence[Reply | NodeFailure], root: str, obj: str, policy_index: int
+    ) -> tuple[bool, str]:
+        """replies: The listings of the root."""
         if not all(isinstance(each, Reply) and sharding_state(each.headers) == SHARDED for each in replies):
             return classify_object(replies, obj, policy_index)
         if (shard := self._only_shard(root, obj)) is None:
@@ -167,6 +199,11 @@ def classify_object(replies: Sequence[Reply | NodeFailure], obj: str, policy_ind
             return False, ""
         unsure = unsure or problem
     return not unsure, unsure
+
+
+def _covers(headers: Mapping[str, str], written: Timestamp) -> bool:
+    """Returns whether a container's database existed at a time, or records a deletion of the container since then."""
+    return min(created_at(headers), put_at(headers)) <= written or deleted_at(headers) > written
 
 
 def _listed(reply: Reply | NodeFailure, policy_index: int) -> tuple[list[object], str]:

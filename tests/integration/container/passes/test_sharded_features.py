@@ -10,7 +10,6 @@ from objstore.container.passes.lifecycle.discovery import BucketDiscovery
 from objstore.container.passes.reconcile.daemon import ContainerPolicies
 from objstore.core.names import RESERVED
 from objstore.core.snapshots import snapshots_container
-from objstore.core.timestamp import ZERO
 from objstore.core.uploads import hidden_container
 from objstore.core.version_names import versions_container
 from objstore.daemon.pass_ import EVERYTHING
@@ -187,12 +186,13 @@ def test_only_an_object_without_a_row_in_its_shard_is_dark(nodes, databases, sha
     fill(nodes.proxy(), "az")
     split(ROOT, ["m"])
     watcher = DarkData(
-        {"action": "delete"}, WatcherContext(tmp_path, str(tmp_path), databases.cluster.secrets, SystemClock())
+        {"action": "delete", "grace_age": "0"},
+        WatcherContext(tmp_path, str(tmp_path), databases.cluster.secrets, SystemClock()),
     )
 
     def verdicts(names):
         addresses = (ObjectAddress("sd0", "0", 0, f"/{ROOT}/{name}", "0" * 32) for name in names)
-        return [watcher.see(SeenObject(each, ZERO, 2, {}, "")) for each in addresses]
+        return [watcher.see(SeenObject(each, SystemClock().now(), 2, {}, "")) for each in addresses]
 
     assert verdicts("abyz") == [KEEP, DELETE, DELETE, KEEP]
     nodes.refuses = lambda kind, node, environ: node == 0 and ".shards_" in environ["PATH_INFO"]

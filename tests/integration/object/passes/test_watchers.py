@@ -9,7 +9,15 @@ import pytest
 from objstore.config.cluster import load_cluster
 from objstore.core.timestamp import ZERO
 from objstore.object.passes.dark_data import DarkData, classify_object
-from objstore.object.passes.watchers import DELETE, KEEP, QUARANTINE, UnknownWatcher, WatcherContext, load_watchers
+from objstore.object.passes.watchers import (
+    DELETE,
+    KEEP,
+    QUARANTINE,
+    SeenObject,
+    UnknownWatcher,
+    WatcherContext,
+    load_watchers,
+)
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
 from objstore.ring.model import ReplicaLocation
@@ -152,6 +160,11 @@ class ScriptedCalls:
         return self.replies
 
 
+_CREATED_LATER = {"x-backend-timestamp": ts(2000).internal, "x-backend-put-timestamp": ts(2000).internal}
+DARK, LISTED, RECREATED = reply(), reply(body=b'[{"name": "o"}]'), reply(headers=_CREATED_LATER)
+DELETED_SINCE = reply(headers={**_CREATED_LATER, "x-backend-delete-timestamp": ts(1500).internal})
+
+
 class TestDarkData:
     def watcher(self, root, clock, replies, **options):
         context = WatcherContext(root, str(root), SECRETS, clock)
@@ -188,11 +201,30 @@ class TestDarkData:
         put(engine, address, at=clock.seconds - 86400)
         monkeypatch.setattr(time, "time_ns", lambda: round((time.time() + stored_s) * 1e9))
         watcher = self.watcher(tmp_path, clock, [reply()] * 3, action="delete", grace_age="3600")
-        audit(make_auditor(tmp_path, clock, watchers=[watcher]))
+        for _ in range(2):
+            audit(make_auditor(tmp_path, clock, watchers=[watcher]))
+            clock.advance(3600)
         found = engine.open(address)
         assert isinstance(found, Absent) != is_kept
         if is_kept:
             found.close()
+
+    @pytest.mark.parametrize(
+        ("passes", "verdicts"),
+        [
+            pytest.param([(0, DARK), (59, DARK), (1, DARK)], [KEEP, KEEP, DELETE], id="dark throughout"),
+            pytest.param([(0, DARK), (30, LISTED), (30, DARK)], [KEEP] * 3, id="listed in between"),
+            pytest.param([(0, RECREATED), (60, RECREATED)], [KEEP] * 2, id="older than its container"),
+            pytest.param([(0, DELETED_SINCE), (60, DELETED_SINCE)], [KEEP, DELETE], id="older than a deletion"),
+        ],
+    )
+    def test_an_object_is_deleted_only_if_it_is_dark_twice(self, tmp_path, clock, passes, verdicts):
+        watcher, found = self.watcher(tmp_path, clock, [], action="delete", grace_age="60"), []
+        for pause_s, response in passes:
+            clock.advance(pause_s)
+            self.calls.replies = [response] * 3
+            found.append(watcher.see(SeenObject(make_address(), ts(1000), 1, {}, "")))
+        assert found == verdicts
 
     def test_a_young_object_is_left_alone_and_nobody_is_asked(self, tmp_path, clock, engine):
         put(engine, make_address(), at=clock.seconds - 59)
