@@ -30,6 +30,8 @@ PART_NUMBER_MAX = 10_000
 UPLOAD_ID = "x-object-sysmeta-s3api-upload-id"
 """Stored on an object: the id of the upload that created it, and whose parts it needs."""
 S3_ETAG = "x-object-sysmeta-s3api-etag"
+COMPLETED_VERSION = "x-object-sysmeta-objstore-version"
+"""Stored on a completion record: the version id of the object."""
 BUCKET_FLAG = "objstore-uploads"
 """The system metadata that marks a container that has, or had, uploads."""
 PARTS = "x-object-sysmeta-objstore-parts"

@@ -9,22 +9,23 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from objstore.authz.removal import REMOVAL_HEADER, ObjectLockRule, expected_refusal
 from objstore.core.entries import stored_name
+from objstore.core.existence import ContainerProof
 from objstore.core.format_conversion import CHOSEN_FORMAT, CONVERTS
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import CHOSEN_ID
 from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import DeletionService, Environ, InfoService
+from objstore.http.wsgi.environ import DeletionService, Environ, EvidenceService, InfoService
 from objstore.http.wsgi.free_space import USES_RESERVE_KEY
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.contents import WriteContent
-from objstore.object_access.errors import OperationRefused
+from objstore.object_access.errors import OperationRefused, StoreUnavailable
 from objstore.object_access.order import Order
 from objstore.object_access.request import ObjectRequest, check_not_converted, info_of
-from objstore.object_access.store import NameState, ObjectStore, WriteResult
+from objstore.object_access.store import NameState, ObjectStore, WriteResult, state_of
 from objstore.object_access.subrequests import internal_environ, list_page, path_of, with_seal
 from objstore.object_access.terms import NO_TERMS, Check, WriteTerms
 from objstore.runtime.clock import Clock
@@ -204,6 +205,28 @@ class BoundStore:
 
     def spread_seals(self, bucket: ClientPath, seal: int) -> bool:
         return self._infos.spread_seals(self.environ, *_container(bucket), seal)
+
+    # Evidence for a daemon's deletion
+
+    def container_proof(self, path: ClientPath) -> ContainerProof:
+        return self._evidence.container(*_container(path))
+
+    def stored_entries(self, key: ClientPath, policies: Sequence[int]) -> Mapping[Timestamp, bool]:
+        """Returns the ids that a key's drives have in these policies, with False for a tombstone."""
+        found = self._evidence.entries(self.environ, (*_container(key), key.obj or ""), policies)
+        if found is None:
+            raise StoreUnavailable("The versions of the key could not be read.")
+        return found
+
+    def head_on_drives(self, name: ClientPath, policies: Sequence[int]) -> NameState:
+        """Works like head() for a stored name, but passes no filter and ignores the container."""
+        found = self._evidence.stored(self.environ, (*_container(name), name.obj or ""), policies)
+        return state_of(SubResponse(f"{found.status} ", list(found.headers.items()), ()))
+
+    @property
+    def _evidence(self) -> EvidenceService:
+        evidence: EvidenceService = self.environ[keys.EVIDENCE]
+        return evidence
 
     @property
     def _infos(self) -> InfoService:

@@ -181,7 +181,7 @@ class ObjectStore:
         newest |= {OPEN_EXPIRED: "true"} if if_expired else {}
         response = call(self.app, internal_environ(environ, "HEAD", path_of(name), "symlink=get", **newest))
         response.discard()
-        return _state_of(response)
+        return state_of(response)
 
     def open(
         self, environ: Environ, name: ClientPath, span: range | None = None, *, if_expired: bool = False
@@ -190,7 +190,7 @@ class ObjectStore:
         more = {} if span is None else {"range": f"bytes={span.start}-{span.stop - 1}"}
         more |= {OPEN_EXPIRED: "true"} if if_expired else {}
         get = internal_environ(environ, "GET", path_of(name), "symlink=get", x_newest="true", **more)
-        return _state_of(call(self.app, get))
+        return state_of(call(self.app, get))
 
     def rows(
         self,
@@ -414,7 +414,7 @@ def _repeating(environ: Environ, name: ClientPath, stored: Mapping[str, str], mo
     return post | {environ_key(header): value for header, value in more.items()}
 
 
-def _state_of(response: SubResponse) -> NameState:
+def state_of(response: SubResponse) -> NameState:
     is_there = response.status in (HTTPStatus.OK, HTTPStatus.PARTIAL_CONTENT)
     if not is_there:
         response.discard()

@@ -7,12 +7,13 @@ Each of these locations is read with X-Newest, and the parts are only deleted on
 the parts. The parts are queued for the expirer, which waits for the downloads that are in progress
 (wire/part_holds.py). If the queue refuses them, they are deleted at once.
 
-For a native upload, a request only queues the release, and the expirer has the locations read.
+For a native upload, a request only queues the release, and the expirer has the locations read. The expirer and the
+upload reaper act without a client's request, so they also demand the proof of unused_parts.py.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from objstore.core.info import ContainerInfo
@@ -41,7 +42,8 @@ from objstore.object_access.errors import StoreUnavailable
 from objstore.object_access.store import is_gone
 from objstore.object_layer.histories import history_of
 from objstore.object_layer.legacy import container_named, location_of
-from objstore.object_layer.version_history import listed_multipart_names
+from objstore.object_layer.unused_parts import Unused, prove_unused
+from objstore.object_layer.version_history import PossibleOwner, check_stored, listed_multipart_names
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
 _CONCURRENCY = 8
@@ -76,13 +78,22 @@ class PartCleanup:
         if not (self.is_native(made.upload, info) and self.store.delete_later(_hidden(path), [entry])):
             self.release(path, info, made)
 
-    def release(self, path: ClientPath, info: ContainerInfo, made: UploadedObject, *, is_over: bool = False) -> bool:
+    def release(
+        self,
+        path: ClientPath,
+        info: ContainerInfo,
+        made: UploadedObject,
+        *,
+        is_over: bool = False,
+        is_due: Callable[[Unused], bool] | None = None,
+    ) -> bool:
         """Deletes the parts and the completion record of an upload, unless an object under `path` needs them.
 
         An upload with a commit marker keeps its parts too. Its completion has not finished, and the client may repeat
         it, which would store the object again. So does a native upload that is still open.
 
         is_over: Whether the caller knows that no request is completing the upload.
+        is_due: A daemon passes this to demand the proof of unused_parts.py, and to decide by its result.
 
         Returns whether the parts were deleted.
         """
@@ -97,7 +108,10 @@ class PartCleanup:
             return False
         if self.object_using_parts(path, info, made) is not None:
             return False
-        self.delete_listed(*(parts or self.listed_parts(path, made.upload)))
+        container, rows = parts or self.listed_parts(path, made.upload)
+        if is_due is not None and rows and not is_due(prove_unused(self.store, path, made.upload, rows)):
+            return False
+        self.delete_listed(container, rows)
         if is_over or not is_native:
             self.delete_now(_hidden(path), [upload_name(UploadState.DONE, key, made.upload)])
         return True
@@ -125,20 +139,28 @@ class PartCleanup:
     def users_of_parts(
         self, path: ClientPath, info: ContainerInfo, uploaded: UploadedObject
     ) -> Iterator[tuple[ClientPath, Mapping[str, str]]]:
-        """Yields the name and the headers of each object that needs the parts, beginning with the current one."""
+        """Yields the name and the headers of each object that needs the parts, beginning with the current one.
+
+        After the last one, it raises if a listed version that may need them cannot be read.
+        """
         info = info.for_key(path.obj or "")
-        for name in self._names(path, info, uploaded):
+        others = []
+        for name, row in self._names(path, info, uploaded):
             state = self.store.head(name)
             if state.is_there and state.headers.get(UPLOAD_ID) == uploaded.upload:
                 yield name, state.headers
+            elif row is not None:
+                others.append((row, state))
+        for row, state in others:
+            check_stored(row, state)
         self.store.check_not_converted(path, info)
 
-    def _names(self, key: ClientPath, info: ContainerInfo, uploaded: UploadedObject) -> Iterator[ClientPath]:
+    def _names(self, key: ClientPath, info: ContainerInfo, uploaded: UploadedObject) -> Iterator[PossibleOwner]:
         """Yields every name that may need the parts. An object is stored as a version before it leaves its key."""
         if info.has_versions:
             yield from history_of(self.store, key, info).multipart_names(uploaded.etag, uploaded.at)
             return
-        yield key
+        yield PossibleOwner(key)
         if (location := location_of(info)) is not None and (archive := container_named(location[0])) is not None:
             prefix = legacy_prefix(key.obj or "")
             own = "" if uploaded.at is None else prefix + uploaded.at.normal

@@ -158,7 +158,13 @@ class ObjectService:
 
     def release_parts(self, request: ObjectRequest, key: str, upload: str) -> SubResponse:
         """Executes the release that the expirer has found in its queue. The request names the bucket."""
-        self.uploads(request).cleanup.release(request.path._replace(obj=key), request.info, UploadedObject(upload))
+        path, cleanup = request.path._replace(obj=key), self.uploads(request).cleanup
+        try:
+            # The entry of the queue is the record of a deletion, so the parts need not wait.
+            cleanup.release(path, request.info, UploadedObject(upload), is_due=lambda _: True)
+        except StoreUnavailable as error:
+            _log.warning("path=%r upload=%s: the parts are kept: %s", path_of(path), upload, error)
+            raise
         return request.respond(Response(HTTPStatus.NO_CONTENT))
 
     def clear_uploads(self, request: ObjectRequest) -> None:

@@ -26,6 +26,7 @@ from objstore.core.uploads import (
     BUCKET_FLAG,
     CHECKSUM_PARAMETER,
     COMMITTING,
+    COMPLETED_VERSION,
     KEY,
     MARKS_HUNDREDS,
     PART_NUMBER_MAX,
@@ -63,13 +64,12 @@ from objstore.object_access.store import Applied, Refused, Written, is_gone
 from objstore.object_access.subrequests import path_of
 from objstore.object_access.terms import WriteTerms
 from objstore.object_layer.parts import PartCleanup, UploadedObject, uploaded_object
+from objstore.object_layer.unused_parts import Unused
 from objstore.object_layer.upload_records import RememberedRecords
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.request import POLICY_INDEX
 
-COMPLETED_VERSION = "x-object-sysmeta-objstore-version"
-"""Stored on a completion record: the version id of the object."""
 COMMIT_S_MAX = 3600.0
 """The age up to which a commit marker keeps the upload reaper from the parts. A completion that takes more than half of
 that succeeds only if its upload is still open."""
@@ -423,10 +423,10 @@ class StoredUpload:
         else:
             self._cleanup.delete_listed(*self._cleanup.listed_parts(self._key, self.id))
 
-    def release(self) -> bool:
-        """Deletes the parts of an upload that no request is completing. Returns False if an object needs them."""
+    def release(self, is_due: Callable[[Unused], bool] | None = None) -> bool:
+        """Deletes the parts of an upload that no request is completing, as PartCleanup.release() does."""
         made = uploaded_object(self._head(self._done) or {}) or UploadedObject(self.id)
-        return self._cleanup.release(self._key, self._info, made, is_over=True)
+        return self._cleanup.release(self._key, self._info, made, is_over=True, is_due=is_due)
 
     def owner(self) -> UploadedObject | None:
         """Returns an object that needs the parts, or None."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import NamedTuple, Protocol
 
@@ -11,7 +12,10 @@ from objstore.core.timestamp import ZERO, Timestamp
 from objstore.core.version_names import NULL
 from objstore.http.wsgi.listing_rows import Row
 from objstore.object_access.bound import BoundStore
+from objstore.object_access.errors import StoreUnavailable
 from objstore.object_access.store import NameState
+
+_is_md5 = re.compile(r"[0-9a-f]{32}").fullmatch
 
 
 class VersionRow(NamedTuple):
@@ -27,6 +31,13 @@ class VersionRow(NamedTuple):
         return NULL if self.is_null else self.at.normal
 
 
+class PossibleOwner(NamedTuple):
+    """A name that may have a multipart object, and the row that says so, if any."""
+
+    name: ClientPath
+    row: Row | None = None
+
+
 class VersionHistory(Protocol):
     """The versions of one key, read with the system's permissions. The methods raise OperationRefused."""
 
@@ -39,7 +50,7 @@ class VersionHistory(Protocol):
     def latest_id(self) -> str:
         """Returns the id that the Swift API lists for the current version, or else for the newest, or NO_VERSION."""
 
-    def multipart_names(self, etag: str, at: Timestamp | None) -> Iterator[ClientPath]:
+    def multipart_names(self, etag: str, at: Timestamp | None) -> Iterator[PossibleOwner]:
         """Yields each name that may have a multipart object with an S3 ETag, or with any if that is empty.
 
         at: The timestamp of one such object, if it is known. The key itself comes first.
@@ -49,18 +60,28 @@ class VersionHistory(Protocol):
 def is_multipart_row(row: Row, etag: str) -> bool:
     """Returns whether a row may describe a multipart object with an S3 ETag, or with any if that is empty."""
     md5, parameters = split(row["hash"])
-    if "swift_meta" in parameters or md5 == "unknown":
-        return True  # The column is encrypted, and the pipeline has no encryption filter or not this key.
+    if "swift_meta" in parameters or not _is_md5(md5):
+        return True  # The column is damaged, or encrypted while the pipeline has no encryption filter or not this key.
     own = parameters.get("s3_etag", "").strip('"')
-    return bool(own) and etag in ("", own)
+    # Such a row has both parameters, so damage to the name of one does not hide the object.
+    return etag in ("", own) if own else "slo_etag" in parameters
+
+
+def check_stored(row: Row, state: NameState) -> None:
+    """Raises StoreUnavailable unless a row's name has its object, or a later write or tombstone.
+
+    The object may have been quarantined, and is then neither known to be gone nor known not to need any parts.
+    """
+    if state.changed.ticks < Timestamp.from_isoformat(row["last_modified"]).ticks:
+        raise StoreUnavailable("A listed version of the key cannot be read, and may need the parts.")
 
 
 def listed_multipart_names(
     store: BoundStore, container: ClientPath, prefix: str, etag: str, own: str
-) -> Iterator[ClientPath]:
+) -> Iterator[PossibleOwner]:
     """Yields the name `own` if it is given, which may exist before its row, and then the names of matching rows."""
     if own:
-        yield container._replace(obj=own)
+        yield PossibleOwner(container._replace(obj=own))
     for row in store.rows(container, prefix):
         if row["name"] != own and is_multipart_row(row, etag):
-            yield container._replace(obj=row["name"])
+            yield PossibleOwner(container._replace(obj=row["name"]), row)

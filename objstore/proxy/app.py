@@ -35,6 +35,7 @@ from objstore.http.status import CLIENT_CLOSED_REQUEST, HTTPStatus
 from objstore.http.wsgi.environ import (
     BUCKET_NAMES,
     DELETIONS,
+    EVIDENCE,
     INFO,
     PART_HOLDS,
     SCRIPTS,
@@ -56,6 +57,7 @@ from objstore.object_access.store import ObjectStore
 from objstore.peers.local.objects import LocalObjects
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
+from objstore.proxy.deletion_evidence import DeletionEvidence
 from objstore.proxy.filter_services.bucket_names import ClaimedNames
 from objstore.proxy.filter_services.bucket_replication import replication_services
 from objstore.proxy.filter_services.deferred_deletions import DeferredDeletions
@@ -196,6 +198,7 @@ class ProxyApp:
         holds = PartHolds(deletions.write_row, self._services.clock)
         identities = self.access_keys
         collector = self._collector if self._collects else None
+        evidence = DeletionEvidence(self._services)
         readiness = ClusterReadiness(self._services)
         events = EventQueues(self._services, self)
         replication_targets = StoredReplicationTargets(self._services, self)
@@ -207,6 +210,7 @@ class ProxyApp:
             lacks_space.set(False)
             environ[INFO] = infos
             environ[DELETIONS] = deletions
+            environ[EVIDENCE] = evidence
             environ[PART_HOLDS] = holds
             environ[BUCKET_NAMES] = names
             environ[IDENTITIES] = identities

@@ -68,7 +68,7 @@ class Bucket:
 
     def keep_versions(self):
         self.ask("PUT", query="?versioning", body=_VERSIONING)
-        if self.has_swift_format:
+        if self.has_swift_format and self.policy != "files":  # That policy has no other format.
             self.command("bucket", "convert", self.name, "--to", "swift")
 
     def snapshot(self, name="monday"):

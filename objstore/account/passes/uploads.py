@@ -10,7 +10,8 @@ Most parts are deleted together with their object (object_layer/parts.py). This 
 A job covers the hidden container of one bucket, found by its name in an account's database.
 
 The pass only decides what is old enough. The object service keeps the parts of an upload for as long
-as any object or version needs them. See doc/formats/objects.md.
+as any object or version needs them, or may need them (object_layer/unused_parts.py). Parts whose owner has vanished
+without a record wait for a week (daemon/orphans.py). See doc/formats/objects.md.
 """
 
 from __future__ import annotations
@@ -20,11 +21,13 @@ import logging
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import NamedTuple
 
 from objstore.account.passes.local_accounts import UnreadableAccountJob, jobs_of_accounts
 from objstore.account.passes.uploads_settings import AccountUploadReaperSettings
 from objstore.config.settings import reads
+from objstore.core.existence import ContainerProof, Existence
 from objstore.core.names import SHARDS_PREFIX
 from objstore.core.uploads import (
     UploadState,
@@ -33,14 +36,16 @@ from objstore.core.uploads import (
     hidden_container,
     start_time_of,
 )
+from objstore.daemon import recon
 from objstore.daemon.context import DaemonContext
+from objstore.daemon.orphans import OrphanTimes
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.db.account.reaper_queries import containers_of, live_account
 from objstore.db.location import Location
-from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
+from objstore.http.wsgi.internal_client import InternalClient
 from objstore.object_access.errors import StoreUnavailable
 from objstore.object_layer.service import uploads_for_daemon
+from objstore.object_layer.unused_parts import Unused
 from objstore.object_layer.uploads import COMMIT_S_MAX, StoredUpload, UploadContainer
 from objstore.ring.model import Ring
 from objstore.ring.reload import ReloadingRing
@@ -53,10 +58,13 @@ ROTATION_S = 6 * 3600
 MIN_AGE_S = 86400.0
 """Younger uploads may still be in progress."""
 JOB_S = 60.0
+ORPHANS_KEY = "orphaned_uploads"
+"""The key in account.recon for the times at which this node first found uploads without an owner."""
 _FILTERS = ("slo", "versioned_writes", "symlink")
 """These filters determine which objects need parts."""
 _DAY_S = 86400.0
-_GONE = (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
+_SKEW_S = 900.0
+"""The error that is allowed between the clocks that have dated a bucket and one of its uploads."""
 _log = logging.getLogger("objstore.account-upload-reaper")
 
 
@@ -69,10 +77,15 @@ class ReapUploads(PassJob):
 
 
 class _Turn(NamedTuple):
-    """One run of a job: the name after which it begins, and the monotonic time at which it stops."""
+    """One run of a job: the name after which it begins, the monotonic time at which it stops, and its bucket."""
 
     marker: str
     until_s: float
+    bucket: ContainerProof
+
+    @property
+    def is_deleted(self) -> bool:
+        return self.bucket.existence is Existence.DELETED
 
 
 @dataclass(slots=True)
@@ -81,6 +94,7 @@ class AccountUploadReaper:
 
     addresses, port: They identify this node's drives in the account ring.
     abandoned_s: The age at which an incomplete upload is removed; 0 means never.
+    orphans: The uploads that wait for their second examination.
     """
 
     devices: Devices
@@ -91,6 +105,7 @@ class AccountUploadReaper:
     clock: Clock
     abandoned_s: float = 0.0
     name: str = "account-upload-reaper"
+    orphans: OrphanTimes = field(default_factory=OrphanTimes)
     _markers: dict[str, str] = field(default_factory=dict, init=False)
 
     # Finding jobs
@@ -123,45 +138,46 @@ class AccountUploadReaper:
         counts: Counter[str] = Counter()
         try:
             self._reap(job, counts)
-        except (ListingFailed, StoreUnavailable) as error:
+        except StoreUnavailable as error:
             _log.warning("account=%r bucket=%r: %s; the next pass will retry", job.account, job.bucket, error)
             counts[FAILURES] += 1
         return counts
 
     def finished(self, report: PassReport) -> Mapping[str, object]:
-        """Returns no recon values. `objstore status` shows the counts."""
-        return {}
+        """Returns the times of the orphans, for the next process. `objstore status` shows the counts."""
+        return {ORPHANS_KEY: self.orphans.current(self.clock.now().seconds)}
 
     def _reap(self, job: ReapUploads, counts: Counter[str]) -> None:
-        """Cleans the hidden container of one bucket. Raises ListingFailed or StoreUnavailable."""
-        path = f"/v1/{job.account}/{job.bucket}"
-        bucket = self.client.request("HEAD", path, headers={"x-newest": "true"})
-        bucket.discard()
-        is_gone = bucket.status in _GONE
-        if not (bucket.is_success or is_gone):
-            raise ListingFailed(path, bucket.status)
+        """Cleans the hidden container of one bucket. Raises StoreUnavailable."""
         uploads = uploads_for_daemon(self.client, job.account, job.bucket)
+        store, path = uploads.cleanup.store, uploads.request.path
+        bucket = store.container_proof(path)
+        # The proxy also considers the account, and the shards of a deleted bucket.
+        if bucket.existence is not (Existence.PRESENT if store.info(path).exists else Existence.DELETED):
+            if next(store.rows(uploads.path, "", expected=1), None) is None:
+                return
+            raise StoreUnavailable(f"no upload is removed, because the bucket may be lost: {bucket.existence.value}")
         # If the job runs out of time, the next pass continues after the last name that was tried.
-        turn = _Turn(self._markers.pop(job.key, ""), self.clock.monotonic() + JOB_S)
-        known = self._reap_uploads(job, turn, uploads, is_gone, counts)
+        turn = _Turn(self._markers.pop(job.key, ""), self.clock.monotonic() + JOB_S, bucket)
+        known = self._reap_uploads(job, turn, uploads, counts)
         if job.key not in self._markers:
             self._reap_parts(job, turn, uploads, known, counts)
-        if is_gone:  # The response is 409 while the container is not empty.
+        if turn.is_deleted:  # The response is 409 while the container is not empty.
             self.client.request("DELETE", f"/v1/{job.account}/{hidden_container(job.bucket)}").discard()
 
-    def _reap_uploads(
-        self, job: ReapUploads, turn: _Turn, uploads: UploadContainer, is_gone: bool, counts: Counter[str]
-    ) -> set[str]:
+    def _reap_uploads(self, job: ReapUploads, turn: _Turn, uploads: UploadContainer, counts: Counter[str]) -> set[str]:
         """Tries to delete the uploads that are due, and returns the ids of all uploads that have a record."""
-        (marker, until_s), known = turn, set()
+        is_gone, known = turn.is_deleted, set()
         for state in (UploadState.DONE, UploadState.OPEN):
             for key, upload, row in uploads.listed(state):
                 known.add(upload)
-                if job.key in self._markers or row["name"] <= marker or not (is_gone or self._is_due(state, upload)):
+                if job.key in self._markers or row["name"] <= turn.marker:
+                    continue
+                if not (is_gone or self._is_due(state, upload)):
                     continue
                 if is_gone or state is UploadState.OPEN or not self._may_be_committed(uploads.upload(key, upload)):
-                    self._end(job, uploads.upload(key, upload), state, counts)
-                if self.clock.monotonic() > until_s:
+                    self._end(job, turn, uploads.upload(key, upload), state, counts)
+                if self.clock.monotonic() > turn.until_s:
                     self._markers[job.key] = row["name"]
         return known
 
@@ -181,7 +197,7 @@ class AccountUploadReaper:
             if upload in known or not self._is_due(UploadState.DONE, upload):
                 continue
             if (found := uploads.upload_of_parts(upload)) is not None:
-                self._end(job, found, None, counts)
+                self._end(job, turn, found, None, counts)
             if self.clock.monotonic() > turn.until_s:
                 self._markers[job.key] = after_parts(upload)
                 return
@@ -191,22 +207,44 @@ class AccountUploadReaper:
         began = upload.commit_time()
         return began is not None and self.clock.now().seconds - began.seconds < COMMIT_S_MAX
 
-    def _end(self, job: ReapUploads, upload: StoredUpload, state: UploadState | None, counts: Counter[str]) -> None:
-        """`state` is that of the upload's record, or None if it has none."""
+    def _end(
+        self, job: ReapUploads, turn: _Turn, upload: StoredUpload, state: UploadState | None, counts: Counter[str]
+    ) -> None:
+        """`state` is that of the upload's record in the listing, or None if it has none."""
         try:
             if state is UploadState.OPEN:
                 if upload.abort():
                     counts["removed"] += 1
-            elif state is None and upload.owner() is not None:  # The usual result costs no further reads.
+            elif state is None and (upload.owner() is not None or upload.open_record() is not None):
+                self.orphans.forget(upload.id)  # An owner is the usual result, and costs no further reads.
                 counts["needed"] += 1
             elif not (state is None and self._may_be_committed(upload)):
-                counts["removed" if upload.release() else "needed"] += 1
+                counts[self._release(turn, upload)] += 1
         except StoreUnavailable as error:
             why = "the upload was not removed; the next pass will retry"
             _log.warning(
                 "account=%r bucket=%r upload=%s problem=%r: %s", job.account, job.bucket, upload.id, str(error), why
             )
             counts[FAILURES] += 1
+
+    def _release(self, turn: _Turn, upload: StoredUpload) -> str:
+        """Deletes the parts of an upload if they are proven unused. Returns the counter for the result."""
+        result = "needed"
+
+        def is_due(why: Unused) -> bool:
+            nonlocal result
+            if not turn.is_deleted and start_time_of(upload.id).seconds + _SKEW_S < turn.bucket.created.seconds:
+                raise StoreUnavailable("The parts are older than their bucket, whose first database may be lost.")
+            result = "orphaned"  # `objstore check --repair` reads all drives, and so can also remove unlisted ones.
+            if why is Unused.INFERRED:
+                return self.orphans.has_waited(upload.id, self.clock.now().seconds)
+            return why is Unused.RECORDED
+
+        if upload.release(is_due):
+            result = "removed"
+        if result != "orphaned":
+            self.orphans.forget(upload.id)
+        return result
 
 
 def is_responsible(container: str, index: int, primary_count: int, now_s: float) -> bool:
@@ -230,4 +268,12 @@ def factory(surroundings: DaemonContext[AccountUploadReaperSettings]) -> Account
         InternalClient(pipeline, "objstore account-upload-reaper"),
         surroundings.clock,
         settings.abandoned_after_days * _DAY_S,
+        orphans=_stored_orphans(settings.recon_directory),
     )
+
+
+def _stored_orphans(recon_directory: Path) -> OrphanTimes:
+    try:
+        return OrphanTimes.from_json(recon.read(recon.recon_file(recon_directory, "account")).get(ORPHANS_KEY))
+    except OSError:
+        return OrphanTimes()

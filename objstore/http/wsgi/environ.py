@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Any, NamedTuple, Protocol
 
+from objstore.core.existence import ContainerProof
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
 from objstore.core.names import ClientPath, client_path
 from objstore.core.policy import Policy
@@ -41,6 +42,8 @@ ACL = "objstore.acl"
 """The text of the applicable ACL, or None. It is set just before AUTHORIZE is called."""
 INFO = "objstore.info"
 """The InfoService. It is set before the first filter of a pipeline runs (config.loader.load_app)."""
+EVIDENCE = "objstore.evidence"
+"""The EvidenceService. It is set before the first filter runs."""
 DELETIONS = "objstore.deletions"
 """The DeletionService. It is set before the first filter runs."""
 DELETE_AFTER = "objstore.delete_after"
@@ -236,6 +239,21 @@ class InfoService(Protocol):
 
     def storage_classes(self) -> Mapping[str, Policy]:
         """Returns the policy of each storage class that has one."""
+
+
+class EvidenceService(Protocol):
+    """The reads that precede a daemon's deletion of unused data. They do not rely on the container's cached info."""
+
+    def container(self, account: str, container: str) -> ContainerProof:
+        """Queries all replicas of a container."""
+
+    def entries(
+        self, environ: Environ, key: tuple[str, str, str], policies: Sequence[int]
+    ) -> Mapping[Timestamp, bool] | None:
+        """Returns the ids that a key's drives have, with False for a tombstone, or None if too few drives respond."""
+
+    def stored(self, environ: Environ, name: tuple[str, str, str], policies: Sequence[int]) -> ObjectInfo:
+        """Returns what a quorum of the drives has under a stored name, even if its container does not exist."""
 
 
 class DeletionService(Protocol):

@@ -15,7 +15,7 @@ from objstore.core.version_names import AFTER_IDS, NULL, VERSION_ID
 from objstore.object_access.bound import BoundStore
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import NameState, ObjectStore
-from objstore.object_layer.version_history import VersionRow, is_multipart_row
+from objstore.object_layer.version_history import PossibleOwner, VersionRow, is_multipart_row
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import WRITTEN
 
@@ -77,11 +77,12 @@ class KeyEntries(NamedTuple):
             return headers.get(SHOWN_ID) or headers[LATEST_MARKER]
         return next((entry.position for entry in self.entries(is_brief=True)), NO_VERSION)
 
-    def multipart_names(self, etag: str, at: Timestamp | None) -> Iterator[ClientPath]:
-        yield self.path  # The current entry may exist before its row does.
+    def multipart_names(self, etag: str, at: Timestamp | None) -> Iterator[PossibleOwner]:
+        yield PossibleOwner(self.path)  # The current entry may exist before its row does.
         for entry in self.entries():
             if is_multipart_row(entry.row, etag):
-                yield self.name_of(None) if entry.is_null else self.path._replace(obj=entry.row["name"])
+                name = self.name_of(None) if entry.is_null else self.path._replace(obj=entry.row["name"])
+                yield PossibleOwner(name, entry.row)
 
 
 def entry_path(key: ClientPath, at: Timestamp | None) -> ClientPath:

@@ -58,7 +58,7 @@ from objstore.object_access.store import (
     is_gone,
     written_time,
 )
-from objstore.object_layer.version_history import VersionRow, listed_multipart_names
+from objstore.object_layer.version_history import PossibleOwner, VersionRow, listed_multipart_names
 from objstore.object_layer.versions.sharing import guard_of_removal
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import WRITTEN
@@ -179,8 +179,8 @@ class KeyVersions:
             return current.version.normal if current.version is not None else NULL
         return row.at.normal if (row := self.newest()) is not None else NO_VERSION
 
-    def multipart_names(self, etag: str, at: Timestamp | None) -> Iterator[ClientPath]:
-        yield self.path  # An object is stored as a version before it leaves its key.
+    def multipart_names(self, etag: str, at: Timestamp | None) -> Iterator[PossibleOwner]:
+        yield PossibleOwner(self.path)  # An object is stored as a version before it leaves its key.
         hidden, key = self.path._replace(container=versions_container(self.path.container or "")), self.path.obj or ""
         yield from listed_multipart_names(
             self.bound, hidden, f"\0{key}\0", etag, "" if at is None else version_name(key, at)

@@ -7,7 +7,7 @@ from contextlib import closing
 from http import HTTPStatus
 from typing import NamedTuple
 
-from objstore.consistency.entry_quorum import EntryQuorum, Position, TombstonePush
+from objstore.consistency.entry_quorum import LIVE, EntryQuorum, Position, TombstonePush
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.joint_quorum import replica_slots_of
 from objstore.consistency.quorum import fragment_read_quorum, fragment_write_quorum, majority
@@ -108,6 +108,17 @@ class KeySurvey:
                 self._is_confirmed(position, self.head_of(name_at(self._names[2], position), is_thorough=True))
             green.sleep(backoff_s(attempt - 1, 0.0) if attempt else 0.0)
         raise EntriesUnavailable
+
+    def stored_ids(self) -> dict[int, bool]:
+        """Returns each id that any member has a record of, and whether one has its entry rather than a tombstone."""
+        found: dict[int, bool] = {}
+        bound = ABOVE_ALL.ticks
+        while bound:
+            pages = self.pages(Timestamp(bound)).pages.values()
+            for ticks, state in (item for page in pages for item in page.states.items()):
+                found[ticks] = found.get(ticks, False) or state in LIVE
+            bound = max(page.lowest for page in pages)
+        return found
 
     def head_of(self, name: str, *, is_thorough: bool = False) -> ObjectReadResult:
         """Reads the headers of one entry from a quorum."""

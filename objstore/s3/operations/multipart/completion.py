@@ -22,6 +22,7 @@ from objstore.core.names import quoted, text_of
 from objstore.core.row_etag import joined
 from objstore.core.uploads import (
     COMMITTING,
+    COMPLETED_VERSION,
     KEY,
     PART_NUMBER_MAX,
     PARTS,
@@ -34,7 +35,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import KnownSegment
 from objstore.http.wsgi.response import Response
 from objstore.object_layer.service import ObjectService
-from objstore.object_layer.uploads import COMPLETED_VERSION, StoredUpload, UploadedPart
+from objstore.object_layer.uploads import StoredUpload, UploadedPart
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.s3 import encryption
 from objstore.s3.call import VERSION_ID, S3Call, written_version

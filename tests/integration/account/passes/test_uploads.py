@@ -5,7 +5,6 @@ from functools import partial
 import pytest
 
 from objstore.account.passes.uploads import AccountUploadReaper, ReapUploads, is_responsible
-from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import UploadState, commit_marker_name, hidden_container, upload_name
 from objstore.daemon.pass_ import EVERYTHING
 from objstore.http.wsgi.environ import BEFORE_COMMIT
@@ -14,21 +13,12 @@ from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from tests.support.encryption import RECORDED_SECRET, encrypting
+from tests.support.late_daemons import LateClock
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import ACCOUNT, Upload, behind, to_go
 from tests.support.storage_nodes import eventually
 
 DAY_S = 86400.0
-
-
-class LateClock(SystemClock):
-    """Wall time that runs some seconds ahead."""
-
-    def __init__(self, ahead_s):
-        self.ahead_s = ahead_s
-
-    def now(self):
-        return Timestamp.from_seconds(super().now().seconds + self.ahead_s)
 
 
 @pytest.fixture
