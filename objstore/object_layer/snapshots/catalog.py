@@ -15,6 +15,7 @@ import random
 from collections.abc import Callable
 from functools import partial
 
+from objstore.core.existence import Existence
 from objstore.core.names import RESERVED, ClientPath
 from objstore.core.snapshots import (
     CATALOG_NAME,
@@ -92,7 +93,7 @@ class BucketSnapshots:
 
     def maintain(self, now_s: int) -> SnapshotCatalog:
         """Follows the schedule, and completes interrupted changes. Several nodes may do so at the same time."""
-        if not self._store.info(self._bucket).exists:
+        if self._is_deleted():
             return self._change(lambda catalog: SnapshotCatalog(*catalog[:2]))
         try:
             self._finish(self._change(lambda catalog: catalog.adding_due(now_s)))
@@ -116,10 +117,18 @@ class BucketSnapshots:
         rows = store.page(self._hidden, query)
         records = [(self._hidden._replace(obj=row["name"]), KeyPins.load(row["content_type"])) for row in rows]
         bounded_map(_SWEEP_CONCURRENCY, delete, [each for each in records if each[1].is_obsolete(catalog)])
-        if not (rows or marker or store.info(self._bucket).exists):
+        if not (rows or marker) and self._is_deleted():
             store.delete(self._name, terms=self._if_it_is(catalog))
             store.delete(self._hidden)
         return rows[-1]["name"] if rows else ""
+
+    def _is_deleted(self) -> bool:
+        """Returns whether the bucket is deleted. Raises if it is not found, but may only have lost its database."""
+        if self._store.info(self._bucket).exists:
+            return False
+        if (found := self._store.container_proof(self._bucket).existence) is not Existence.DELETED:
+            raise StoreUnavailable(f"The bucket is missing, but not known to be deleted: {found.value}.")
+        return True
 
     def _prepare(self) -> None:
         """Checks that the bucket can have snapshots, and creates the hidden container. Raises LockRefused too."""

@@ -1,6 +1,7 @@
 """Snapshots through both APIs: their contents, what they keep, who may use them, and their schedule."""
 
 import random
+import time
 from base64 import b64encode
 from contextlib import closing
 from hashlib import md5
@@ -8,9 +9,12 @@ from urllib.parse import quote, urlencode
 
 import pytest
 
+from objstore.config.cluster import load_cluster
+from objstore.container.passes.lifecycle.snapshots import SnapshotUpkeep
 from objstore.core import snapshots
 from objstore.core.snapshots import alias_of, snapshots_container
 from objstore.http.wsgi.environ import BEFORE_COMMIT
+from objstore.http.wsgi.internal_client import InternalClient
 from objstore.object_layer import page_reads
 from objstore.object_layer.snapshots import reads
 from objstore.runtime.concurrency.bounded_map import bounded_map
@@ -523,3 +527,21 @@ def test_the_marker_of_a_lifecycle_rule_leaves_the_version_that_it_follows(nodes
     held = world.put(bucket, "k")
     world.run(bucket, 3)
     assert world.versions(bucket) == ["marker", held]
+
+
+def test_the_snapshots_of_a_bucket_outlast_the_loss_of_its_database(nodes, bucket):
+    bucket.put("k", b"first")
+    bucket.snapshot()
+    bucket.put("k", b"second")
+    proxy = nodes.proxy()
+    digest = load_cluster(nodes.directory).secrets.hash_path("AUTH_main", bucket.name)
+    folders = list(nodes.directory.glob(f"node*/*/containers/*/*/{digest}"))
+    for folder in folders:
+        folder.rename(folder.with_name("aside"))
+    upkeep = SnapshotUpkeep(InternalClient(FilteredClient(proxy).app, "test"), "AUTH_main", bucket.name)
+    with proxy.app.infos.changing("AUTH_main", bucket.name):  # This drops the cached settings.
+        counts = upkeep.run(time.time(), 1, lambda: True)
+        for folder in folders:
+            folder.with_name("aside").rename(folder)
+    assert bucket.contents() == {"k": b"first"}
+    assert counts == {"failures": 1}
