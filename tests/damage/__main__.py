@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import signal
 import sys
 import tempfile
 from collections import defaultdict
@@ -33,6 +34,7 @@ def main(argv: list[str] | None = None) -> int:
     arguments = _parser().parse_args(argv)
     if not (arguments.seeds or arguments.controls or arguments.case):
         _parser().error("name --seeds, --controls or --case")
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # The stores are then removed.
     simulation.prepare()
     runs = []
     for layout, name, outcome in _run_all(arguments):

@@ -49,8 +49,8 @@ class Aftermath(NamedTuple):
                     yield Violation(Broken.SPREAD, f"{node} has a changed copy of {write.path!r} {write.name}")
 
     def unrepaired(self) -> Iterator[Violation]:
-        """Yields what a damaged drive still lacks, or has wrong."""
-        for node in sorted(self.end.keys() & self.damaged):
+        """Yields what a damaged drive still lacks, or has wrong. If no drive is damaged, it examines all."""
+        for node in sorted(self.end.keys() & self.damaged or self.end):
             end, others = self.end[node], [drive for other, drive in self.end.items() if other != node]
             right = {each[:2]: each.digest for each in _writes(self.before[node])}
             for write in sorted(_writes(self.before[node]) - _writes(self.after[node])):
@@ -59,6 +59,8 @@ class Aftermath(NamedTuple):
             for write in sorted(_writes(self.after[node]) & _writes(end), key=str):
                 if right.get(write[:2], write.digest) != write.digest:
                     yield Violation(Broken.NOT_REPAIRED, f"{node} has a damaged copy of {write.path!r} {write.name}")
+            if not end.has_configuration:
+                yield Violation(Broken.NOT_REPAIRED, f"{node} has no intact copy of the configuration")
             for name, database in self.before[node].databases.items():
                 own, peers = (
                     end.databases.get(name),

@@ -2,9 +2,19 @@
 
 from __future__ import annotations
 
+from enum import Enum, auto
 from typing import NamedTuple
 
 from tests.damage.damage import Harm
+
+
+class EarlyReads(Enum):
+    """When clients read everything besides at the end. A read may repair the damage before a daemon meets it."""
+
+    NONE = auto()
+    AT_ONCE = auto()
+    AFTER_AUDITS = auto()
+    """The auditors have quarantined what they found, and nothing has been repaired yet."""
 
 
 class Case(NamedTuple):
@@ -13,7 +23,6 @@ class Case(NamedTuple):
     database: The path of the database to damage.
     drives: The number of drives to damage.
     creates_again: Clients send CreateBucket for their buckets after the damage.
-    reads_early: Clients read everything before any daemon has run.
     """
 
     layout: str
@@ -26,7 +35,7 @@ class Case(NamedTuple):
     bit: int = 0
     drives: int = 1
     creates_again: bool = False
-    reads_early: bool = False
+    early_reads: EarlyReads = EarlyReads.NONE
 
 
 def _lost(bucket: str, **more: bool) -> Case:
@@ -37,7 +46,13 @@ CASES = {
     "account-deleted": Case("replicas", "account database", "stat row", "^delete_timestamp", "AUTH_admin", bit=1),
     "older-version": Case("single", "volume", "object body", "/native/native-history"),
     "older-fragments": Case(
-        "2+2", "volume", "object body", "/native/native-history", position=0.99, drives=2, reads_early=True
+        "2+2",
+        "volume",
+        "object body",
+        "/native/native-history",
+        position=0.99,
+        drives=2,
+        early_reads=EarlyReads.AFTER_AUDITS,
     ),
     "lost-bucket": _lost("plain"),
     "lost-snapshots": _lost("hidden"),

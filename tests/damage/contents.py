@@ -10,6 +10,7 @@ from base64 import b64decode
 from collections.abc import Iterator
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
+from hashlib import sha256
 from pathlib import Path
 from typing import NamedTuple
 from zlib import crc32
@@ -22,6 +23,18 @@ from objstore.storage.packed.records import HEADER, HEADER_BYTES
 _METADATA = "user.swift.metadata"
 _TIME = slice(16)
 """The part of a name or of a column that has the time of the data, without an offset or later times."""
+_SHARD_RANGES = "SELECT name, lower, upper, deleted, state FROM shard_range"
+_TOTALS = (
+    (
+        "SELECT total(object_count), total(bytes_used) FROM policy_stat",
+        "SELECT total(NOT deleted), total(size) FROM object",
+    ),
+    (
+        "SELECT total(container_count), total(bytes_used) FROM account_stat",
+        "SELECT total(NOT deleted), total(bytes_used) FROM container",
+    ),
+)
+"""For a container and for an account, the queries of the stored totals and of the true ones."""
 
 
 class LogRecord(NamedTuple):
@@ -61,7 +74,7 @@ class Fact(NamedTuple):
 
 @dataclass
 class DatabaseContents:
-    """path: The account and the container that the file names. is_sound: It passes SQLite's own check."""
+    """path: The account and the container that the file names. is_sound: It passes SQLite's check, and its totals add up."""
 
     path: str = ""
     facts: set[Fact] = field(default_factory=set)
@@ -73,23 +86,31 @@ class DriveContents:
     """objects: The live writes of each object whose newest write is no tombstone.
     databases: By hash.
     quarantined: The hashes in quarantine.
+    has_configuration: Its copy of the configuration is intact.
     """
 
     objects: dict[tuple[str, str], set[StoredWrite]]
     databases: dict[str, DatabaseContents]
     quarantined: set[str]
+    has_configuration: bool
 
     @classmethod
     def of(cls, drive: Path) -> DriveContents:
         objects = {key: own for directory in sorted(drive.glob("objects*")) for key, own in _objects(directory)}
         databases = {each.parent.name: each for each in sorted(drive.glob("[ac]*s/*/*/*/*.db"))}
         quarantined = {each.name[:32] for each in drive.glob("quarantined/*/*")}
-        return cls(objects, {name: _database(path) for name, path in databases.items()}, quarantined)
+        contents = {name: _database(path) for name, path in databases.items()}
+        return cls(objects, contents, quarantined, _is_sealed(drive / "configuration/sealed"))
 
 
 def drives_of(root: Path) -> dict[str, DriveContents]:
     """Returns the contents of each node's drive."""
     return {drive.parent.name: DriveContents.of(drive) for drive in sorted(root.glob("nodes/*/*"))}
+
+
+def _is_sealed(path: Path) -> bool:
+    first, _, rest = path.read_bytes().partition(b"\n") if path.exists() else (b"", b"", b"")
+    return first == b"objstore-configuration 1 " + sha256(rest).hexdigest().encode()
 
 
 # Objects
@@ -171,7 +192,12 @@ def _database(path: Path) -> DatabaseContents:
                 f"SELECT name, {columns}, deleted FROM {'container' if is_account else 'object'}"
             )
             _add_stat_row(found, connection, is_account)
-            found.is_sound = connection.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
+            for name, *value in () if is_account else connection.execute(_SHARD_RANGES):
+                found.facts.add(Fact("shard range", str(name), tuple(value)))
+            totals = [connection.execute(each).fetchall() for each in _TOTALS[is_account]]
+            found.is_sound = (
+                connection.execute("PRAGMA integrity_check").fetchall() == [("ok",)] and totals[0] == totals[1]
+            )
     with suppress(FileNotFoundError):
         for *_, items in pending_records((path.parent / f"{path.parent.name}.db.pending").read_bytes()):
             if len(items) >= 6:

@@ -183,7 +183,7 @@ class Judge:
         if bucket.versioning:
             self._read_listing("list_versions", at)
         elif not bucket.uploads:
-            self._read_count(at)
+            self._read_totals(at)
         if bucket.uploads:
             self._read("list_uploads", at)
             self._read("list_parts", at._replace(key=bucket.uploads[-1].key), upload=0)
@@ -205,15 +205,17 @@ class Judge:
         if not self._is_error(request, at, actual) and (wrong := self._differs_from_all(wanted, actual)):
             self._report(Broken.WRONG_SETTING if name == "settings" else Broken.WRONG_LISTING, request, wrong[1])
 
-    def _read_count(self, at: Place) -> None:
+    def _read_totals(self, at: Place) -> None:
         try:
-            count = self.client.send(at._replace(api=SWIFT), "HEAD").headers.get("x-container-object-count")
+            headers = self.client.send(at._replace(api=SWIFT), "HEAD").headers
         except Failed:
             return  # The request for the settings has met the same.
-        objects = [model.bucket(at).current_objects().keys() for model in self.expected.models]
-        least, most = set.intersection(*map(set, objects)), set().union(*objects)
-        if not self.expected.unjudged and count not in map(str, range(len(least), len(most) + 1)):
-            self._report(Broken.WRONG_LISTING, f"count {_shown(at)}", f"expected {len(most)} objects, got {count}")
+        objects = [model.bucket(at).current_objects() for model in self.expected.models]
+        for name, measure in (("object-count", lambda version: 1), ("bytes-used", lambda version: version.size)):
+            by_key = [[measure(one[key]) if key in one else 0 for one in objects] for key in set().union(*objects)]
+            least, most, shown = sum(map(min, by_key)), sum(map(max, by_key)), headers.get(f"x-container-{name}", "")
+            if not self.expected.unjudged and not (shown.isdigit() and least <= int(shown) <= most):
+                self._report(Broken.WRONG_LISTING, f"totals {_shown(at)}", f"expected the {name} {most}, got {shown}")
 
     def _read_listing(self, name: str, at: Place, snapshot: tuple[int, str] | None = None) -> None:
         given, sent = ({"snapshot": each} for each in snapshot) if snapshot else ({}, {})

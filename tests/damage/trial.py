@@ -10,7 +10,7 @@ from pathlib import Path
 
 from tests.damage import store
 from tests.damage.aftermath import Aftermath, Drives, changed_writes
-from tests.damage.cases import Case
+from tests.damage.cases import Case, EarlyReads
 from tests.damage.catalogue import Scope, unknown_files
 from tests.damage.cluster import REPLICATORS, SimulatedDirectory, StartRefused
 from tests.damage.contents import StoredWrite, drives_of
@@ -31,6 +31,7 @@ between, because a drive that has not been compared for a week is stale.
 """
 _DAYS = int(sum(pause_s for pause_s, _ in _ROUNDS) // DAY_S)
 _DRIVE_COUNTS = {1: (1,), 3: (1, 1, 1, 1, 2, 3), 4: (1, 1, 1, 1, 2, 2, 3, 4)}
+_AUDITORS = ("account-auditor", "container-auditor", "object-auditor")
 _HISTORY = ("quarantined",)
 """The problems that the status may still report after a repair."""
 
@@ -56,8 +57,8 @@ class Trial:
     def run(self) -> None:
         """Fills in `outcome`."""
         chance = self._chance = random.Random(f"{self.layout.name} {self.seed}")
-        is_serving, reads_early, is_remote = (chance.random() < 0.5 and not self.case for _ in range(3))
-        reads_early |= bool(self.case and self.case.reads_early)
+        is_serving, is_remote = (chance.random() < 0.5 and not self.case for _ in range(2))
+        early_reads = self.case.early_reads if self.case else chance.choice(list(EarlyReads))
         self._cluster = SimulatedDirectory(self.root, reads_drives=not is_remote)
         self._judge = Judge(self._cluster, self.expected)
         if is_serving:
@@ -69,7 +70,9 @@ class Trial:
         self._harmed = {each.path for own in changed_writes(before, after).values() for each in own}
         written = {}
         if is_serving or self._start(damage):
-            if reads_early:
+            if early_reads is EarlyReads.AFTER_AUDITS:
+                self._cluster.run_daemons(_AUDITORS)
+            if early_reads is not EarlyReads.NONE:
                 self._judge.read_everything()
             written = self._write(after)
             self._wait_and_read(damage)
