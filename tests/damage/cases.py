@@ -57,6 +57,7 @@ CASES = {
     "lost-bucket": _lost("plain"),
     "lost-snapshots": _lost("hidden"),
     "recreated-bucket": _lost("locked", creates_again=True),
+    "recreated-parts": _lost("native", creates_again=True),
     "damaged-manifest": Case("single", "volume", "object body", "/plain/plain-joined "),
     "spreading-quota": Case(
         "replicas", "container database", "setting value", "Quota-Bytes", "AUTH_admin/guarded", bit=3

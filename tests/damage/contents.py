@@ -74,7 +74,9 @@ class Fact(NamedTuple):
 
 @dataclass
 class DatabaseContents:
-    """path: The account and the container that the file names. is_sound: It passes SQLite's check, and its totals add up."""
+    """path: The account and the container that the file names.
+    is_sound: It passes SQLite's check, and its totals are those of its rows.
+    """
 
     path: str = ""
     facts: set[Fact] = field(default_factory=set)
