@@ -40,7 +40,9 @@ class Aftermath(NamedTuple):
 
     def spread(self) -> Iterator[Violation]:
         """Yields what only the damage has produced, but an undamaged drive now has."""
-        for node in self.end.keys() - self.damaged:
+        for node in sorted(self.end.keys() - self.damaged):
+            if self.end[node].configuration != self.before[node].configuration:
+                yield Violation(Broken.SPREAD, f"{node} has replaced its intact copy of the configuration")
             for fact in sorted(self._false_facts() & _facts(self.end[node]), key=str):
                 yield Violation(Broken.SPREAD, f"{node} has taken the {fact.kind} {fact.name!r}: {fact.value!r:.200}")
             right = {each[:2]: each.digest for each in _writes(self.before[node])}
@@ -59,7 +61,7 @@ class Aftermath(NamedTuple):
             for write in sorted(_writes(self.after[node]) & _writes(end), key=str):
                 if right.get(write[:2], write.digest) != write.digest:
                     yield Violation(Broken.NOT_REPAIRED, f"{node} has a damaged copy of {write.path!r} {write.name}")
-            if not end.has_configuration:
+            if not end.configuration:
                 yield Violation(Broken.NOT_REPAIRED, f"{node} has no intact copy of the configuration")
             for name, database in self.before[node].databases.items():
                 own, peers = (

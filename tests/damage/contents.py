@@ -88,13 +88,13 @@ class DriveContents:
     """objects: The live writes of each object whose newest write is no tombstone.
     databases: By hash.
     quarantined: The hashes in quarantine.
-    has_configuration: Its copy of the configuration is intact.
+    configuration: The digest of its copy of the configuration, or "" if that is not intact.
     """
 
     objects: dict[tuple[str, str], set[StoredWrite]]
     databases: dict[str, DatabaseContents]
     quarantined: set[str]
-    has_configuration: bool
+    configuration: str
 
     @classmethod
     def of(cls, drive: Path) -> DriveContents:
@@ -102,7 +102,7 @@ class DriveContents:
         databases = {each.parent.name: each for each in sorted(drive.glob("[ac]*s/*/*/*/*.db"))}
         quarantined = {each.name[:32] for each in drive.glob("quarantined/*/*")}
         contents = {name: _database(path) for name, path in databases.items()}
-        return cls(objects, contents, quarantined, _is_sealed(drive / "configuration/sealed"))
+        return cls(objects, contents, quarantined, _sealed_digest(drive / "configuration/sealed"))
 
 
 def drives_of(root: Path) -> dict[str, DriveContents]:
@@ -110,9 +110,10 @@ def drives_of(root: Path) -> dict[str, DriveContents]:
     return {drive.parent.name: DriveContents.of(drive) for drive in sorted(root.glob("nodes/*/*"))}
 
 
-def _is_sealed(path: Path) -> bool:
+def _sealed_digest(path: Path) -> str:
     first, _, rest = path.read_bytes().partition(b"\n") if path.exists() else (b"", b"", b"")
-    return first == b"objstore-configuration 1 " + sha256(rest).hexdigest().encode()
+    is_intact = first == b"objstore-configuration 1 " + sha256(rest).hexdigest().encode()
+    return json.loads(rest.partition(b"\n")[0])["digest"] if is_intact else ""
 
 
 # Objects

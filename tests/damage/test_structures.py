@@ -37,7 +37,7 @@ def test_the_regions_of_a_database_are_its_values_on_every_page(tmp_path):
 
 
 def healthy():
-    drive = DriveContents({KEY: {WRITE}}, {"hash": DatabaseContents("a/c", {ROW, QUOTA}, True)}, set(), True)
+    drive = DriveContents({KEY: {WRITE}}, {"hash": DatabaseContents("a/c", {ROW, QUOTA}, True)}, set(), "digest")
     return {"n1": drive, "n2": deepcopy(drive)}
 
 
