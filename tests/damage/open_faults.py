@@ -9,23 +9,77 @@ from tests.damage.violations import Broken, Outcome
 
 
 class OpenFault(NamedTuple):
-    """structure: A regular expression for the beginning of `kind of file: structure`.
-    is_tolerated: Whether it concerns damage that must be invisible, or damage beyond that.
+    """is_tolerated: Whether it concerns damage that must be invisible, or damage beyond that.
+    damage: A regular expression that is searched in `harm in kind of file: structure`.
     """
 
     cause: str
     is_tolerated: bool
-    structure: str
-    broken: tuple[Broken, ...]
+    damage: str
+    broken: set[Broken]
 
 
-OPEN_FAULTS: tuple[OpenFault, ...] = ()
+_WRITES = " in (volume|object file|metadata file):"
+_AS_IF_NEVER_WRITTEN = {Broken.FALSE_404, Broken.FALSE_REFUSAL, Broken.WRONG_LISTING, Broken.WEAKER_PROTECTION}
+_AS_BEFORE = {Broken.OLD_DATA, Broken.WRONG_DATA}
+_UNREPORTED = {Broken.CHECK_OK, Broken.STATUS_OK}
+
+OPEN_FAULTS = (
+    # Beyond tolerance
+    OpenFault(
+        "A write that is lost or in quarantine counts as never made, even a lock, a pin or a register.",
+        False, _WRITES, {*_AS_IF_NEVER_WRITTEN, *_AS_BEFORE, Broken.STATUS_OK},
+    ),
+    OpenFault(
+        "An account's database that is lost or in quarantine counts as never created.",
+        False, " in account database:", {*_AS_IF_NEVER_WRITTEN - {Broken.FALSE_REFUSAL}, Broken.STATUS_OK},
+    ),
+    OpenFault(
+        "So does a container's, which alone has the bucket's settings. Its rows and settings have no checksums.",
+        False, " in container database:", {*_AS_IF_NEVER_WRITTEN, *_AS_BEFORE, Broken.WRONG_SETTING, *_UNREPORTED},
+    ),
+    OpenFault(
+        "Pending rows have no checksums, and an unreadable one is skipped.",
+        False, " in pending file:", {Broken.WRONG_LISTING, *_UNREPORTED},
+    ),
+    OpenFault(
+        "The lifecycle daemon removes a delete marker if the listing has no version behind it.",
+        False, " in pending file:", {Broken.DELETED, Broken.OLD_DATA},
+    ),
+    OpenFault(
+        "An anonymous request gets 404 while the account's servers refuse their drives.",
+        False, " in drive label:", {Broken.FALSE_404},
+    ),
+    OpenFault(
+        "The status does not know that a drive's servers cannot read this file.",
+        False, "read error in layout state:", {Broken.STATUS_OK},
+    ),
+    OpenFault(
+        "Damage to DIR/etc passes for an operator's edit, and replaces the copy on every drive.",
+        False, " in (ring builder|cluster settings):", {Broken.SPREAD},
+    ),
+    # Tolerated damage
+    OpenFault(
+        "A setting has no checksum, and the greater value or the later timestamp wins.",
+        True, "flipped bit in container database: setting",
+        {Broken.SPREAD, Broken.WRONG_SETTING, Broken.WEAKER_PROTECTION, *_UNREPORTED},
+    ),
+    OpenFault(
+        "A replica with an invalid timestamp responds with 500, and is never replaced.",
+        True, "flipped bit in container database: stat row", {Broken.NOT_REPAIRED},
+    ),
+    OpenFault(
+        "An unreadable record is not taken for damage, so it stays, and ends the check of its drive.",
+        True, "read error in volume:", {Broken.NOT_REPAIRED},
+    ),
+    OpenFault(
+        "The start ends if it cannot read this file, although it does without a missing one.",
+        True, "read error in generation:", {Broken.FAILURE},
+    ),
+)  # fmt: skip
 
 
 def is_open(outcome: Outcome, broken: Broken) -> bool:
-    return any(
-        each.is_tolerated == outcome.is_tolerated
-        and broken in each.broken
-        and re.match(each.structure, outcome.structure)
-        for each in OPEN_FAULTS
-    )
+    damage = f"{outcome.harm} in {outcome.structure}"
+    own = (each for each in OPEN_FAULTS if each.is_tolerated == outcome.is_tolerated and broken in each.broken)
+    return any(re.search(each.damage, damage) for each in own)
