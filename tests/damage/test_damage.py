@@ -57,7 +57,7 @@ def test_the_whole_store_on_one_drive_is_clean_without_damage_and_shows_an_open_
 
 
 def test_one_bucket_on_several_drives_is_clean_without_damage_and_survives_a_damaged_account():
-    options = "--layout", "replicas", "2+2", "--buckets", "native"
+    options = "--layout", "replicas", "2+2", "--buckets", "trash"
     runs, _ = passes(*options, "--controls", 1, "--case", "account-deleted")
 
     assert runs == {"replicas control 1": set(), "2+2 control 1": set(), "replicas account-deleted": set()}
