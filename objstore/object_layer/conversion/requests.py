@@ -154,12 +154,14 @@ def _joined(store: ObjectStore, request: ObjectRequest, execute: Execute) -> Sub
                 continue
         elif running.done is not None and (not marker or running.is_done(marker) != is_done):
             own.pop("version_marker", None)
-            own["marker"] = running.done + "\x01" * reverse
+            # A marker that is the folder of the last converted key stays. The folder would take a row of the page.
+            if not marker or request.selection(store.page_rows).subdir_of(running.done) != marker:
+                own["marker"] = running.done + "\x01" * reverse
         info = request.info.in_format(is_native=is_done == running.is_to_native)
         response = execute(request.listing(own)._replace(info=info))
         if not is_json_listing(response):
             return response
-        seen = {row["subdir"] for row in rows[-1:] if "subdir" in row} | {marker}
+        seen = {row["subdir"] for row in rows[-1:] if "subdir" in row}
         for row in rows_of(response):
             is_in_both = "subdir" in row and (running.done or "").startswith(row["subdir"])
             is_in_part = is_in_both or running.is_done(row.get("name") or row["subdir"]) == is_done

@@ -142,6 +142,21 @@ def test_pages_of_versions_cross_the_last_converted_key(s3, reverse):
 
 
 @DIRECTIONS
+@pytest.mark.parametrize("listing", ["versions", "versions&reverse=true", "at=now"])
+def test_a_page_is_full_although_its_marker_is_a_half_converted_folder(s3, wanted, listing):
+    bucket = VersionedBucket(s3).set_versioning(is_native=wanted == "swift")
+    for key in ("a", "d/1", "d/2", "d/3", "e", "f", "g/1"):
+        bucket.put(key, b"x")
+    assert json.loads(bucket.convert_window(wanted).body)["converted_until"] == "d/2"
+    names = sorted(["a", "d/", "e", "f", "g/"], reverse="reverse" in listing)
+    for limit in (1, 2, 3):
+        for start, marker in enumerate(["", *names]):
+            query = f"{listing}&format=json&delimiter=/&limit={limit}&marker={marker}"
+            page = json.loads(bucket.swift("GET", query=query).body)
+            assert [row.get("subdir") or row["name"] for row in page] == names[start : start + limit], query
+
+
+@DIRECTIONS
 @pytest.mark.parametrize("stride", [9, pytest.param(1, marks=pytest.mark.long)])
 def test_a_conversion_can_be_killed_before_each_of_its_writes(nodes, wanted, stride):
     faults = Faults()
