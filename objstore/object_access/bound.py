@@ -21,7 +21,7 @@ from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.contents import WriteContent
-from objstore.object_access.errors import OperationRefused
+from objstore.object_access.errors import OperationRefused, StoreUnavailable
 from objstore.object_access.order import Order
 from objstore.object_access.request import ObjectRequest, check_not_converted, info_of
 from objstore.object_access.store import NameState, ObjectStore, WriteResult
@@ -100,6 +100,13 @@ class BoundStore:
 
     def open(self, name: ClientPath, span: range | None = None, *, if_expired: bool = False) -> NameState:
         return self.unbound.open(self.environ, name, span, if_expired=if_expired)
+
+    def held_ids(self, key: ClientPath) -> set[Timestamp]:
+        """Returns the ids under which any drive has an entry of a key, whatever the listing has."""
+        found = self._infos.held_ids(self.environ, *_container(key), key.obj or "")
+        if found is None:
+            raise StoreUnavailable(f"The versions of {key.obj!r} could not be read.")
+        return found
 
     def write(
         self, name: ClientPath, content: WriteContent, order: Order = None, terms: WriteTerms = NO_TERMS

@@ -36,7 +36,7 @@ from objstore.peers.exchange import BackendRequest
 from objstore.proxy import lock_servers as servers
 from objstore.proxy.consistency.removal_check import read_stored
 from objstore.proxy.entries.reads import OPENS_EXPIRED, KeyReader
-from objstore.proxy.entries.survey import EntriesUnavailable
+from objstore.proxy.entries.survey import EntriesUnavailable, KeySurvey
 from objstore.proxy.headers import trace_headers
 from objstore.proxy.moves.forms import Names, object_reader, spanned_policies
 from objstore.proxy.object_policy import names_policy, object_policy
@@ -203,6 +203,20 @@ class InfoCache:
         if latest.exists(now):
             return ObjectInfo(HTTPStatus.OK, {**without_stub(headers), VERSION_ID.lower(): latest.id})
         return ObjectInfo(HTTPStatus.NOT_FOUND, {CHANGED: headers[CHANGED]} if CHANGED in headers else {})
+
+    def held_ids(self, environ: Environ, account: str, container: str, key: str) -> set[Timestamp] | None:
+        info = self.container(environ, account, container)
+        if not info.exists:
+            return None
+        try:
+            found = {
+                at
+                for index in spanned_policies(environ, info) or (info.policy_index,)
+                for at in KeySurvey(self._services, environ, (account, container, key), index).held_ids()
+            }
+        except EntriesUnavailable:
+            return None
+        return None if self.has_moved_on(environ, account, container, info) else found
 
     def replica_time(self, environ: Environ, account: str, container: str, obj: str) -> float:
         index = self.container(environ, account, container).policy_index

@@ -216,6 +216,12 @@ class InfoService(Protocol):
     def stored_object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
         """Returns what a write to this name would remove, even if that is a link to a version or has expired."""
 
+    def held_ids(self, environ: Environ, account: str, container: str, key: str) -> set[Timestamp] | None:
+        """Returns the ids under which any drive has an entry of a key, or None if too few servers respond.
+
+        No listing plays a part. Only a read of an entry shows whether it exists, because a drive may be outdated.
+        """
+
     def replica_time(self, environ: Environ, account: str, container: str, obj: str) -> float:
         """Returns the Unix time that a majority of an object's replicas has reached. Raises ClocksUnavailable."""
 

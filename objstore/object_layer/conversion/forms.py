@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 import hashlib
+from collections import deque
 from collections.abc import Mapping
 from contextlib import closing
 from random import randrange
 from typing import NamedTuple
 
 from objstore.consistency.object_forms import in_generation
-from objstore.core.entries import HIDDEN
+from objstore.core.entries import HIDDEN, entry_id, key_of
 from objstore.core.format_conversion import CONVERTED_OFFSET
 from objstore.core.names import ClientPath
-from objstore.core.replicas import postponed_tombstone
-from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import VERSION_LINK
+from objstore.core.replicas import is_converted, postponed_tombstone
+from objstore.core.timestamp import ZERO, Timestamp
+from objstore.core.version_names import NULL, VERSION_LINK, parse_version_name
 from objstore.object_access.bound import BoundStore
 from objstore.object_access.contents import WriteContent
 from objstore.object_access.copies import ConvertedCopy
@@ -26,6 +27,10 @@ from objstore.wire.object_read import OPEN_EXPIRED
 
 _CIPHERTEXT = "x-object-sysmeta-crypto-body-meta"
 _GENERATIONS = 1 << 12
+
+
+class VersionLost(StoreUnavailable):
+    """A listed version has neither a copy nor a tombstone. Removing its row would make the loss permanent."""
 
 
 class NewForm(NamedTuple):
@@ -55,12 +60,11 @@ class FormWriter(NamedTuple):
         return self.store.head(name, if_expired=True)
 
     def copy(self, form: NewForm) -> bool:
-        """Stores a form and reads it back. Returns False if its source is gone."""
-        store, before = self.store, self.head(form.target)
-        source = store.open(form.source, if_expired=True)
+        """Stores a form and reads it back. Returns False if its source has been deleted."""
+        before = self.head(form.target)
+        if (source := self._open_source(form)) is None:
+            return False
         with closing(source.response):
-            if not source.is_there:
-                return False
             if _CIPHERTEXT in source.headers:
                 raise _failure(form.source, "is encrypted, and the proxy cannot decrypt it")
             stamp = _stamp(form, source, before)
@@ -70,6 +74,32 @@ class FormWriter(NamedTuple):
             )
         self.verify(form.source, form.target, source.headers["etag"].strip('"'))
         return True
+
+    def read_source(self, form: NewForm) -> None:
+        """Reads the whole source of a form, so that a loss is noticed before copy() is due."""
+        if (source := self._open_source(form)) is not None:
+            with closing(source.response):
+                deque(source.response.body, maxlen=0)
+
+    def _open_source(self, form: NewForm) -> NameState | None:
+        """Returns None if the source has a tombstone. Raises VersionLost if it is merely absent."""
+        try:
+            source = self.store.open(form.source, if_expired=True)
+            if source.is_there:
+                return source
+            found = self.head(form.source)  # The version may exist, and share a body that is lost.
+        except StoreUnavailable:
+            raise StoreUnavailable(_unreadable(form.source)) from None
+        # The null entry can have the tombstone of an earlier null version.
+        written = form.at if form.at is not None and form.is_marked_null else ZERO
+        if found.is_there or not found.changed.is_set() or found.changed < written:
+            raise VersionLost(_unreadable(form.source))
+        return None
+
+    def is_settled(self, target: ClientPath) -> bool:
+        """Returns whether a new form exists, or a client has deleted it."""
+        found = self.head(target)
+        return found.is_there or (found.changed.is_set() and not is_converted(found.changed))
 
     def verify(self, source: ClientPath, target: ClientPath, etag: str = "") -> None:
         """Reads a copy. Its source is read too unless the copy's MD5 is `etag`, which that of ciphertext is not."""
@@ -137,5 +167,18 @@ def _stamp(form: NewForm, source: NameState, before: NameState) -> Timestamp:
 
 
 def _failure(name: ClientPath, problem: str) -> OperationRefused:
-    key = (name.obj or "").lstrip("\0").partition("\0")[0]
-    return StoreUnavailable(f"A version of {key!r} {problem}.")
+    return StoreUnavailable(f"A version of {_version_in(name)[0]!r} {problem}.")
+
+
+def _unreadable(name: ClientPath) -> str:
+    key, version_id = _version_in(name)
+    return (
+        f"The version {version_id} of {key!r} is listed, but cannot be read. Run `objstore check`. If that reports the "
+        "version as lost, delete it by its id, so that the conversion can continue without it."
+    )
+
+
+def _version_in(name: ClientPath) -> tuple[str, str]:
+    """Returns the key and the id of a version in either format."""
+    stored = name.obj or ""
+    return parse_version_name(stored) or (key_of(stored), entry_id(stored) or NULL)

@@ -27,6 +27,7 @@ from objstore.core.object_lock import VERSIONS_LOCKED
 from objstore.core.snapshots import CATALOG
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import versions_container
+from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.response import plain
 from objstore.object_access.bound import BoundStore
 from objstore.object_access.contents import EmptyRecord
@@ -118,8 +119,7 @@ class BucketConverter:
 
     def _copy(self, direction: ConversionDirection, window: KeyWindow, found: KeyRows) -> None:
         key, rows = found
-        is_plain = all(row["name"] == key.obj for row in rows)
-        with nullcontext() if is_plain else pinned_for_conversion(self._store, key):
+        with nullcontext() if _is_plain(key, rows) else pinned_for_conversion(self._store, key):
             direction.copy(window.writer, key, rows)
 
     def _end_window(self, record: FormatConversion) -> None:
@@ -131,8 +131,14 @@ class BucketConverter:
         if record.phase is ConversionPhase.SWAP:
             bounded_map(CONCURRENCY, lambda each: direction.swap(window.writer, *each), [*direction.old_rows(window)])
             record = self._next(record._replace(phase=ConversionPhase.CLEAN))
-        direction.remove_old(self._window(record, uses_reserve=True))
+        self._remove_old(record)  # A version that cannot be copied is left to _finish(), where no writes wait for it.
         self._next(record._replace(phase=ConversionPhase.OPEN, done=record.until))
+
+    def _remove_old(self, record: FormatConversion) -> list[OperationRefused]:
+        window, direction = self._window(record, uses_reserve=True), _direction(record)
+        found = [(key, rows) for key, rows in direction.old_rows(window) if not _is_plain(key, rows)]
+        results = bounded_map(CONCURRENCY, lambda each: direction.remove_old(window.writer, *each), found)
+        return [error for errors in results for error in errors]
 
     def _end_of_window(self, record: FormatConversion) -> str | None:
         count = size_bytes = 0
@@ -145,8 +151,9 @@ class BucketConverter:
         return None
 
     def _finish(self, record: FormatConversion) -> None:
-        """Removes the old forms that unacknowledged writes have left, and gives the bucket the flag of its format."""
-        _direction(record).remove_old(self._window(record._replace(done="", until=None), uses_reserve=True))
+        """Converts the old forms that their windows have not listed, and gives the bucket the flag of its format."""
+        if errors := self._remove_old(record._replace(done="", until=None)):
+            raise errors[0]
         if record.is_to_native:
             self._send("DELETE", self._hidden)
         flags = (
@@ -226,6 +233,10 @@ class BucketConverter:
 
 def _direction(record: FormatConversion) -> ConversionDirection:
     return to_native if record.is_to_native else to_swift
+
+
+def _is_plain(key: ClientPath, rows: list[Row]) -> bool:
+    return all(row["name"] == key.obj for row in rows)
 
 
 def _conflict(why: str) -> OperationRefused:

@@ -3,26 +3,36 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 from itertools import islice
 
+from objstore.core.entries import HIDDEN_PARAMETER, SHOWN_HIDDEN, entry_id, entry_name
 from objstore.core.entry_rows import ListedEntry, in_order
-from objstore.core.names import ClientPath
+from objstore.core.listing import POSITION
+from objstore.core.names import RESERVED, ClientPath
 from objstore.core.object_lock import LOCK
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL_WRITTEN, VERSION_LINK
 from objstore.http.wsgi.listing_rows import Row
 from objstore.object_access.contents import VersionLink
-from objstore.object_access.errors import StoreUnavailable
+from objstore.object_access.errors import OperationRefused, StoreUnavailable
 from objstore.object_access.order import Committing, Correcting, timestamp_for
 from objstore.object_access.request import version_of
 from objstore.object_layer.conversion.forms import FormWriter, NewForm, expiry_of
-from objstore.object_layer.conversion.windows import CONCURRENCY, KeyRows, KeyWindow, remove_entries, remove_linked
-from objstore.object_layer.entries.key import entry_path
+from objstore.object_layer.conversion.windows import (
+    CONCURRENCY,
+    KeyRows,
+    KeyWindow,
+    failure_of,
+    remove_latest_last,
+    remove_linked,
+)
+from objstore.object_layer.entries.key import entry_path, position_of
 from objstore.object_layer.versions.key import KeyVersions
 from objstore.object_layer.versions.replicated import keep_null_deletion
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
-remove_old, remove_new = remove_entries, remove_linked
+remove_new = remove_linked
 
 
 def old_rows(window: KeyWindow) -> Iterator[KeyRows]:
@@ -30,7 +40,7 @@ def old_rows(window: KeyWindow) -> Iterator[KeyRows]:
 
 
 def copy(writer: FormWriter, key: ClientPath, rows: list[Row]) -> None:
-    entries = list(in_order(rows))
+    entries = list(in_order(_with_unlisted(writer, key, rows)))
     ids = {each.position for each in entries if not each.is_null}
     copied = entries[_stays(writer, key, entries[0]) :]
     forms = [_form_of(key, each) for each in copied if not (each.is_null and each.position in ids)]
@@ -38,7 +48,7 @@ def copy(writer: FormWriter, key: ClientPath, rows: list[Row]) -> None:
 
 
 def swap(writer: FormWriter, key: ClientPath, rows: list[Row]) -> None:
-    name = entry_path(key, None)
+    name, rows = entry_path(key, None), _with_unlisted(writer, key, rows)
     if _stays(writer, key, next(in_order(rows))) or VERSION_LINK in (own := writer.head(name)).headers:
         return
     stored = list(islice((each for each in in_order(rows) if writer.head(_name_of(key, each)).is_there), 2))
@@ -48,8 +58,10 @@ def swap(writer: FormWriter, key: ClientPath, rows: list[Row]) -> None:
     if not own.is_there:
         keep_null_deletion(KeyVersions.of(writer.store, key), own.changed)
     at, found = Timestamp.parse(latest.position), writer.head(_name_of(key, latest))
-    if not writer.head(version_of(key, at)).is_there:  # A write that was refused with 503 has arrived after the copy.
-        writer.copy(_form_of(key, latest))
+    replaced = [each for each in in_order(rows) if each.is_null and own.is_there and each != latest]
+    for form in (_form_of(key, each) for each in (latest, *replaced)):
+        if not writer.head(form.target).is_there:  # A write that was refused with 503 has arrived after the copy.
+            writer.copy(form)
     if not latest.is_shown or writer.has_expired(found):
         if latest.is_null and older and older[0].is_shown:
             writer.hide(_name_of(key, older[0]))  # Readers would see it until the window is read in Swift's format.
@@ -62,6 +74,32 @@ def swap(writer: FormWriter, key: ClientPath, rows: list[Row]) -> None:
     stamp = timestamp_for(order, writer.store.clock, is_deletion=False)
     assert stamp is not None
     writer.put(name, VersionLink(version, key=key), stamp, expiry_of(found))
+
+
+def remove_old(writer: FormWriter, key: ClientPath, rows: list[Row]) -> list[OperationRefused]:
+    ids = [Timestamp.parse(text) for row in _with_unlisted(writer, key, rows) if (text := entry_id(row["name"]))]
+    forms = [NewForm(entry_path(key, at), version_of(key, at), at) for at in ids]
+
+    def copy_if_missed(form: NewForm) -> list[OperationRefused]:
+        return [] if writer.is_settled(form.target) else failure_of(partial(writer.copy, form))
+
+    failures = bounded_map(CONCURRENCY, copy_if_missed, forms)
+    remove_latest_last(writer, [form.source for form, errors in zip(forms, failures, strict=True) if not errors])
+    return [error for errors in failures for error in errors]
+
+
+def _with_unlisted(writer: FormWriter, key: ClientPath, rows: list[Row]) -> list[Row]:
+    """Adds a row for each entry that only the drives have. A key without listed ids costs no request."""
+    found = {row["name"]: row for row in rows}
+    if not any(RESERVED in name for name in found):
+        return rows
+    for at in (None, *writer.store.held_ids(key)):
+        name = key.obj or "" if at is None else entry_name(key.obj or "", at)
+        if name not in found and (entry := writer.head(entry_path(key, at))).is_there:
+            content_type = entry.headers.get("content-type", "") + HIDDEN_PARAMETER * (SHOWN_HIDDEN in entry.headers)
+            row = {"name": name, "content_type": content_type, "last_modified": entry.changed.isoformat}
+            found[name] = row | {POSITION: (at or position_of(entry)).normal}
+    return [found[name] for name in sorted(found)]
 
 
 def _stays(writer: FormWriter, key: ClientPath, latest: ListedEntry) -> bool:

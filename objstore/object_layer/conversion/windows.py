@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import groupby, takewhile
 from typing import NamedTuple, Protocol
 
@@ -11,6 +11,7 @@ from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import RESERVED, ClientPath
 from objstore.core.version_names import AFTER_IDS, versions_container
 from objstore.http.wsgi.listing_rows import Row
+from objstore.object_access.errors import OperationRefused
 from objstore.object_layer.conversion.forms import FormWriter
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
@@ -56,9 +57,22 @@ class ConversionDirection(Protocol):
 
     def swap(self, writer: FormWriter, key: ClientPath, rows: list[Row]) -> None: ...
 
-    def remove_old(self, window: KeyWindow) -> None: ...
+    def remove_old(self, writer: FormWriter, key: ClientPath, rows: list[Row]) -> list[OperationRefused]:
+        """Removes the old forms. One that copy() has missed is copied first, and stays if that fails.
+
+        Its row may have been missing from a damaged listing, so it can be an acknowledged version. The result has the
+        errors of these copies.
+        """
 
     def remove_new(self, window: KeyWindow) -> None: ...
+
+
+def failure_of(copy: Callable[[], object]) -> list[OperationRefused]:
+    try:
+        copy()
+    except OperationRefused as error:
+        return [error]
+    return []
 
 
 def remove_linked(window: KeyWindow) -> None:
@@ -68,12 +82,17 @@ def remove_linked(window: KeyWindow) -> None:
 
 
 def remove_entries(window: KeyWindow) -> None:
-    """Removes the window's entries that have ids. The latest of a key is last, so that listings show no other."""
+    """Removes the window's entries that have ids."""
 
     def remove(found: KeyRows) -> None:
-        names = [found[0]._replace(obj=row["name"]) for row in found[1] if RESERVED in row["name"]]
-        bounded_map(CONCURRENCY, window.writer.remove, names[1:])
-        for name in names[:1]:
-            window.writer.remove(name)
+        key, rows = found
+        remove_latest_last(window.writer, [key._replace(obj=row["name"]) for row in rows if RESERVED in row["name"]])
 
     bounded_map(CONCURRENCY, remove, [each for each in window.entry_rows() if RESERVED in each[1][-1]["name"]])
+
+
+def remove_latest_last(writer: FormWriter, names: list[ClientPath]) -> None:
+    """Removes entries of one key, which are sorted from the latest. Listings meanwhile show no other than that."""
+    bounded_map(CONCURRENCY, writer.remove, names[1:])
+    for name in names[:1]:
+        writer.remove(name)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import closing
 from http import HTTPStatus
 from typing import NamedTuple
@@ -15,7 +15,7 @@ from objstore.core.entries import entry_name, null_position, whole_key
 from objstore.core.errors import DomainError
 from objstore.core.http.headers import title
 from objstore.core.policy import ERASURE_CODING
-from objstore.core.timestamp import Timestamp
+from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.wsgi.environ import Environ
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.backoff import backoff_s
@@ -28,7 +28,7 @@ from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.runtime.concurrency.running_time import monotonic_at, running_s
 from objstore.wire.consistency.times import timestamp_in
-from objstore.wire.entries import ABOVE_ALL, ENTRIES_BELOW, EntryPage, KeyHead
+from objstore.wire.entries import ABOVE_ALL, ENTRIES_BELOW, EntryPage, EntryState, KeyHead
 from objstore.wire.object_read import WRITTEN
 
 _ROUNDS_MAX = 24
@@ -36,6 +36,7 @@ _ROUNDS_MAX = 24
 _PAGE_BYTES_MAX = 1 << 20
 _PUSH_CONCURRENCY = 8
 _BLOCKED_PAUSE_S = 0.1
+_LIVE = (EntryState.COMMITTED, EntryState.PREPARED)
 
 
 class EntriesUnavailable(DomainError):
@@ -108,6 +109,15 @@ class KeySurvey:
                 self._is_confirmed(position, self.head_of(name_at(self._names[2], position), is_thorough=True))
             green.sleep(backoff_s(attempt - 1, 0.0) if attempt else 0.0)
         raise EntriesUnavailable
+
+    def held_ids(self, least: Timestamp = ZERO) -> Iterator[Timestamp]:
+        """Yields the ids from `least` on under which any member has an entry, even if others have its tombstone."""
+        bound = ABOVE_ALL.ticks
+        while bound > least.ticks:
+            pages = self.pages(Timestamp(bound)).pages.values()
+            bound = max(least.ticks, *(page.lowest for page in pages))
+            ids = {at for page in pages for at, state in page.states.items() if state in _LIVE and at >= bound}
+            yield from map(Timestamp, sorted(ids))
 
     def head_of(self, name: str, *, is_thorough: bool = False) -> ObjectReadResult:
         """Reads the headers of one entry from a quorum."""
