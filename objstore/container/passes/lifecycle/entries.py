@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import islice
 from typing import NamedTuple
 
-from objstore.container.passes.lifecycle.candidate import CandidateKept, Headers, StoredBucket
+from objstore.container.passes.lifecycle.candidate import CandidateKept, Headers, StoredBucket, check_kind
 from objstore.container.passes.lifecycle.listing import entries_of_key
 from objstore.core.entries import entry_name, null_name, null_position
 from objstore.core.lifecycle.plan import DueRemoval, LifecycleAction, ListedVersion
@@ -32,7 +32,7 @@ class EntryCandidate(NamedTuple):
             current = self._current()
             if current.get(_SHOWN_ID) != (due.current and due.current.version_id):
                 raise CandidateKept
-        headers = current or self._read_entry(version)
+        headers = _as_listed(version, current) if current else self._read_entry(version)
         if timestamp_in(headers, CHANGED).ticks != version.changed:
             raise CandidateKept
         return current, headers
@@ -47,9 +47,15 @@ class EntryCandidate(NamedTuple):
             raise CandidateKept
 
     def check_lone(self) -> None:
-        if list(islice(entries_of_key(self.stored.listings, self.stored.bucket, self.due.key), 2)) != [
-            self.due.version
-        ]:
+        """The drives are asked too, because a version whose row is missing would become current."""
+        stored, key, marker = self.stored, self.due.key, self.due.version
+        assert marker is not None
+        if list(islice(entries_of_key(stored.listings, stored.bucket, key), 2)) != [marker]:
+            raise CandidateKept
+        others = sorted(at.normal for at in stored.held_ids(key) if at.normal != marker.id)
+        if not all(stored.has_tombstone(*self.location(version_id)) for version_id in others):
+            raise CandidateKept
+        if marker.id != NULL and stored.read(stored.bucket.name, null_name(key)):
             raise CandidateKept
 
     def location(self, version_id: str) -> tuple[str, str]:
@@ -60,10 +66,13 @@ class EntryCandidate(NamedTuple):
         return self.stored.read(self.stored.bucket.name, self.due.key)
 
     def _read_entry(self, version: ListedVersion) -> Headers:
-        """Returns the headers of an entry. Raises CandidateKept if it is gone, or is another null entry by now."""
         container, name = self.location(version.id)
-        is_null = version.id == NULL
-        headers = self.stored.read(container, null_name(name) if is_null else name)
-        if not headers or (is_null and null_position(timestamp_in(headers, WRITTEN)).ticks != version.written):
-            raise CandidateKept
-        return headers
+        return _as_listed(version, self.stored.read(container, null_name(name) if version.id == NULL else name))
+
+
+def _as_listed(version: ListedVersion, headers: Headers) -> Headers:
+    """Returns the headers of an entry. Raises CandidateKept if it is gone, or is not the one that its row describes."""
+    check_kind(version, headers)
+    if version.id == NULL and null_position(timestamp_in(headers, WRITTEN)).ticks != version.written:
+        raise CandidateKept
+    return headers

@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import islice
 from typing import NamedTuple
 
-from objstore.container.passes.lifecycle.candidate import CandidateKept, Headers, StoredBucket
+from objstore.container.passes.lifecycle.candidate import CandidateKept, Headers, StoredBucket, check_kind
 from objstore.container.passes.lifecycle.listing import linked_version, listed_versions
 from objstore.core.entries import null_position
 from objstore.core.lifecycle.plan import DueRemoval, ListedCurrent, ListedVersion
@@ -48,6 +48,7 @@ class LinkedCandidate(NamedTuple):
             self._read_version(version)
 
     def check_lone(self) -> None:
+        """Only the listing can find the versions of a key. One that it lacks has no link, so it stays noncurrent."""
         listed = listed_versions(self.stored.listings, self.stored.bucket, self.due.key + RESERVED, is_newest=True)
         if [version for _, version in islice(listed, 2)] != [self.due.version]:
             raise CandidateKept
@@ -66,8 +67,7 @@ class LinkedCandidate(NamedTuple):
         return ListedCurrent(changed if is_listed else written, 0, version_id)
 
     def _read_version(self, version: ListedVersion) -> Headers:
-        """Returns the headers of a version. Raises CandidateKept if it is gone."""
+        """Returns the headers of a version. Raises CandidateKept if it is gone, or is not what its row describes."""
         headers = self.stored.read(*self.location(version.id))
-        if not headers:
-            raise CandidateKept
+        check_kind(version, headers)
         return headers

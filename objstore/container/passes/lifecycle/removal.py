@@ -5,9 +5,10 @@ The condition reads from quorums, and requires that
 
 - the bucket still has the rules and the versioning state that the scan used,
 - the object or version has exactly the timestamp of its listing row, so it was neither replaced nor retagged,
-- its tags match a rule that is due,
-- it is not waiting to be replicated, and
-- a noncurrent version is still noncurrent, and the newer versions that make it due still exist.
+- its stored tags and size match a rule that is due,
+- it is not waiting to be replicated,
+- a noncurrent version is still noncurrent, and the newer versions that make it due still exist, and
+- no drive has another entry below a delete marker that is removed because it hides nothing.
 
 The tombstone of a current object is backdated. An upload has the timestamp of its start, so one that is still in
 progress then supersedes the tombstone, instead of being superseded by it. With enabled versioning and strong
@@ -35,6 +36,7 @@ from objstore.container.passes.lifecycle.candidate import (
     Headers,
     StoredBucket,
     StoredCandidate,
+    stored_size,
 )
 from objstore.container.passes.lifecycle.entries import EntryCandidate
 from objstore.container.passes.lifecycle.links import LinkedCandidate
@@ -209,6 +211,8 @@ class CandidateCheck:
         rule = due.deciding_rule(dict(stored_tags(self.stored.get)))
         if rule is None:
             raise CandidateKept(OTHER_TAGS)
+        if rule.has_size_filter and not rule.matches_size(stored_size(self.stored)):
+            raise CandidateKept
         self._check_replicated(self.stored)
         if due.action is LifecycleAction.REMOVE_VERSION:
             self.candidate.check_noncurrent(self.entry, rule)

@@ -17,12 +17,14 @@ from objstore.container.passes.lifecycle.listing import stored_rows
 from objstore.core.errors import DomainError
 from objstore.core.stubs import BODIES_ACCOUNT, BodyContainer
 from objstore.daemon.pass_ import FAILURES
-from objstore.http.status import HTTPStatus
+from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import INFO, InfoService
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.moves import MOVES, MoveService
 from objstore.runtime import green
+from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.object_read import WRITTEN
 
 SWEEP_DAYS = 7
 BODIES_RELEASED = "bodies_released"
@@ -37,6 +39,7 @@ class BodySweep:
         self.is_finished = False
         self._client = client
         self._environ = client.services()
+        self._name = container
         self._container = BodyContainer.parse(container)
         self._path = f"/v1/{BODIES_ACCOUNT}/{container}"
         self._before_s = before_s
@@ -62,11 +65,19 @@ class BodySweep:
         moves: MoveService = self._environ[MOVES]
         owner, stub = self._container.stub_of(row["name"], row["bytes"], row["hash"])
         try:
-            if moves.settle(self._environ, owner, stub):
+            if self._is_old(row["name"]) and moves.settle(self._environ, owner, stub):
                 counts[BODIES_RELEASED] += 1
         except DomainError as error:
             _log.warning("name=%r problem=%r: its body is kept; a later sweep will retry", "/".join(owner), str(error))
             counts[FAILURES] += 1
+
+    def _is_old(self, name: str) -> bool:
+        """Confirms the age of a row with that of its body. A new body may still be waiting for its stub."""
+        infos: InfoService = self._environ[INFO]
+        found = infos.stored_object(self._environ, BODIES_ACCOUNT, self._name, name)
+        if not is_success(found.status) and found.status != HTTPStatus.NOT_FOUND:
+            raise DomainError(f"the body cannot be read (status {found.status})")
+        return not is_success(found.status) or timestamp_in(found.headers, WRITTEN).seconds < self._before_s
 
     def _delete_container(self) -> None:
         """Deletes the empty container if that of its stubs is gone. The proxy refuses this if a body has arrived."""
