@@ -10,7 +10,8 @@ In a bucket with entries (core/entries.py), a row only names a key, whose curren
 timestamp is that of the latest entry, or that of the removal that has made this entry the latest.
 
 A local 404 is trusted only if its timestamp shows that the object was deleted or has expired since. A deletion has its
-own row, and an expiry needs none. After any other 404 the row is retried. See doc/formats/servers.md and
+own row, and an expiry needs none. After any other 404 the row is retried. The row of a deletion is likewise sent only
+if the object servers have its tombstone, because no checksum covers a row. See doc/formats/servers.md and
 doc/formats/objects.md.
 """
 
@@ -52,6 +53,7 @@ _LINK = "x-symlink-target"
 _STILL_ENCRYPTED = ("x-object-sysmeta-crypto-", "x-object-transient-sysmeta-crypto-")
 _ENCRYPTED = "the object is encrypted: internal_client_conf_path must name a pipeline with keymaster and encryption"
 _OLDER = "only an older copy is available locally"
+_NO_TOMBSTONE = "the row records a deletion that the local object servers do not confirm"
 _NOT_SENT = RESPONSE_HEADERS | {_FLAG}
 _NOT_SENT_PREFIXES = ("x-backend-", "x-object-sysmeta-", "x-object-transient-sysmeta-", "x-container-", "x-account-")
 
@@ -90,7 +92,15 @@ class RowSync:
         info = infos.container(environ, self._account, self._container)
         if is_unavailable(info):
             return RowSyncResult(RowSyncStatus.FAILED, f"the local container cannot be read (status {info.status})")
-        if info.for_key(row.name).has_entries or names_entry(row.name):
+        has_entries = info.for_key(row.name).has_entries or names_entry(row.name)
+        if row.is_deleted:
+            name = null_name(row.name) if has_entries and not names_entry(row.name) else row.name
+            found = infos.stored_object(environ, self._account, self._container, name)
+            is_known = is_success(found.status) or found.status == HTTPStatus.NOT_FOUND
+            if not is_known or (_newest(found.headers) or ZERO) < at:
+                return RowSyncResult(RowSyncStatus.FAILED, f"{_NO_TOMBSTONE} (status {found.status})")
+            row = row._replace(is_deleted=not is_success(found.status))
+        if has_entries:
             return self._bring_key(
                 row, at, infos.stored_object(environ, self._account, self._container, key_of(row.name))
             )
