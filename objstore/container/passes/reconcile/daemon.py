@@ -239,11 +239,20 @@ class ContainerReconciler:
             _log.warning("name=%r problem=%r: not converted; the next pass will retry", entry.path, str(error))
             return ReconcileStep.FAIL
         if result is ConversionResult.MISSING:
-            return ReconcileStep.DROP if self._age_s(entry) > self._settings.reclaim_age else ReconcileStep.LATER
+            return self._missing(entry)
         return ReconcileStep.MOVE if result is ConversionResult.CONVERTED else ReconcileStep.POP
 
     def _repeat_delete(self, entry: MisplacedEntry, index: int) -> ReconcileStep:
-        """Repeats in the right policy a DELETE that was sent to the wrong one."""
+        """Repeats in the right policy a DELETE that was sent to the wrong one, if that has its tombstone."""
+        response = self._request_newest("HEAD", entry.path, entry.policy_index)
+        response.discard()
+        wrong = PolicyCopy.of(response.status, response.headers)
+        if not wrong.is_conclusive:
+            return ReconcileStep.FAIL
+        if wrong.timestamp < entry.at:  # The row may be damaged, or the tombstone may be on a node that is down.
+            return self._missing(entry)
+        if wrong.is_there:
+            return self._move_object(entry, index)
         is_done = self._tombstone(entry.path, index, later(entry.at, TOMBSTONE_OFFSET))
         return ReconcileStep.DELETE_OLD if is_done else ReconcileStep.FAIL
 
@@ -297,6 +306,9 @@ class ContainerReconciler:
             OPEN_EXPIRED: "true",
         }
         return self._client.request(method, path, headers=headers)
+
+    def _missing(self, entry: MisplacedEntry) -> ReconcileStep:
+        return ReconcileStep.DROP if self._age_s(entry) > self._settings.reclaim_age else ReconcileStep.LATER
 
     def _age_s(self, entry: MisplacedEntry) -> float:
         return self._clock.now().seconds - entry.recorded_at.seconds

@@ -62,6 +62,10 @@ class Misplacement:
         )
         assert [reply.status for reply in replies] == [201] * 3
 
+    def stray_delete(self):
+        assert self.proxy.delete(OBJECT, {**WRONG, "x-timestamp": self.at.internal}).status == 404
+        self.enqueue(kind=DELETE_TYPE)
+
     def reconciler(self, clock=None, rank=lambda name: 0, app=None, **settings):
         found, problems = ContainerReconcilerSettings.from_pairs(settings)
         assert not problems
@@ -183,15 +187,29 @@ def test_a_newer_deletion_in_the_right_place_wins(misplaced):
 def test_a_delete_told_to_the_wrong_policy_is_done_in_the_right_one(misplaced):
     earlier = Timestamp(misplaced.at.ticks - 100)
     assert misplaced.proxy.put(OBJECT, {"x-timestamp": earlier.internal}, body=b"x").status == 201
-    misplaced.enqueue(kind=DELETE_TYPE)
+    misplaced.stray_delete()
     assert misplaced.run() == {"superseded": 1}
     assert misplaced.right().status == 404 and misplaced.listing() == [] and misplaced.queue() == []
+
+
+def test_a_delete_that_only_a_row_records_is_not_repeated(misplaced):
+    """A damaged name or time gives such a row."""
+    earlier = Timestamp(misplaced.at.ticks - 100)
+    assert misplaced.proxy.put(OBJECT, {"x-timestamp": earlier.internal}, body=b"x").status == 201
+    misplaced.enqueue(kind=DELETE_TYPE)
+    assert (misplaced.run(), misplaced.right().body) == ({"missing": 1}, b"x")
+
+
+def test_an_object_whose_row_has_a_damaged_flag_is_moved(misplaced):
+    assert misplaced.proxy.put(OBJECT, {**WRONG, "x-timestamp": misplaced.at.internal}, body=b"x").status == 201
+    misplaced.enqueue(kind=DELETE_TYPE)
+    assert (misplaced.run(), misplaced.right().body) == ({"moved": 1}, b"x")
 
 
 @pytest.mark.long
 def test_a_delete_does_not_touch_what_was_written_later(misplaced):
     assert misplaced.proxy.put(OBJECT, body=b"later").status == 201
-    misplaced.enqueue(kind=DELETE_TYPE)
+    misplaced.stray_delete()
     assert misplaced.run() == {"superseded": 1}
     assert misplaced.right().body == b"later"
 
