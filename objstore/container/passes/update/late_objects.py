@@ -2,11 +2,15 @@
 
 No PUT of such an object was acknowledged (proxy/consistency/container_deletion.py). Its proxy normally rolls it back.
 That leaves the objects of proxies that have failed, and the failed PUTs that a read or a daemon has completed.
+
+A majority with the deletion is not enough. In a container that was created again, one damaged digit can put the
+earlier deletion after the creation, and replication spreads that time. The metadata must show the deletion too.
 """
 
 from __future__ import annotations
 
 import json
+import logging
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
@@ -14,6 +18,7 @@ from dataclasses import dataclass
 from objstore.core.listing import OF_VERSIONS, Selection
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp, decode
+from objstore.db import metadata
 from objstore.db.container.broker import ContainerBroker, ContainerStat
 from objstore.peers.fragment_calls import NamedObject
 from objstore.peers.node_client import Reply
@@ -26,6 +31,7 @@ from objstore.wire.shard_range import ShardState, may_hold_rows
 _PAGE_ROWS = 1000
 _SHARD_PAGE_ROWS = 100
 """So few that a page of the longest names fits into a response."""
+_log = logging.getLogger("objstore.container-updater")
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +43,14 @@ class LateObjects:
 
     def roll_back(self, broker: ContainerBroker, info: ContainerStat) -> int:
         """Deletes some of the objects, and returns their number. The object servers then delete their rows."""
+        if not _has_cleared_metadata(info):
+            _log.warning(
+                "container=%r deleted=%s: its metadata does not confirm its deletion, so its objects are kept; "
+                "the database may be damaged",
+                info.path,
+                info.delete_timestamp,
+            )
+            return 0
         rows = broker.live_rows(Selection(limit=_PAGE_ROWS, allow_reserved=True), info.storage_policy_index)
         written = {row.name: decode(row.created_at)[0] for row in rows} or self._in_shards(broker, info)
         # This replica may have missed the PUT that created the container again. The check must follow the rows.
@@ -71,3 +85,11 @@ class LateObjects:
             if found:
                 break
         return found
+
+
+def _has_cleared_metadata(info: ContainerStat) -> bool:
+    """Returns whether the deletion has removed all metadata. There always is some, because it closes the container."""
+    items = metadata.parse(info.metadata)
+    removed_at = {timestamp.partition("_")[0] for value, timestamp in items.values() if not value}
+    has_live = any(name.lower() not in metadata.KEPT_AT_DELETE for name, _ in metadata.live(items))
+    return info.delete_timestamp.partition("_")[0] in removed_at and not has_live

@@ -18,6 +18,7 @@ from objstore.peers.exchange import BackendRequest
 from objstore.proxy.write.update_targets import plan_without_targets
 from objstore.runtime.clock import SystemClock
 from objstore.wire.container_change import ABANDONED_S
+from tests.support.damaged_nodes import damage_database
 from tests.support.reconstruction import CodedDrives, daemon_context
 from tests.support.sharder import ShardWorld
 from tests.support.storage_nodes import FILES, PACKED, StorageNodes, eventually
@@ -134,6 +135,20 @@ def test_a_late_object_is_rolled_back_and_never_revives_its_container(world):
     world.roll_back()
     assert json.loads(world.proxy.get("/v1/AUTH_a").body) == []
     assert (world.proxy.put(CONTAINER).status, world.listed()) == (201, [])
+
+
+@pytest.mark.parametrize(
+    "damage",
+    ["delete_timestamp = '3' || substr(delete_timestamp, 2)", "put_timestamp = '0' || substr(put_timestamp, 2)"],
+    ids=["later deletion", "earlier creation"],
+)
+def test_a_damaged_time_does_not_roll_back_the_objects_of_a_container_that_was_created_again(world, damage):
+    """Replication gives every replica the greatest time of deletion, and a container may have only one replica."""
+    assert world.proxy.delete(CONTAINER).status == 204
+    assert world.proxy.put(CONTAINER, {"X-Container-Meta-Color": "red"} if "put" in damage else {}).status == 201
+    assert world.proxy.put(f"{CONTAINER}/o").status == 201
+    damage_database(world.nodes, "AUTH_a/c", f"UPDATE container_info SET {damage}")
+    assert (world.roll_back(), world.object_status("o")) == (0, 200)
 
 
 def test_the_rows_of_a_sharded_container_are_resent_to_its_shards_in_batches(world):
