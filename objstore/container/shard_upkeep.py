@@ -13,7 +13,7 @@ import json
 import logging
 import sqlite3
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -103,18 +103,33 @@ class ShardUpkeep:
             body = shard_range.encode(own._replace(meta_timestamp=stamp.normal) for _, own in owners.values())
             results = self.peers.request(root, "PUT", [*headers, ("X-Timestamp", stamp.internal)], body)
             replies = [each for each in results if isinstance(each, Reply)]
-            for reply in replies:
-                for broker, own in (owners[name] for name in shard_range.removed_in(reply.body) if name in owners):
-                    own = own._replace(state=int(ShardState.SHRUNK), deleted=1)
-                    broker.publish(timestamp_in(reply.headers, SHARD_GENERATION), [own])
+            is_decided = self._retire_orphans(root, owners, replies)
             # Clocks can be wrong, so a report that meets a later one is repeated with a timestamp after it.
             later = [timestamp_in(each.headers, LATER) for each in replies if LATER in each.headers]
             if not later:
                 # A replica without the root gets the counts together with the database.
                 stored = [each for each in replies if each.is_success or each.status == HTTPStatus.NOT_FOUND]
-                return len(stored) == len(results)
+                return is_decided and len(stored) == len(results)
             stamp = Timestamp(max(later).ticks + 1)
         return not owners
+
+    def _retire_orphans(
+        self, root: str, owners: Mapping[str, tuple[ContainerBroker, ShardRange]], replies: Sequence[Reply]
+    ) -> bool:
+        """Retires the shards that a quorum of the root no longer has. Returns False if only a minority lacks one.
+
+        A single replica may lack a shard because its row is damaged.
+        """
+        lacking: dict[str, list[Reply]] = defaultdict(list)
+        for reply in replies:
+            for name in owners.keys() & shard_range.removed_in(reply.body):
+                lacking[name].append(reply)
+        orphans = sorted(name for name, some in lacking.items() if self.peers.is_quorum(root, some))
+        for name in orphans:
+            broker, own = owners[name]
+            generation = max(timestamp_in(each.headers, SHARD_GENERATION) for each in lacking[name])
+            broker.publish(generation, [own._replace(state=int(ShardState.SHRUNK), deleted=1)])
+        return len(orphans) == len(lacking)
 
     def forward_rows(self, broker: ContainerBroker) -> bool:
         """Moves the rows of a retired or fully sharded container to its shards. Returns False if work remains.

@@ -33,6 +33,7 @@ from objstore.wire import container_info, shard_range, sharding
 from objstore.wire.consistency import backfill
 from objstore.wire.consistency.times import DIGEST, TIMES
 from objstore.wire.shard_range import ShardRange, ShardState
+from tests.support.damaged_nodes import damage_database
 from tests.support.database_replicas import Replicas, run_pass
 from tests.support.live_databases import when_unlocked
 from tests.support.sharding import Sharding
@@ -447,6 +448,14 @@ def test_a_retired_shard_is_reclaimed_and_a_late_creation_leaves_no_orphan(site)
     assert {len(broker.shard_ranges(with_deleted=True)[0]) for broker in site.brokers(ROOT)} == {4}
     site.peers.create(created, ROOT, 0)
     eventually(lambda: all(broker.state().is_retired for broker in site.brokers(right)), "it has retired itself")
+
+
+def test_a_shard_is_not_retired_because_one_replica_of_its_root_lacks_it(site):
+    _, right = site.change([ROOT], ["d"])
+    damage_database(site.nodes, ROOT, "UPDATE shard_range SET name = name || 'x' WHERE name = ?", (right,), count=1)
+    shard = site.brokers(right)[0]
+    site.upkeep.report_counts(shard, shard.info())
+    assert not shard.state().is_retired
 
 
 @pytest.mark.long

@@ -189,7 +189,7 @@ class ContainerSharder:
     def _plan(self, state: RootState, errors: list[DomainError]) -> RootState:
         if state.deleted_at is not None:
             is_ready = state.map.shards and state.map.is_settled and self.steps.is_reclaimable(state.deleted_at)
-            return self.steps.close(state) if is_ready else state
+            return self.steps.close(state) if is_ready and self.steps.is_gone(state.map) else state
         for sources in self._candidates(state.map):
             if max(len(state.map.changes), len(errors)) < planning.CHANGES_MAX:
                 with _collected(errors):

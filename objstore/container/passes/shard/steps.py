@@ -17,6 +17,7 @@ from objstore.container.passes.shard.shard_map import ShardChange, ShardMap, Sha
 from objstore.core.errors import DomainError
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.shard_maps import ShardMapService
+from objstore.peers.deletion_proof import Existence, container_proof, is_complete, query_replicas
 from objstore.peers.seals import DatabaseSeals
 from objstore.peers.shards import RangeTable, ShardPeers
 from objstore.runtime import green
@@ -114,13 +115,30 @@ class ShardSteps:
             case StepKind.DISSOLVE:
                 # A quorum has closed the root, so a creation that this read misses can no longer succeed.
                 table, now = self.peers.table(shard_map.root), self.clock.now()
-                is_gone = table is None or self.is_reclaimable(_deleted_at(table))
+                is_gone = table is not None and self.is_reclaimable(_deleted_at(table)) and self.is_gone(shard_map)
                 return self._store(
                     state, shard_map.dissolved(now) if is_gone else shard_map.closed(now, is_closed=False)
                 )
 
     def is_reclaimable(self, deleted_at: Timestamp | None) -> bool:
         return deleted_at is not None and self.clock.now().seconds - deleted_at.seconds > self.retention_s()
+
+    def is_gone(self, shard_map: ShardMap) -> bool:
+        """Returns whether a majority has the root's deletion, and no replica of a listed shard has a live row.
+
+        The shards are asked too, because replication spreads a damaged time of deletion.
+        """
+        partition, members = self.peers.place(shard_map.root)
+        replies = query_replicas(self.peers.calls, members, partition, *shard_map.root.split("/"))
+        if container_proof(replies, members, self.clock.now()).existence is not Existence.DELETED:
+            return False
+        return all(self._is_empty(each.name) for each in shard_map.listed)
+
+    def _is_empty(self, shard: str) -> bool:
+        partition, members = self.peers.place(shard)
+        replies = query_replicas(self.peers.calls, members, partition, *shard.split("/"))
+        has_rows = any(container_info.decode(each.status, each.headers).entry_count for each in replies)
+        return is_complete(replies, members) and not has_rows
 
     def _publish(self, state: RootState) -> RootState:
         shard_map = state.map

@@ -14,6 +14,7 @@ from objstore.core.stubs import BODIES_ACCOUNT
 from objstore.daemon.sharding_reports import sharding_reports
 from objstore.storage import promises
 from objstore.wire.sharding import SHARD
+from tests.support.damaged_nodes import damage_database
 from tests.support.database_replicas import Replicas
 from tests.support.sharder import ShardWorld
 from tests.support.sharding import Sharding
@@ -226,6 +227,21 @@ def test_the_shards_of_a_deleted_bucket_stay_until_its_deletion_may_be_reclaimed
     assert bucket.settled_sizes() == [3]
     bucket.put(numbered(3, 11))
     assert bucket.settled_sizes() == [9, 2]
+
+
+@pytest.mark.parametrize(("count", "names"), [(1, []), (3, numbered(2))], ids=["one replica", "all replicas"])
+def test_a_damaged_root_that_looks_deleted_keeps_its_shards(bucket, nodes, count, names):
+    """The bucket was deleted and created again, and the damage puts its creation before that deletion."""
+    assert [bucket.request(method).status for method in ("DELETE", "PUT")] == [204, 201]
+    bucket.world.split(ROOT, ["o000"])
+    bucket.put(names) if names else bucket.await_counts()
+    shards = bucket.world.map(ROOT).shards
+    damage_database(
+        nodes, ROOT, "UPDATE container_info SET put_timestamp = '0' || substr(put_timestamp, 2)", count=count
+    )
+    bucket.world.restart(reclaim_age=0)
+    bucket.world.run()
+    assert {head.status for each in shards for head in bucket.world.peers.request(each.name, "HEAD")} == {204}
 
 
 @pytest.mark.long
