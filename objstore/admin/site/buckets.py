@@ -101,10 +101,10 @@ class BucketItems:
         (_, account, bucket), infos = name.split("/"), self._store.proxy.infos
         self.infos.pop(name, None)
         if infos.account({}, account).status == HTTPStatus.GONE:
-            return {}
+            return self._deleted(known, account)
         info = _checked(infos.container_now({}, account, bucket))
         if not info.exists:
-            return {} if info.was_deleted else None
+            return self._deleted(known, account, bucket) if info.was_deleted else None
         if info.was_deleted:
             raise SiteError("its deletion is not decided yet")
         if BUCKET_ID not in info.sysmeta:
@@ -120,6 +120,12 @@ class BucketItems:
         if policy := self._store.cluster.policies.by_index(info.policy_index):
             fields.setdefault(_POLICY_FIELD, policy.name)
         return fields
+
+    def _deleted(self, known: FieldValues, account: str, bucket: str = "") -> FieldValues:
+        """A deletion that is new to the ledger needs proof, because the other site then removes its objects."""
+        if known:
+            self._store.require_deleted(account, bucket)
+        return {}
 
     def write(self, name: str, before: FieldValues, after: FieldValues) -> None:
         _, account, bucket = name.split("/")
