@@ -23,7 +23,7 @@ from __future__ import annotations
 
 import logging
 from collections import Counter
-from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol
 
@@ -53,6 +53,7 @@ from objstore.object.passes.expire.plan import (
 )
 from objstore.object.passes.expire.releases import FILTERS, PartReleases, is_release
 from objstore.object.passes.expire.settings import DELAY_PREFIX, ObjectExpirerSettings, delays_of
+from objstore.object.passes.expire.witnesses import QueueWitnesses
 from objstore.object.passes.local_rings import ObjectRings
 from objstore.peers.batch_client import BatchClient
 from objstore.peers.clocks import seconds_ahead
@@ -132,6 +133,7 @@ class ObjectExpirer:
         lead_s: Callable[[], float] = lambda: 0.0,
         publish: Callable[[ExpiryTask], bool] = lambda task: True,
         release: Callable[[ExpiryTask], bool] = lambda task: False,
+        refuted: Callable[[str, str, Collection[str]], set[str]] = lambda account, container, names: set(),
     ) -> None:
         """Creates the expirer. Raises ValueError for an invalid delay_reaping_* setting.
 
@@ -139,7 +141,9 @@ class ObjectExpirer:
         lead_s: Returns how far this node's clock is ahead of the others. It is called once per pass.
         publish: Queues the event of a deleted object, and returns False if that must be tried again.
         release: Executes the release of an upload's parts, with the same result.
+        refuted: Works like QueueWitnesses.refuted().
         """
+        self._refuted = refuted
         self._publish = publish
         self._release = release
         self._settings = settings
@@ -235,7 +239,8 @@ class ObjectExpirer:
             is_seen = True
             due = [task for row in page.rows if (task := self._task(container, row)) is not None]
             for start in range(0, len(due), AT_ONCE):
-                gone = self._expire_all(self._unheld(due[start : start + AT_ONCE], counts), counts)
+                tasks = self._unheld(due[start : start + AT_ONCE], counts)
+                gone = self._expire_all(tasks if page.is_sharded else self._witnessed(container, tasks, counts), counts)
                 now = self._clock.now()
                 self._remove(container, [Removal(task.entry, now) for task in gone], page.is_sharded, counts)
         if not is_seen and not rank:
@@ -265,6 +270,14 @@ class ObjectExpirer:
             self._count_unlisted(error, counts)
             held = frozenset(filter(None, keys))
         return [task for task, key in zip(tasks, keys, strict=True) if key not in held]
+
+    def _witnessed(self, container: str, tasks: list[ExpiryTask], counts: Counter[str]) -> list[ExpiryTask]:
+        """Returns the tasks without the unconditional ones that a majority of the queue's replicas lacks."""
+        names = [task.entry for task in tasks if task.is_unconditional and not is_release(task)]
+        if not names or not (refuted := self._refuted(self._account, container, names)):
+            return tasks
+        counts[ExpiryResult.LATER.value] += len(refuted)
+        return [task for task in tasks if task.entry not in refuted]
 
     def _remove(self, container: str, done: list[Removal], is_sharded: bool, counts: Counter[str]) -> None:
         if done and not self._queue.remove(self._account, container, done, one_by_one=is_sharded):
@@ -428,7 +441,10 @@ def factory(surroundings: DaemonContext[ObjectExpirerSettings]) -> ObjectExpirer
     shares = NodeShares(lambda: objects.current, surroundings.address, surroundings.clock.monotonic)
     try:
         events = ExpiryEvents(client, clock)
-        return ObjectExpirer(settings, client, queue, shares.rank, clock, together, lead_s, events.publish, release)
+        refuted = QueueWitnesses(calls, lambda: containers.current, cluster.secrets).refuted
+        return ObjectExpirer(
+            settings, client, queue, shares.rank, clock, together, lead_s, events.publish, release, refuted
+        )
     except ValueError as error:
         place = str(cluster.swift_dir)
         raise ConfigError([ConfigProblem(place, surroundings.name, DELAY_PREFIX, "", "", str(error))]) from None

@@ -18,6 +18,7 @@ from objstore.object.app import app_factory as object_factory
 from objstore.object.passes.expire.batch import BatchExpirer
 from objstore.object.passes.expire.daemon import ObjectExpirer
 from objstore.object.passes.expire.settings import ObjectExpirerSettings
+from objstore.object.passes.expire.witnesses import QueueWitnesses
 from objstore.peers.batch_client import BatchClient
 from objstore.peers.queue_rows import QueueRows, direct_client
 from objstore.peers.record_deletes import RecordDeletes
@@ -27,6 +28,7 @@ from objstore.runtime import green
 from objstore.wire.container_update import update_request
 from objstore.wire.expiry_queue import ExpiryQueue
 from tests.support.clock import SimClock
+from tests.support.damaged_nodes import damage_database
 from tests.support.pipeline import RecordingApp
 from tests.support.storage_nodes import StorageNodes
 from tests.support.wire import headers_sent
@@ -62,7 +64,8 @@ class Expiry:
         rings = {0: load(self.nodes.directory / "object.ring.gz"), 2: load(self.nodes.directory / "object-2.ring.gz")}
         shards = ShardLookup(direct_client(), lambda: self.container_ring, self.secrets)
         together = BatchExpirer(BatchClient(direct_client()), rings.get, self.secrets, rows, 604_800.0, records, shards)
-        return ObjectExpirer(found, client, rows, rank, clock or self.clock, together, lead_s)
+        refuted = QueueWitnesses(direct_client(), lambda: self.container_ring, self.secrets).refuted
+        return ObjectExpirer(found, client, rows, rank, clock or self.clock, together, lead_s, refuted=refuted)
 
     def run(self, expirer=None, **settings):
         """One pass: the counts."""
@@ -136,6 +139,31 @@ def test_an_expired_object_its_row_and_its_entry_go(expiry):
     assert expiry.object_status() == 404 and expiry.data_files() == []
     assert expiry.entries() == []
     expiry.until(lambda: json.loads(expiry.proxy.get("/v1/AUTH_a/c", query="format=json").body) == [])
+
+
+def test_an_entry_whose_name_is_damaged_in_one_replica_deletes_nothing(expiry):
+    """Unlike an expiry, an unconditional entry is confirmed by nothing that its object has."""
+    nodes = expiry.nodes
+    assert [expiry.proxy.put(f"/v1/AUTH_a/c/{name}").status for name in ("o1", "o3", "o4")] == [201] * 3
+    now, rows = (
+        Timestamp.from_seconds(time.time()),
+        QueueRows(direct_client(), lambda: expiry.container_ring, expiry.secrets),
+    )
+    entries = [expiry.queue.deletion(now, ("AUTH_a", "c", name), now, 0) for name in ("o1", "o4")]
+    assert rows.add_many(entries)
+    expiry.wait_for_queue(2)
+    queue = f"{entries[0].account}/{entries[0].container}"
+    damage_database(nodes, queue, "UPDATE object SET name = replace(name, '/o1', '/o3')", count=1)
+    ring = expiry.container_ring
+    damaged = ring.primaries(ring.partition(expiry.secrets.digest(*queue.split("/"))))[0].id
+
+    def avoids_intact_replicas(kind, node, environ):
+        is_of_proxy = not environ.get("HTTP_USER_AGENT", "").startswith("direct-client")
+        return (kind, environ["REQUEST_METHOD"]) == ("container", "GET") and is_of_proxy and node != damaged
+
+    nodes.refuses = avoids_intact_replicas
+    expiry.run()
+    assert [expiry.object_status(f"/v1/AUTH_a/c/{name}") for name in ("o3", "o4")] == [200, 404]
 
 
 @pytest.mark.long
