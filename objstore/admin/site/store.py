@@ -21,10 +21,11 @@ from objstore.cluster.local.identity import identity_of
 from objstore.config.cluster import load_cluster
 from objstore.config.site import SITE_ENTRY, SitePairing
 from objstore.core.errors import DomainError
+from objstore.core.existence import Existence
 from objstore.http.client.peer_identity import calling_as
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.internal_client import InternalClient
-from objstore.peers.deletion_proof import Existence, account_existence, container_proof, query_replicas
+from objstore.peers.deletion_proof import account_existence, container_proof, query_replicas
 from objstore.peers.queue_rows import direct_client
 from objstore.proxy.app import ProxyApp, make_services
 from objstore.proxy.register import VALUE_BYTES_MAX, SealedRegisters

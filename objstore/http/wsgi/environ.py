@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Any, NamedTuple, Protocol
 
+from objstore.core.existence import ContainerProof
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
 from objstore.core.names import ClientPath, client_path
 from objstore.core.policy import Policy
@@ -41,6 +42,8 @@ ACL = "objstore.acl"
 """The text of the applicable ACL, or None. It is set just before AUTHORIZE is called."""
 INFO = "objstore.info"
 """The InfoService. It is set before the first filter of a pipeline runs (config.loader.load_app)."""
+EVIDENCE = "objstore.evidence"
+"""The EvidenceService. It is set before the first filter runs."""
 DELETIONS = "objstore.deletions"
 """The DeletionService. It is set before the first filter runs."""
 DELETE_AFTER = "objstore.delete_after"
@@ -216,12 +219,6 @@ class InfoService(Protocol):
     def stored_object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
         """Returns what a write to this name would remove, even if that is a link to a version or has expired."""
 
-    def held_ids(self, environ: Environ, account: str, container: str, key: str) -> set[Timestamp] | None:
-        """Returns the ids under which any drive has an entry of a key, or None if too few servers respond.
-
-        No listing plays a part. Only a read of an entry shows whether it exists, because a drive may be outdated.
-        """
-
     def replica_time(self, environ: Environ, account: str, container: str, obj: str) -> float:
         """Returns the Unix time that a majority of an object's replicas has reached. Raises ClocksUnavailable."""
 
@@ -242,6 +239,21 @@ class InfoService(Protocol):
 
     def storage_classes(self) -> Mapping[str, Policy]:
         """Returns the policy of each storage class that has one."""
+
+
+class EvidenceService(Protocol):
+    """The reads that precede a daemon's deletion of unused data. They do not rely on the container's cached info."""
+
+    def container(self, account: str, container: str) -> ContainerProof:
+        """Queries all replicas of a container."""
+
+    def entries(
+        self, environ: Environ, key: tuple[str, str, str], policies: Sequence[int]
+    ) -> Mapping[Timestamp, bool] | None:
+        """Returns the ids that a key's drives have, with False for a tombstone, or None if too few drives respond."""
+
+    def stored(self, environ: Environ, name: tuple[str, str, str], policies: Sequence[int]) -> ObjectInfo:
+        """Returns what a quorum of the drives has under a stored name, even if its container does not exist."""
 
 
 class DeletionService(Protocol):

@@ -93,7 +93,8 @@ def _with_unlisted(writer: FormWriter, key: ClientPath, rows: list[Row]) -> list
     found = {row["name"]: row for row in rows}
     if not any(RESERVED in name for name in found):
         return rows
-    for at in (None, *writer.store.held_ids(key)):
+    stored = writer.store.stored_entries(key, [writer.store.info(key).policy_index])
+    for at in (None, *(at for at, is_live in stored.items() if is_live)):
         name = key.obj or "" if at is None else entry_name(key.obj or "", at)
         if name not in found and (entry := writer.head(entry_path(key, at))).is_there:
             content_type = entry.headers.get("content-type", "") + HIDDEN_PARAMETER * (SHOWN_HIDDEN in entry.headers)

@@ -13,7 +13,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import is_deleted
 from objstore.db.merge import split_bytes
 from objstore.http.status import HTTPStatus, is_success
-from objstore.http.wsgi.environ import INFO, Environ, InfoService
+from objstore.http.wsgi.environ import EVIDENCE, INFO, Environ, EvidenceService, InfoService
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.container_update import listing_values
@@ -52,10 +52,14 @@ class StoredBucket(NamedTuple):
     def held_ids(self, key: str) -> set[Timestamp]:
         """Returns the ids under which any drive has an entry of a key."""
         infos: InfoService = self.environ[INFO]
-        found = infos.held_ids(self.environ, self.bucket.account, self.bucket.name, key)
+        evidence: EvidenceService = self.environ[EVIDENCE]
+        names = self.bucket.account, self.bucket.name
+        info = infos.container(self.environ, *names)
+        policies = info.move.policies if info.move is not None and info.is_moving else (info.policy_index,)
+        found = evidence.entries(self.environ, (*names, key), policies) if info.exists else None
         if found is None:
-            raise RulesNotApplied("too few object servers have listed the key's entries")
-        return found
+            raise RulesNotApplied("too few servers have listed the key's entries")
+        return {at for at, is_live in found.items() if is_live}
 
     def _state(self, container: str, name: str) -> ObjectInfo:
         infos: InfoService = self.environ[INFO]

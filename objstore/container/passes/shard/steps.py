@@ -15,9 +15,10 @@ from typing import NamedTuple
 
 from objstore.container.passes.shard.shard_map import ShardChange, ShardMap, ShardStep, StepKind
 from objstore.core.errors import DomainError
+from objstore.core.existence import Existence
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.shard_maps import ShardMapService
-from objstore.peers.deletion_proof import Existence, container_proof, is_complete, query_replicas
+from objstore.peers.deletion_proof import container_proof, is_complete, query_replicas
 from objstore.peers.seals import DatabaseSeals
 from objstore.peers.shards import RangeTable, ShardPeers
 from objstore.runtime import green
