@@ -115,7 +115,7 @@ def test_rescue_copies_a_version_once_if_a_conversion_has_left_both_formats(node
     bucket, out = VersionedBucket(S3Site(nodes.proxy())).set_versioning(is_native=False), tmp_path / "out"
     old = bucket.put("k", b"old")
     bucket.put("k", b"new")
-    monkeypatch.setattr("objstore.object_layer.conversion.to_native.remove_old", lambda window: None)
+    monkeypatch.setattr("objstore.object_layer.conversion.to_native.remove_old", lambda *arguments: [])
     assert bucket.swift("POST", query="convert-versions=native").status == 200
     drives = [nodes.device_root(node) / f"sd{node}" for node in range(nodes.node_count)]
     code, output, _ = objstore("rescue", out, "--versions", "--drives", *drives)

@@ -142,6 +142,7 @@ def test_pages_of_versions_cross_the_last_converted_key(s3, reverse):
 
 
 @DIRECTIONS
+@pytest.mark.long_except("versions-native", "at=now-swift")
 @pytest.mark.parametrize("listing", ["versions", "versions&reverse=true", "at=now"])
 def test_a_page_is_full_although_its_marker_is_a_half_converted_folder(s3, wanted, listing):
     bucket = VersionedBucket(s3).set_versioning(is_native=wanted == "swift")

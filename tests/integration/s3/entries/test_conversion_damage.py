@@ -53,6 +53,7 @@ def hide_rows(monkeypatch, is_hidden, *, listing_count):
     monkeypatch.setattr(windows.KeyWindow, "_by_key", damaged)
 
 
+@pytest.mark.long_except("new-native", "null-swift")
 @pytest.mark.parametrize("lost", ["null", "old", "new"])
 def test_a_lost_version_stops_the_conversion_until_it_is_deleted(nodes, s3, wanted, lost):
     history = History(s3, wanted)
@@ -66,6 +67,7 @@ def test_a_lost_version_stops_the_conversion_until_it_is_deleted(nodes, s3, want
     assert history.contents() == {b"null", b"old", b"new"} - {lost.encode()}
 
 
+@pytest.mark.long
 def test_a_lost_version_that_is_listed_late_stops_only_the_end_of_the_conversion(nodes, s3, monkeypatch, wanted):
     history = History(s3, wanted)
     bucket, path = history.bucket, history.stored_path("old")
@@ -77,6 +79,7 @@ def test_a_lost_version_that_is_listed_late_stops_only_the_end_of_the_conversion
     assert history.contents() == {b"null", b"new"}
 
 
+@pytest.mark.long
 def test_the_row_of_a_deleted_version_does_not_stop_the_conversion(nodes, s3, wanted):
     history = History(s3, wanted)
     history.bucket.delete("k", history.ids["old"])
@@ -104,6 +107,7 @@ def test_a_key_that_the_first_listings_lack_is_kept(s3, monkeypatch, wanted, lis
     assert history.contents() == {b"null", b"old", b"new"}
 
 
+@pytest.mark.long
 def test_an_unlisted_marker_keeps_its_key_deleted(s3, monkeypatch, wanted):
     history = History(s3, wanted)
     history.ids["marker"] = history.bucket.delete("k")
