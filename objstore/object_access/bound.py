@@ -115,8 +115,10 @@ class BoundStore:
     ) -> WriteResult:
         return self.unbound.touch(self.environ, name, found, renews_row=renews_row, more=more)
 
-    def annotate(self, name: ClientPath, stored: Mapping[str, str], more: Mapping[str, str]) -> WriteResult:
-        return self.unbound.annotate(self.environ, name, stored, more)
+    def annotate(
+        self, name: ClientPath, stored: Mapping[str, str], more: Mapping[str, str], terms: WriteTerms = NO_TERMS
+    ) -> WriteResult:
+        return self.unbound.annotate(self.environ, name, stored, more, terms)
 
     def delete(self, name: ClientPath, order: Order = None, terms: WriteTerms = NO_TERMS) -> WriteResult:
         return self.unbound.delete(self.environ, name, order, terms=terms)
@@ -194,6 +196,9 @@ class BoundStore:
 
     def keeps_entries(self, policy_index: int | None) -> bool:
         return self._infos.keeps_entries(policy_index)
+
+    def is_strong_for(self, policy_index: int) -> bool:
+        return self._infos.is_strong_for(policy_index)
 
     def check_snapshot_support(self, policy_index: int | None) -> None:
         """Raises LockRefused unless a policy has strong consistency, and no node of an earlier release."""

@@ -346,12 +346,17 @@ class ObjectStore:
         return Applied(result.response) if result.response.status in _POSTED else result
 
     def annotate(
-        self, environ: Environ, name: ClientPath, stored: Mapping[str, str], more: Mapping[str, str]
+        self,
+        environ: Environ,
+        name: ClientPath,
+        stored: Mapping[str, str],
+        more: Mapping[str, str],
+        terms: WriteTerms = NO_TERMS,
     ) -> WriteResult:
         """Adds headers to an object whose `stored` headers never change, in a POST that is refused if it is gone."""
         # The servers keep these attributes themselves, and the proxy would record that they have changed.
         repeated = {header: value for header, value in stored.items() if not header.startswith(S3_ATTRIBUTES)}
-        result = self._send(_repeating(environ, name, repeated, more), None)
+        result = self._send(terms.apply(_repeating(environ, name, repeated, more)), None)
         return Applied(result.response) if result.response.status in _POSTED else result
 
     def delete_as_client(self, environ: Environ, order: Order) -> WriteResult:

@@ -13,10 +13,10 @@ from objstore.core.object_lock import VersionLock
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import EntryTerms, Environ
-from objstore.http.wsgi.hooks import BeforeCommit
+from objstore.http.wsgi.hooks import BeforeCommit, PassedCondition
 from objstore.http.wsgi.response import Response
 from objstore.object_access.errors import OperationRefused
-from objstore.wire.object_read import OPEN_EXPIRED
+from objstore.wire.object_read import CHANGED, OPEN_EXPIRED, WRITTEN
 
 Check = Callable[[], None]
 """Raises OperationRefused if a write must not take effect."""
@@ -33,6 +33,8 @@ class WriteTerms(NamedTuple):
     bypasses_governance: A retention in governance mode does not keep what the write removes.
     lifted_hold: The legal hold that the sender of a replicated deletion has ended (replicas/holds.py).
     merged_lock: The lock that a POST sets after it has merged those of two clusters.
+    passed_for: The headers of a state of the object in which the condition holds. If that state is still current, the
+    proxy skips the condition, and reads the object in the round of its promises.
     """
 
     condition: Check | None = None
@@ -45,11 +47,16 @@ class WriteTerms(NamedTuple):
     bypasses_governance: bool = False
     lifted_hold: str | None = None
     merged_lock: VersionLock | None = None
+    passed_for: Mapping[str, str] | None = None
 
     def apply(self, write: Environ) -> Environ:
         """Adds the terms to a request, and returns it."""
         if self.condition is not None:
-            write[keys.CONDITION] = chained(write.get(keys.CONDITION), self.condition)
+            others = write.get(keys.CONDITION)
+            write[keys.CONDITION] = chained(others, self.condition)
+            if self.passed_for is not None and others is None:
+                timestamps = {name: self.passed_for.get(name, "") for name in (WRITTEN, CHANGED)}
+                write[keys.CONDITION] = PassedCondition(write[keys.CONDITION], timestamps)
         for name, value in self.headers.items():
             write[environ_key(name)] = value
         if self.stamp is not None:
