@@ -6,7 +6,7 @@ A bucket's uploads are stored in a hidden container of its account:
     upload u of key k, in progress                 \0open\0k\0u
     the same upload, once it is an object          \0done\0k\0u
     its 7th part                                   \0part\0u\000007
-    a nested manifest that starts at part 129      \0part\0u\0m00129
+    a nested manifest that starts at part 129      \0part\0u\0m00129-<digest>
     marker: a part was replaced                    \0part\0u\0again
     marker: one of parts 700 to 799 was replaced   \0part\0u\0again007
     marker: the object may be committed now        \0part\0u\0commit
@@ -39,7 +39,9 @@ MARKS_HUNDREDS = "x-object-sysmeta-objstore-marks-hundreds"
 KEY = "x-object-sysmeta-objstore-key"
 """Stored on a part: the percent-encoded key of its upload."""
 COMMITTING = "x-object-transient-sysmeta-objstore-committing"
-"""Stored on the record of a native upload: a request may be committing the object."""
+"""Stored on an upload's record: a request may be committing the object. Stored on a part: one may be replacing it."""
+FIRST_COMPLETION = "first"
+"""The value of COMMITTING on a record that only one completion has marked. Any other value stands for several."""
 CHECKSUM_PARAMETER = "checksum"
 """A parameter in listing rows. A part has `<algorithm>:<base64>`, and an upload has its kind with `/` for `; `."""
 AFTER_IDS = "g"
@@ -139,9 +141,18 @@ def part_name(upload: str, number: int) -> str:
     return f"{parts_prefix(upload)}{number:05d}"
 
 
-def manifest_name(upload: str, first: int) -> str:
-    """Returns the name of a nested manifest. `first` is the position of its first part in the object, from 1."""
-    return f"{parts_prefix(upload)}{_MANIFEST}{first:05d}"
+def manifest_name(upload: str, first: int, digest: str = "") -> str:
+    """Returns the name of a nested manifest. The arguments are those of manifest_suffix()."""
+    return parts_prefix(upload) + manifest_suffix(first, digest)
+
+
+def manifest_suffix(first: int, digest: str = "") -> str:
+    """Returns what follows the upload's prefix in the name of a nested manifest.
+
+    first: The position of its first part in the object, from 1.
+    digest: Identifies its content, so that completions with different lists never write the same name.
+    """
+    return f"{_MANIFEST}{first:05d}" + (f"-{digest}" if digest else "")
 
 
 def replaced_marker_name(upload: str, hundred: int | None = None) -> str:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from contextlib import closing, suppress
 
 from objstore.core.encryption import ENCRYPTION, ObjectEncryption
@@ -22,12 +22,15 @@ from objstore.object_access.links import OVERRIDE_ETAG
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import Applied
 from objstore.object_layer.parts import PartCleanup
+from objstore.object_layer.upload_manifests import MANIFEST_BYTES_MAX, MANIFEST_FLAG
 from objstore.object_layer.uploads import UploadContainer
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
 _CONCURRENCY = 4
-_MANIFEST_BYTES_MAX = 8 << 20
-_MANIFEST_FLAG = "x-static-large-object"
+
+
+class _UnlistedPart(StoreUnavailable):
+    """A manifest refers to a name that the upload does not have."""
 
 
 class UploadCopy:
@@ -38,7 +41,7 @@ class UploadCopy:
         self._headers = {ENCRYPTION: encryption.dump()}
         self._uploads = UploadContainer(PartCleanup(store), request)
         self._upload = self._uploads.new_upload(request.path.obj or "")
-        self._names: Collection[str] = ()
+        self._names: dict[str, None] = {}
 
     def complete(self, put: Callable[[], SubResponse], etag: str) -> SubResponse:
         """Copies the parts, and then calls put(), which stores the result of manifest(). `etag` is that of S3."""
@@ -55,11 +58,11 @@ class UploadCopy:
 
     def manifest(self, found: SubResponse) -> SubResponse:
         """Returns a stored manifest of the old upload as one of the new upload."""
-        segments = json.loads(found.read(_MANIFEST_BYTES_MAX))
+        segments = json.loads(found.read(MANIFEST_BYTES_MAX))
         for segment in segments:
             container, _, name = segment["name"][1:].partition("/")
             if name not in self._names:
-                raise StoreUnavailable("Not all parts of the version could be listed.")
+                raise _UnlistedPart("Not all parts of the version could be listed.")
             segment["name"] = f"/{container}/{self._renamed(name)}"
         body = json.dumps(segments).encode()
         etag = hashlib.md5(body, usedforsecurity=False).hexdigest()
@@ -75,7 +78,12 @@ class UploadCopy:
         with closing(response):
             if not is_there:
                 raise StoreUnavailable("The parts of the version were changed while they were being copied.")
-            found = self.manifest(response) if _MANIFEST_FLAG in headers else response
+            try:
+                found = self.manifest(response) if MANIFEST_FLAG in headers else response
+            except _UnlistedPart:
+                # A completion with another list has left this nested manifest. If the version needs it, its own fails.
+                del self._names[name]
+                return
             copy = self._uploads.path._replace(obj=self._renamed(name))
             result = self._store.write(copy, ExactCopy(found, expires=False, headers=self._headers))
         if not isinstance(result, Applied):

@@ -1,6 +1,7 @@
 """The records of open uploads that a worker has read lately, so that a completion need not read its record again.
 
-The metadata in a record never changes, but a remembered record does not show that its upload is still open.
+The client's metadata in a record never changes, but a remembered record shows neither that its upload is still open nor
+which marks it has.
 """
 
 from __future__ import annotations

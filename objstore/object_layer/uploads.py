@@ -3,13 +3,14 @@
 They are in the bucket's hidden container (core/uploads.py), where no client sees them. An upload that Swift's own S3
 API created is in a visible container, and is continued there. The methods raise OperationRefused.
 
-doc/decisions/0055-object-layer.md explains how a completion and an abort are ordered.
+doc/decisions/0055-object-layer.md explains how completions, replacements of parts and aborts are ordered.
 """
 
 from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from itertools import islice
 from urllib.parse import unquote
@@ -20,7 +21,7 @@ from objstore.core.http.headers import BODY_CHECKSUM
 from objstore.core.info import ContainerInfo
 from objstore.core.names import RESERVED, ClientPath, quoted
 from objstore.core.row_etag import split
-from objstore.core.timestamp import Timestamp
+from objstore.core.timestamp import ZERO, Timestamp
 from objstore.core.undo import RESTORED_PARAMETER
 from objstore.core.uploads import (
     BUCKET_FLAG,
@@ -39,7 +40,7 @@ from objstore.core.uploads import (
     hidden_container,
     is_id,
     is_native_id,
-    manifest_name,
+    manifest_suffix,
     parse_upload,
     part_name,
     parts_prefix,
@@ -48,45 +49,50 @@ from objstore.core.uploads import (
     swift_upload_prefix,
     upload_name,
 )
-from objstore.core.version_names import NULL, NULL_MARK, VERSION_ID, parse_version_name
+from objstore.core.version_names import NULL, NULL_MARK, VERSION_ID, follow_up_timestamp, parse_version_name
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.listing_rows import Row
-from objstore.http.wsgi.response import plain, response_for_error
+from objstore.http.wsgi.response import response_for_error
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.bound import BoundStore
 from objstore.object_access.contents import EmptyRecord
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
 from objstore.object_access.links import OVERRIDE_ETAG
+from objstore.object_access.order import Exactly
 from objstore.object_access.permissions import other_object_denial, require
 from objstore.object_access.request import ObjectRequest
-from objstore.object_access.store import Applied, Refused, Written, is_gone
+from objstore.object_access.store import Applied, InDoubt, NameState, Refused, Written, is_gone
 from objstore.object_access.subrequests import path_of
-from objstore.object_access.terms import WriteTerms
-from objstore.object_layer.parts import PartCleanup, UploadedObject, uploaded_object
+from objstore.object_access.terms import Check, WriteTerms
+from objstore.object_layer.parts import PartCleanup, UploadedObject
+from objstore.object_layer.upload_manifests import part_numbers
+from objstore.object_layer.upload_marks import COMMIT_S_MAX as COMMIT_S_MAX
+from objstore.object_layer.upload_marks import NOT_STORED, CompletionMark, ReplacementMark, conflict
 from objstore.object_layer.upload_records import RememberedRecords
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.object_read import CHANGED
 from objstore.wire.request import POLICY_INDEX
 
 COMPLETED_VERSION = "x-object-sysmeta-objstore-version"
 """Stored on a completion record: the version id of the object."""
-COMMIT_S_MAX = 3600.0
-"""The age up to which a commit marker keeps the upload reaper from the parts. A completion that takes more than half of
-that succeeds only if its upload is still open."""
 _CONCURRENCY = 8
-_NOT_STORED = "The state of the upload could not be stored."
 _log = logging.getLogger("objstore.uploads")
 
 
 @dataclass(frozen=True, slots=True)
 class UploadedPart:
-    """A stored part. modified has the format of Swift listings."""
+    """A stored part. modified has the format of Swift listings.
+
+    is_being_replaced: Whether a request may yet overwrite it. A row does not show that.
+    """
 
     number: int
     etag: str
     size: int
     modified: str = ""
     checksum: Checksum | None = None
+    is_being_replaced: bool = False
 
 
 class UploadContainer:
@@ -172,46 +178,55 @@ class StoredUpload:
     def part_name(self, number: int) -> str:
         return f"{self._prefix}{number}" if self._is_swifts else part_name(self.id, number)
 
-    def manifest_name(self, first: int) -> str:
+    def manifest_name(self, first: int, digest: str = "") -> str:
         """Returns the name of the nested manifest that begins with the part at position `first`, counting from 1."""
-        return f"{self._prefix}m{first:05d}" if self._is_swifts else manifest_name(self.id, first)
+        return self._prefix + manifest_suffix(first, digest)
 
     # Reading
 
     def open_record(self) -> Mapping[str, str] | None:
         """Returns the headers of the upload's record, or None unless the upload is in progress."""
-        return self._read_record(is_newest=False)
+        found = self._read_record(is_newest=False)
+        return found.headers if found.is_there else None
 
     def last_known_record(self) -> Mapping[str, str] | None:
         """Works like open_record(), but may return the record of a native upload that has ended since it was read."""
         return (self.is_native and self._uploads.records.get(self._at(self.name))) or self.open_record()
 
-    def completion_record(self) -> Mapping[str, str] | None:
+    def completion_record(self, etag: str = "") -> Mapping[str, str] | None:
         """Returns the headers that serve repeated completions, for as long as the object exists.
 
         Those of a native upload are the object's own, with COMPLETED_VERSION.
+
+        etag: The S3 ETag that the object must have, or "" for any.
         """
         if (record := self._head(self._done)) is not None or not is_native_id(self.id):
-            return record
+            return record if record is not None and _has_etag(record, etag) else None
         if not self.parts(most=1):  # An invented id must not cause a search of the key's versions.
             return None
-        for name, headers in self._cleanup.users_of_parts(self._key, self._info, UploadedObject(self.id)):
+        for name, headers in self._objects(etag):
             if RESTORED_PARAMETER not in split(headers.get(OVERRIDE_ETAG, ""))[1]:
                 return {**headers, COMPLETED_VERSION: _version_id(name, headers)}
         return None
 
+    def _objects(self, etag: str) -> Iterator[tuple[ClientPath, Mapping[str, str]]]:
+        """Yields the name and the headers of the upload's objects with an S3 ETag, or with any if that is empty."""
+        found = self._cleanup.users_of_parts(self._key, self._info, UploadedObject(self.id, etag))
+        return ((name, headers) for name, headers in found if _has_etag(headers, etag))
+
     def record_headers(self, *, is_newest: bool = False) -> Mapping[str, str]:
         """Works like open_record(), but raises if there is none. `is_newest` is as in ObjectStore.head()."""
-        headers = self._read_record(is_newest=is_newest)
-        if headers is None:
-            raise self._missing()
-        return headers
+        return self._record(is_newest=is_newest).headers
 
-    def _read_record(self, *, is_newest: bool) -> Mapping[str, str] | None:
-        headers = self._head(self._at(self.name), is_newest=is_newest)
-        if is_native_id(self.id):
-            self._uploads.records.note(self._at(self.name), headers)
-        return headers
+    def _record(self, *, is_newest: bool = True) -> NameState:
+        if not (found := self._read_record(is_newest=is_newest)).is_there:
+            raise self._missing()
+        return found
+
+    def _read_record(self, *, is_newest: bool) -> NameState:
+        found = self._store.head(self._at(self.name), is_newest=is_newest)
+        self._uploads.records.note(self._at(self.name), found.headers if found.is_there else None)
+        return found
 
     def commit_time(self) -> Timestamp | None:
         """Returns when a request began to commit the object, or None if no request may be doing so."""
@@ -245,16 +260,34 @@ class StoredUpload:
         )
         return [part for part in current if part is not None]
 
-    def completed_part(self, position: int, count: int) -> UploadedPart | None:
-        """Returns the part at a position, counted from 1, of a completed upload with `count` parts.
-
-        The client may have skipped part numbers. The result is None while unused parts still make the position
-        ambiguous.
-        """
+    def completed_part(self, position: int, count: int, etag: str = "") -> UploadedPart | None:
+        """Returns the part at a position, counted from 1, of an object. The rest is as in completed_parts()."""
         if not self.parts(count, 1):
             return self.part(position)
+        used = self._used_parts(count, etag)
+        return self.part(used[position - 1].number) if position <= len(used) == count else None
+
+    def completed_parts(self, count: int, etag: str, after: int, most: int) -> list[UploadedPart]:
+        """Works like parts(), but returns only those of the upload's object that has `count` parts and this S3 ETag.
+
+        The client may have skipped part numbers, and unused parts may have been kept.
+        """
+        found = self.parts(after, most)
+        is_whole = not after and count == len(found) < most
+        if is_whole or not self.parts(count, 1):
+            return found
+        return [part for part in self._used_parts(count, etag) if part.number > after][:most]
+
+    def _used_parts(self, count: int, etag: str) -> list[UploadedPart]:
         listed = self.parts()
-        return self.part(listed[position - 1].number) if position <= len(listed) == count else None
+        if len(listed) <= count:
+            return listed
+        name = next((name for name, _ in self._objects(etag)), None)
+        numbers = set() if name is None else set(part_numbers(self._store, name, self._at(self._prefix)))
+        used = [part for part in listed if part.number in numbers]
+        # A manifest leaves out an empty last part.
+        last = max(numbers, default=0)
+        return [*used, *(part for part in listed if part.number > last and not part.size)][:count]
 
     def part(self, number: int) -> UploadedPart | None:
         """Returns a part as the object servers have it, regardless of the listing."""
@@ -262,7 +295,8 @@ class StoredUpload:
         if headers is None:
             return None
         checksum, at = Checksum.load(headers.get(BODY_CHECKSUM, "")), timestamp_in(headers, "x-timestamp")
-        return UploadedPart(number, headers["etag"].strip('"'), int(headers["content-length"]), at.isoformat, checksum)
+        etag, size = headers["etag"].strip('"'), int(headers["content-length"])
+        return UploadedPart(number, etag, size, at.isoformat, checksum, COMMITTING in headers)
 
     def _listed(self, after: str, expected: int, others: set[str]) -> Iterator[UploadedPart]:
         for row in self._store.rows(self._at(""), self._prefix, after=after, expected=expected):
@@ -300,15 +334,28 @@ class StoredUpload:
 
     def put_part(self, number: int, checksum: Callable[[], Checksum | None]) -> SubResponse:
         """Stores a part. checksum() is called when the body has arrived."""
-        return self._put(self.part_name(number), lambda old: self.note_replacement(number, old, checksum()))
+        return self._put(self.part_name(number), lambda: self._prepare_part(number, checksum()))
 
-    def put_manifest(self, first: int) -> SubResponse:
-        return self._put(self.manifest_name(first))
+    def put_manifest(self, first: int, digest: str = "") -> SubResponse:
+        name = self.manifest_name(first, digest)
+        return self._put(name, lambda: self.check_replacement(name))
 
-    def _put(self, name: str, note: Callable[[Checksum | None], None] | None = None) -> SubResponse:
+    def _put(self, name: str, check: Check) -> SubResponse:
         put = self._request.authorized_for(self._at(name))
-        put.before_commit(lambda: self.check_replacement(name, note))
+        put.before_commit(check)
         return self._store.execute(put)
+
+    def _prepare_part(self, number: int, checksum: Checksum | None) -> None:
+        """Refuses to replace a part that a completion may have chosen, and keeps later ones from choosing it."""
+        name = self._at(self.part_name(number))
+        if not (old := self._store.head(name)).is_there:
+            return
+        old_checksum = Checksum.load(old.headers.get(BODY_CHECKSUM, ""))
+        self.note_replacement(number, old_checksum, checksum)
+        self._check_unused(old.headers)
+        if not (self._repeats(old.headers) or (checksum is not None and checksum == old_checksum)):
+            with self._if_available():
+                ReplacementMark(self._store, self._at(self.name), self._record).write(name, old)
 
     def check_replacement(self, name: str, note: Callable[[Checksum | None], None] | None = None) -> None:
         """Refuses a PUT that would change the content of an object. The upload can be completed while a body arrives.
@@ -319,8 +366,15 @@ class StoredUpload:
             return
         if note is not None:
             note(Checksum.load(old.get(BODY_CHECKSUM, "")))
-        if old["etag"].strip('"') != self._request.header("etag") and self.owner() is not None:
-            raise OperationRefused(plain(HTTPStatus.CONFLICT, "An object already uses the parts of this upload."))
+        self._check_unused(old)
+
+    def _check_unused(self, old: Mapping[str, str]) -> None:
+        if not self._repeats(old) and self.owner() is not None:
+            raise conflict("An object already uses the parts of this upload.")
+
+    def _repeats(self, old: Mapping[str, str]) -> bool:
+        """Returns whether the PUT states the ETag of the object that it replaces."""
+        return old["etag"].strip('"') == self._request.header("etag")
 
     def note_replacement(self, number: int, old: Checksum | None, new: Checksum | None) -> None:
         """Records that the row of a part may be out of date. If two uploads of a new part race, neither does so."""
@@ -333,53 +387,103 @@ class StoredUpload:
 
     # Ending
 
-    def complete(self, put: Callable[[], SubResponse], record: Mapping[str, str], unused: Sequence[int]) -> SubResponse:
+    def complete(
+        self,
+        put: Callable[[], SubResponse],
+        record: Mapping[str, str],
+        unused: Sequence[int],
+        chosen: Sequence[UploadedPart] = (),
+    ) -> SubResponse:
         """Stores the object with put(), and deletes the upload's record and unused parts.
 
-        After a crash between these steps, the client completes the upload again. The commit marker stays after a
-        failure, because the object may have been stored, or another request may rely on it.
+        After a crash between these steps, the client completes the upload again. The mark and the commit marker stay
+        after a failure that may have stored the object.
 
         record: The headers of the completion record. A native upload has none.
+        unused: The parts that the object does not have. They stay if another completion may have chosen them.
+        chosen: The parts that it has. The completion gets 409 if one of them is replaced meanwhile.
         """
-        is_native = self.is_native
-        markers = [] if self._is_swifts or is_native else [commit_marker_name(self.id)]
+        is_native, mark = self.is_native, CompletionMark(self._store, self._at(self.name), self._record)
+        own_marker, has_passed = ZERO, False
 
-        def check_still_open() -> None:
-            if markers:
-                self._write_commit_marker(self._store)
-            if not (is_native and self._mark_record()):
-                self.record_headers(is_newest=True)
+        def check_commit() -> None:
+            nonlocal own_marker, has_passed
+            if has_passed:  # A versioned PUT may store its version again.
+                self._record()
+                return
+            if not is_native:
+                own_marker = self._write_commit_marker(self._store)
+            self._mark_record(mark)
+            if mark.may_have_replacements and not self._are_unchanged(chosen):
+                raise conflict("A part is being replaced.")
+            has_passed = True
 
         self._uploads.prepare()
-        self._request.before_commit(check_still_open)
+        self._request.before_commit(check_commit)
         began_s, response = self._store.clock.monotonic(), put()
-        if response.is_success:
-            if self._store.clock.monotonic() - began_s >= COMMIT_S_MAX / 2 and self._head(self._at(self.name)) is None:
-                response.discard()
-                raise StoreUnavailable("The upload has ended during its completion, so its parts may be gone.")
-            if not is_native:
-                version = response.headers.get(VERSION_ID.lower())
-                own = {UPLOAD_ID: self.id, **({COMPLETED_VERSION: version} if version else {})}
-                self._write(self._done, {**record, **own})
-            self._uploads.records.note(self._at(self.name), None)
-            # Another completion of this upload may have stored a locked version that uses the other parts.
-            self.delete([self.name, *map(self.part_name, () if self._info.has_object_lock else unused)])
-            # While the record exists, the client can complete the upload again, so the marker must outlast it.
-            self.delete(markers)
+        if not response.is_success:
+            with suppress(OperationRefused):
+                if mark.is_first and response.status < HTTPStatus.INTERNAL_SERVER_ERROR and self.owner() is None:
+                    mark.withdraw()
+            return response
+        is_late = self._store.clock.monotonic() - began_s >= COMMIT_S_MAX / 2
+        if is_late and (self._head(self._at(self.name)) is None or not self._are_unchanged(chosen)):
+            response.discard()
+            raise StoreUnavailable("The upload has ended or changed during its completion, so its parts may be gone.")
+        if not is_native:
+            version = response.headers.get(VERSION_ID.lower())
+            own = {UPLOAD_ID: self.id, **({COMPLETED_VERSION: version} if version else {})}
+            self._write(self._done, {**record, **own})
+        # An earlier release may have stored a locked version that uses the other parts, without marking the record.
+        self._end(mark, () if self._info.has_object_lock else unused)
+        if own_marker.is_set():
+            # While the record exists, the client can complete the upload again, so the marker must outlast it. This
+            # tombstone does not supersede the marker that a further completion has written.
+            marker = self._at(commit_marker_name(self.id))
+            if isinstance(self._store.delete(marker, Exactly(follow_up_timestamp(own_marker))), InDoubt):
+                raise StoreUnavailable(NOT_STORED)
         return response
 
-    def _mark_record(self) -> bool:
-        """Makes the record a commit marker. Returns False if only a read can show whether the upload was still open."""
-        headers = self.last_known_record()
-        if headers is None:
-            raise self._missing()
-        result = self._store.annotate(self._at(self.name), headers, {COMMITTING: "yes"})
-        if isinstance(result, Applied):
-            return result.is_on_quorum
-        raise StoreUnavailable(_NOT_STORED) if self.open_record() is not None else self._missing()
+    def _mark_record(self, mark: CompletionMark) -> None:
+        """Returns once aborts, replacements and other completions will notice this one. Raises if it is too late."""
+        if mark.write_first(self._uploads.records.get(self._at(self.name)) or self._record().headers):
+            return
+        record = self._record().headers
+        with self._if_available():
+            if COMMITTING in record or self._is_strong:
+                # Either completion may store its object after the other has ended the upload, and its object is gone.
+                self._write_commit_marker(self._store)
+            mark.write_further(record)
 
-    def _write_commit_marker(self, store: BoundStore) -> None:
-        self._write(self._at(commit_marker_name(self.id)), {KEY: quoted(self._key.obj or "")}, store)
+    def _are_unchanged(self, chosen: Sequence[UploadedPart]) -> bool:
+        hundreds = self._replaced(sorted({part.number // 100 for part in chosen})) if chosen else ()
+
+        def is_unchanged(part: UploadedPart) -> bool:
+            found = self.part(part.number)
+            return found is not None and found.etag == part.etag and not found.is_being_replaced
+
+        return all(bounded_map(_CONCURRENCY, is_unchanged, [part for part in chosen if part.number // 100 in hundreds]))
+
+    def _end(self, mark: CompletionMark, unused: Sequence[int]) -> None:
+        """Deletes the record, and the unused parts unless another completion may have chosen them."""
+        is_alone = bool(unused) and mark.delete_record_if_alone()
+        self._uploads.records.note(self._at(self.name), None)
+        self.delete([*map(self.part_name, unused)] if is_alone else [self.name])
+
+    @contextmanager
+    def _if_available(self) -> Iterator[None]:
+        """Lets a request go on without its mark in an eventually consistent policy, whose writes need no primaries."""
+        try:
+            yield
+        except StoreUnavailable:
+            if self._is_strong:
+                raise
+
+    def _write_commit_marker(self, store: BoundStore) -> Timestamp:
+        """Returns the timestamp of the marker, or ZERO for an upload of Swift's, which cannot have one."""
+        if self._is_swifts:
+            return ZERO
+        return self._write(self._at(commit_marker_name(self.id)), {KEY: quoted(self._key.obj or "")}, store)
 
     def abort(self) -> bool:
         """Deletes the upload and its parts, unless an object needs these. Returns False if it was not in progress.
@@ -388,9 +492,7 @@ class StoredUpload:
         object, it has a commit marker, and the parts are left to the upload reaper.
         """
         if self._is_swifts:
-            if is_open := self.open_record() is not None:
-                self.delete([self.name, *(self.part_name(part.number) for part in self.parts())])
-            return is_open
+            return self._abort_swifts()
 
         def keep_mark() -> None:
             if COMMITTING in self.record_headers(is_newest=True):
@@ -413,6 +515,20 @@ class StoredUpload:
             _log.warning("path=%r upload=%s: %s: %s", path_of(self._key), self.id, why, error)
         return True
 
+    def _abort_swifts(self) -> bool:
+        """Such an upload has no commit marker, and no reaper. Its parts stay if a completion has marked its record."""
+        if self.open_record() is None:
+            return False
+
+        def check_unmarked() -> None:
+            if COMMITTING in self.record_headers(is_newest=True):
+                raise conflict("A request may be completing the upload.")
+
+        parts = [self.part_name(part.number) for part in self.parts()]
+        removed = self._store.delete(self._at(self.name), terms=WriteTerms(check_unmarked))
+        self.delete(parts if isinstance(removed, Applied) else [self.name])
+        return True
+
     def _release_aborted(self) -> None:
         # Read the marker first, because a completion removes it after it has stored the object.
         is_committing = self.commit_time() is not None
@@ -425,8 +541,8 @@ class StoredUpload:
 
     def release(self) -> bool:
         """Deletes the parts of an upload that no request is completing. Returns False if an object needs them."""
-        made = uploaded_object(self._head(self._done) or {}) or UploadedObject(self.id)
-        return self._cleanup.release(self._key, self._info, made, is_over=True)
+        # The ETag in the completion record would hide the object of another completion, which had another list.
+        return self._cleanup.release(self._key, self._info, UploadedObject(self.id), is_over=True)
 
     def owner(self) -> UploadedObject | None:
         """Returns an object that needs the parts, or None."""
@@ -442,6 +558,10 @@ class StoredUpload:
         """The bucket's current settings. Those of the request may be older than an object's versions."""
         return self._store.info(self._key)
 
+    @property
+    def _is_strong(self) -> bool:
+        return self._store.is_strong_for(self._request.info.policy_index)
+
     def _missing(self) -> OperationRefused:
         return OperationRefused(response_for_error(HTTPStatus.NOT_FOUND, NoSuchUpload(self.id)))
 
@@ -452,12 +572,17 @@ class StoredUpload:
         found = self._store.head(name, is_newest=is_newest)
         return found.headers if found.is_there else None
 
-    def _write(self, name: ClientPath, headers: Mapping[str, str], store: BoundStore | None = None) -> None:
-        """Stores a record or a marker, unless it has a condition that fails."""
+    def _write(self, name: ClientPath, headers: Mapping[str, str], store: BoundStore | None = None) -> Timestamp:
+        """Stores a record or a marker, unless it has a condition that fails. Returns the timestamp of the write."""
         content = EmptyRecord({"content-type": "application/octet-stream", **headers})
         result = (store or self._store).write(name, content)
         if not (isinstance(result, Written) or (isinstance(result, Refused) and result.has_failed_condition)):
-            raise StoreUnavailable(_NOT_STORED)
+            raise StoreUnavailable(NOT_STORED)
+        return timestamp_in(result.response.headers, CHANGED)
+
+
+def _has_etag(headers: Mapping[str, str], etag: str) -> bool:
+    return etag in ("", headers.get(S3_ETAG, "").strip('"'))
 
 
 def _version_id(name: ClientPath, headers: Mapping[str, str]) -> str:
