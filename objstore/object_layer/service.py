@@ -52,7 +52,7 @@ from objstore.object_layer.replicas.merge import IncomingReplica, ReplicaMerge
 from objstore.object_layer.restores import parameter_problem
 from objstore.object_layer.snapshots.reads import list_snapshot
 from objstore.object_layer.upload_records import RememberedRecords
-from objstore.object_layer.uploads import StoredUpload, UploadContainer
+from objstore.object_layer.uploads import StoredUpload, UploadContainer, UploadedPart
 from objstore.runtime.clock import Clock
 from objstore.wire.object_change import REPLACED_UPLOAD
 
@@ -147,14 +147,19 @@ class ObjectService:
     ) -> SubResponse:
         return self._upload(request, upload).put_part(number, checksum)
 
-    def put_nested_manifest(self, request: ObjectRequest, upload: str, first: int) -> SubResponse:
-        return self._upload(request, upload).put_manifest(first)
+    def put_nested_manifest(self, request: ObjectRequest, upload: str, first: int, digest: str = "") -> SubResponse:
+        return self._upload(request, upload).put_manifest(first, digest)
 
     def complete_upload(
-        self, request: ObjectRequest, upload: str, record: Mapping[str, str], unused: Sequence[int]
+        self,
+        request: ObjectRequest,
+        upload: str,
+        record: Mapping[str, str],
+        unused: Sequence[int],
+        chosen: Sequence[UploadedPart] = (),
     ) -> SubResponse:
         """Executes the PUT of an upload's manifest, and ends the upload as StoredUpload.complete() does."""
-        return self._upload(request, upload).complete(partial(self.put, request), record, unused)
+        return self._upload(request, upload).complete(partial(self.put, request), record, unused, chosen)
 
     def release_parts(self, request: ObjectRequest, key: str, upload: str) -> SubResponse:
         """Executes the release that the expirer has found in its queue. The request names the bucket."""
