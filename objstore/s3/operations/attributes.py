@@ -61,7 +61,7 @@ def _parts(call: S3Call, inner: Mapping[str, str], etag: str, *, has_checksums: 
     limit = _number(call, "x-amz-max-parts", call.settings.max_parts_listing)
     marker = _number(call, "x-amz-part-number-marker", 0)
     with opened(call, inner[UPLOAD_ID], is_authorized=True) as upload:
-        found = upload.parts(marker, limit + 1)
+        found = upload.completed_parts(etags.part_count(etag), etag, marker, limit + 1)
     shown, is_truncated = found[:limit], 0 < limit < len(found)
     content: list[tuple[str, Content]] = [
         ("PartsCount", etags.part_count(etag)),

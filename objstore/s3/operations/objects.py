@@ -149,12 +149,11 @@ def _range_of_head(call: S3Call, inner: Mapping[str, str], headers: dict[str, st
 
 def _checksum_of_part(call: S3Call, inner: Mapping[str, str], position: int, whole: Checksum) -> dict[str, str]:
     """Returns the checksum headers for a part: the object's checksum type, and the part's value if it can be read."""
-    count = etags.part_count(etags.etag_of(inner))
-    part = None
+    etag, part = etags.etag_of(inner), None
     if UPLOAD_ID in inner:
         # The body is already open, and the read does not depend on the checksum.
         with suppress(S3Error), opened(call, inner[UPLOAD_ID], is_authorized=True) as upload:
-            part = upload.completed_part(position, count)
+            part = upload.completed_part(position, etags.part_count(etag), etag)
     if part is None or part.checksum is None or str(part.size) != inner.get("content-length"):
         return {f"{checksums.HEADER}type": whole.type}
     return replace(part.checksum, type=whole.type).headers

@@ -61,7 +61,7 @@ UploadPart                                 12            12         12         1
 UploadPart, 5 MiB                          15            15         15         21             21          21
 ListParts                                   8             8          8          8              8           8
 ListMultipartUploads                        5             5          5          5              5           5
-CompleteMultipartUpload, 3 parts           40            56         56         58             78          78
+CompleteMultipartUpload, 3 parts           49            65         65         69             89          89
 GetObject, 3 parts                          8            10         10         12             15          15
 GetObject, range of a part                  4             6          6          6              9           9
 HeadObject, 3 parts                         2             4          4          3              6           6
@@ -70,7 +70,7 @@ PutObject over a multipart object          19            18         18         2
 PutObject, bucket with uploads              6            22         22         11             31          31
 DeleteObject, bucket with uploads           6            16         16          7             24          24
 ListObjectsV2, bucket with uploads          2             2          2          2              2           2
-UploadPart, replacement                    33            35         35         49             51          51
+UploadPart, replacement                    59            61         61         83             85          85
 UploadPartCopy                             16            20         20         23             29          29
 AbortMultipartUpload                       19            21         21         18             20          20
 CreateBucket                                9             9          9          9              9           9
@@ -114,7 +114,7 @@ UploadPart                                 12            12         12         1
 UploadPart, 5 MiB                          15            15         15         21             21          21
 ListParts                                   4             4          4          5              5           5
 ListMultipartUploads                        5             5          5          5              5           5
-CompleteMultipartUpload, 3 parts           20            20         20         27             27          27
+CompleteMultipartUpload, 3 parts           23            23         23         31             31          31
 GetObject, 3 parts                          8             8          8         12             12          12
 GetObject, range of a part                  4             4          4          6              6           6
 HeadObject, 3 parts                         2             2          2          3              3           3
@@ -123,7 +123,7 @@ PutObject over a multipart object           9             6          6         1
 PutObject, bucket with uploads              6             6          6         11             11          11
 DeleteObject, bucket with uploads           6             6          6          7             11          11
 ListObjectsV2, bucket with uploads          2             2          2          2              2           2
-UploadPart, replacement                    30            32         32         46             48          48
+UploadPart, replacement                    56            58         58         80             82          82
 UploadPartCopy                             16            16         16         23             23          23
 AbortMultipartUpload                       16            16         16         20             20          20
 CreateBucket                                9             9          9          9              9           9

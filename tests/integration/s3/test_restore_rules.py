@@ -2,16 +2,20 @@
 
 import json
 from functools import partial
+from types import SimpleNamespace
 
 import pytest
 
 from objstore.core.uploads import hidden_container
+from objstore.http.wsgi.response import page
+from objstore.object_layer.service import ObjectService
 from objstore.s3.operations.multipart import completion
 from tests.integration.s3.test_restore import BODY, CUSTOMER_KEY
 from tests.support.both_apis import Site
 from tests.support.encryption import encrypting
 from tests.support.iam import Iam, allow, deny, policy
 from tests.support.replicas import OWNER, ReplicaBucket, site_with_own_secrets, texts
+from tests.support.s3_uploads import wanted
 
 pytestmark = pytest.mark.both_formats
 
@@ -114,6 +118,20 @@ def test_a_multipart_object_gets_encrypted_parts_of_its_own(nodes, bucket, monke
     assert sorted(body in parts.values() for body in bodies) == [False] * 3 + [True] * 3
     bucket.delete(old)
     assert bucket.content() == before.body
+
+
+@pytest.mark.long
+def test_the_nested_manifests_of_a_failed_completion_are_not_copied(bucket, monkeypatch):
+    monkeypatch.setattr(completion, "PARTS_PER_MANIFEST", 2)
+    query = f"uploadId={texts(bucket.done('POST', 'uploads'), 'UploadId')[0]}"
+    parts = {n: bucket.done("PUT", f"partNumber={n}&{query}", b"%d" % n).headers["etag"] for n in (1, 2, 3, 4)}
+    with monkeypatch.context() as patch:
+        patch.setattr(ObjectService, "complete_upload", lambda _, request, **more: request.respond(page(503)))
+        assert bucket.s3("POST", query, wanted(parts), "k").status == 503
+    del parts[2]
+    old = SimpleNamespace(id=bucket.done("POST", query, wanted(parts)).headers["x-amz-version-id"])
+    set_encryption(bucket, AES256)
+    assert (restore(bucket, old), bucket.content()) == (201, b"134")
 
 
 @pytest.mark.long

@@ -5,12 +5,14 @@ servers are queried if the row disagrees with the client or the part was replace
 PARTS_PER_MANIFEST parts gets nested manifests of that many parts each. A range request then reads two short manifests,
 however many parts there are.
 
-A client that completes a finished upload gets the original result.
+A client that completes a finished upload with the same list gets the original result.
 """
 
 from __future__ import annotations
 
 import hashlib
+import json
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -55,6 +57,7 @@ from objstore.wire.container_update import ROW_ETAG, SENT_OVERRIDE
 PARTS_PER_MANIFEST = 128
 """The most parts in one manifest, which then has about 30 KB."""
 _CONCURRENCY = 8
+_is_md5 = re.compile(r"[0-9a-f]{32}").fullmatch
 _OBJECT_SIZE = "HTTP_X_AMZ_MP_OBJECT_SIZE"
 _INHERITED = ("cache-control", "content-disposition", "content-encoding", "content-language", "expires")
 _INHERITED_PREFIXES = ("x-object-meta-", "x-object-sysmeta-", "x-object-transient-sysmeta-")
@@ -95,7 +98,8 @@ def _complete_or_replay(call: S3Call, upload_id: str, requested: Sequence[Reques
                 raise S3Error("NoSuchBucket", fields={"BucketName": call.bucket}) from None
             if error.code != "NoSuchUpload" and not (is_refusal and upload.open_record() is None):
                 raise
-        record = upload.completion_record()
+        is_valid = all(_is_md5(part.etag) for part in requested)
+        record = upload.completion_record(_etag(requested)) if is_valid else None
     if record is None:
         raise missing(upload_id)
     checksum, version = Checksum.load(record.get(checksums.STORED, "")), record.get(COMPLETED_VERSION, "")
@@ -153,6 +157,8 @@ def _matching_part(upload: StoredUpload, requested: RequestedPart, known: Upload
         part = upload.part(requested.number)
     if part is None or part.etag != requested.etag:
         raise _invalid(requested, "it is missing, or its ETag does not match")
+    if part.is_being_replaced:
+        raise _invalid(requested, "a request is replacing it, or has failed to do so; upload it again")
     checksum = part.checksum
     if checksum is not None and requested.checksums.get(checksum.algorithm, checksum.value) != checksum.value:
         raise _invalid(requested, f"its {checksum.algorithm.upper()} checksum does not match")
@@ -205,7 +211,7 @@ def _is_chosen(kind: ChecksumKind | None) -> bool:
     return kind is not None and kind.is_chosen
 
 
-def _etag(parts: Sequence[UploadedPart]) -> str:
+def _etag(parts: Sequence[UploadedPart | RequestedPart]) -> str:
     """Returns the S3 ETag of an object that consists of these parts."""
     digests = b"".join([bytes.fromhex(part.etag) for part in parts])
     return f"{hashlib.md5(digests, usedforsecurity=False).hexdigest()}-{len(parts)}"
@@ -249,7 +255,7 @@ def _store_object(
     stored_checksum = result.checksum.stored if result.checksum is not None else ""
     known = {S3_ETAG: result.etag, POLICY_VALUES: stored_values(call), ENCRYPTION: result.encryption}
     record = {name: value for name, value in {**known, checksums.STORED: stored_checksum}.items() if value}
-    store = partial(ObjectService.complete_upload, upload=upload.id, record=record, unused=unused)
+    store = partial(ObjectService.complete_upload, upload=upload.id, record=record, unused=unused, chosen=parts)
     facts = {keys.OBJECT_CALL: store, keys.SEGMENTS: segments}
     response = call.forward("PUT", query=_PUT_MANIFEST, headers=headers, condition=condition, facts=facts)
     if not response.is_success:
@@ -285,8 +291,10 @@ def _store_nested_manifest(
 ) -> KnownSegment:
     """Stores a nested manifest of some parts, and returns it as a segment for the object's manifest. Raises S3Error."""
     some = segments[first : first + PARTS_PER_MANIFEST]
-    name = upload.manifest_name(first + 1)
-    store = partial(ObjectService.put_nested_manifest, upload=upload.id, first=first + 1)
+    content = json.dumps([(each.name, each.etag, each.size, each.last_modified) for each in some])
+    digest = hashlib.sha256(content.encode()).hexdigest()[:32]
+    name = upload.manifest_name(first + 1, digest)
+    store = partial(ObjectService.put_nested_manifest, upload=upload.id, first=first + 1, digest=digest)
     facts = {keys.OBJECT_CALL: store, keys.SEGMENTS: some}
     headers = {KEY: quoted(call.key), _ROW_SIZE: "0", **({ENCRYPTION: encrypted} if encrypted else {})}
     response = call.subrequest(

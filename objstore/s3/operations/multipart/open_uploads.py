@@ -12,7 +12,6 @@ from objstore.core.uploads import (
     AFTER_IDS,
     CHECKSUM_PARAMETER,
     UploadState,
-    is_native_id,
     start_time_of,
     swift_upload_container,
     upload_name,
@@ -48,8 +47,7 @@ def own_uploads(call: S3Call, prefix: str, key_marker: str, upload_marker: str) 
         for key, upload, row in uploads.listed(UploadState.OPEN, prefix, marker, _PAGE_ROWS):
             kind = ChecksumKind.load(split(row["hash"])[1].get(CHECKSUM_PARAMETER, "").replace("/", "; "))
             parties = UploadAccounts.load(row["hash"])
-            # A completion that fails changes the row of a native upload.
-            began = start_time_of(upload).isoformat if is_native_id(upload) else row["last_modified"]
+            began = start_time_of(upload).isoformat  # A completion that fails changes the time in the row.
             yield OpenUpload(key, upload, began, kind, parties, storage_classes.of_row(row))
 
 

@@ -315,6 +315,23 @@ def test_a_failed_completion_leaves_the_upload_as_it_was(nodes, encryption):
     assert described("a") == described("b") and described("b")[1]["x-amz-meta-colour"] == "scarlet" * 200
 
 
+@pytest.mark.long
+@pytest.mark.both_formats
+@pytest.mark.parametrize("encryption", ["SSE-S3", "SSE-C"])
+def test_an_encrypted_part_stays_readable_after_its_mark_was_withdrawn(nodes, encryption):
+    inside = partial(encrypting, secrets={None: RECORDED_SECRET}, only_requested=True)
+    s3, key = site_of(nodes, inside=inside), CUSTOMER_KEY if encryption == "SSE-C" else {}
+    bucket = s3.bucket()
+    upload = with_parts(s3, bucket, headers=METADATA | ENCRYPTIONS[encryption], of_parts=key)
+    s3.swift.faults.append(fails("POST", "\0open\0"))
+    assert upload.put(1, b"refused", key).status == 503
+    s3.swift.faults.clear()
+    assert (upload.put(2, b"new", key).status, upload.complete().status) == (200, 200)
+    found = s3("GET", bucket, "k", headers=key)
+    assert (found.body, found.headers["x-amz-meta-colour"]) == (BODY[:4] + b"new", "scarlet" * 200)
+    assert s3("GET", bucket, "k", query={"tagging": ""}).texts("Value") == ["b"]
+
+
 @pytest.mark.both_formats
 def test_a_repeated_completion_names_its_own_version(nodes):
     s3, other = site_of(nodes), site_of(nodes)
