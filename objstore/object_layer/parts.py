@@ -41,6 +41,7 @@ from objstore.object_access.errors import StoreUnavailable
 from objstore.object_access.store import is_gone
 from objstore.object_layer.histories import history_of
 from objstore.object_layer.legacy import container_named, location_of
+from objstore.object_layer.upload_marks import COMMIT_S_MAX
 from objstore.object_layer.version_history import listed_multipart_names
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
@@ -79,8 +80,8 @@ class PartCleanup:
     def release(self, path: ClientPath, info: ContainerInfo, made: UploadedObject, *, is_over: bool = False) -> bool:
         """Deletes the parts and the completion record of an upload, unless an object under `path` needs them.
 
-        An upload with a commit marker keeps its parts too. Its completion has not finished, and the client may repeat
-        it, which would store the object again. So does a native upload that is still open.
+        An upload with a commit marker keeps its parts too, while it is open or the marker is recent. A completion may
+        then store the object again. So does a native upload that is still open.
 
         is_over: Whether the caller knows that no request is completing the upload.
 
@@ -93,14 +94,24 @@ class PartCleanup:
         if is_native and self.store.head(record).is_there:
             return False
         parts = None if is_over else self.listed_parts(path, made.upload)
-        if parts is not None and any(row["name"] == commit_marker_name(made.upload) for row in parts[1]):
+        has_marker = parts is not None and any(row["name"] == commit_marker_name(made.upload) for row in parts[1])
+        if has_marker and self._may_be_completed(record, made.upload):
             return False
+        if has_marker or not is_id(made.upload):  # Completions with different lists may have stored other ETags.
+            made = UploadedObject(made.upload, "", made.at)
         if self.object_using_parts(path, info, made) is not None:
             return False
         self.delete_listed(*(parts or self.listed_parts(path, made.upload)))
         if is_over or not is_native:
             self.delete_now(_hidden(path), [upload_name(UploadState.DONE, key, made.upload)])
         return True
+
+    def _may_be_completed(self, record: ClientPath, upload: str) -> bool:
+        """Returns whether a request may still store the object of an upload whose commit marker is listed."""
+        if self.store.head(record).is_there:
+            return True
+        marker = self.store.head(record._replace(obj=commit_marker_name(upload)))
+        return marker.is_there and self.store.clock.now().seconds - marker.changed.seconds < COMMIT_S_MAX
 
     def clear(self, path: ClientPath) -> None:
         """Deletes the hidden container of a deleted bucket, with its contents."""

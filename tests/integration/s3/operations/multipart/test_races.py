@@ -208,6 +208,20 @@ def test_the_deletion_of_one_version_keeps_the_parts_of_the_other(new_race, inde
     assert set(to_go(race.second, race.bucket)) == set(behind(race.second, race.bucket)) != set()
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("is_swifts", [False, True])
+@pytest.mark.parametrize("index", [0, 1])
+def test_long_after_a_race_the_parts_go_with_the_last_version(new_race, monkeypatch, index, is_swifts):
+    race = new_race("versioned", is_swifts)
+    stalled = Stalled(race.first, race.complete)
+    assert (race.complete_other(race.second).status, stalled.finish().status) == (200, 200)
+    monkeypatch.setattr("objstore.object_layer.parts.COMMIT_S_MAX", 0)
+    assert race.second("DELETE", race.bucket, "k", query={"versionId": race.versions()[index]}).status == 204
+    assert race.check() == 1
+    assert race.second("DELETE", race.bucket, "k", query={"versionId": race.versions()[0]}).status == 204
+    assert len(list(race.queued())) >= len(BODIES)
+
+
 def reap(race):
     client = InternalClient(race.second.swift.app, "reaper under test")
     reaper = AccountUploadReaper(None, None, frozenset(), 0, client, LateClock(2 * DAY_S))
