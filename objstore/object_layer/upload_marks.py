@@ -20,14 +20,14 @@ from objstore.http.wsgi.response import plain
 from objstore.object_access.bound import BoundStore
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
 from objstore.object_access.store import Applied, NameState, WriteResult
-from objstore.object_access.terms import WriteTerms
+from objstore.object_access.terms import NO_TERMS, WriteTerms
 from objstore.wire.consistency.times import ReplicaTimes
 
 COMMIT_S_MAX = 3600.0
 """The age up to which a completion's mark or commit marker keeps others from the parts. A completion that takes more
 than half of that succeeds only if its upload is still open and its parts are unchanged."""
 NOT_STORED = "The state of the upload could not be stored."
-_MARKED = {COMMITTING: "yes"}
+_MARK = "yes"
 _ATTEMPTS = 3
 """How often a mark is written while concurrent marks overwrite it."""
 
@@ -56,18 +56,21 @@ class CompletionMark:
                 raise conflict("Another request is completing the upload.")
 
         terms = WriteTerms(check_unmarked, passed_for=unposted)
-        self.is_first = _is_on_quorum(self._store.annotate(self._name, record, {COMMITTING: FIRST_COMPLETION}, terms))
+        self.is_first = self._write(record, FIRST_COMPLETION, terms)
         self.may_have_replacements |= not self.is_first
         return self.is_first
 
     def write_further(self, record: Mapping[str, str]) -> None:
         """Marks the record in such a way that the first completion does not take itself for the only one."""
-        for _ in range(_ATTEMPTS):
-            # A POST that merely counts as overwritten may have lost to the first mark, or to the end of the upload.
-            if _is_on_quorum(self._store.annotate(self._name, record, _MARKED)):
-                return
-            record = self._read().headers
-        raise StoreUnavailable(NOT_STORED)
+        if not any(self._write(record, _MARK) for _ in range(_ATTEMPTS)):
+            self._read()
+            raise StoreUnavailable(NOT_STORED)
+
+    def _write(self, record: Mapping[str, str], value: str, terms: WriteTerms = NO_TERMS) -> bool:
+        """Posts the mark, and returns whether every later read and conditional write sees it."""
+        result = self._store.annotate(self._name, record, {COMMITTING: value}, terms)
+        # Without a quorum of in-sync replicas, the POST may count as overwritten by a write that has not seen it.
+        return isinstance(result, Applied) and (result.is_on_quorum or self._read().headers.get(COMMITTING) == value)
 
     def withdraw(self) -> None:
         """Removes the mark of a completion that has stored nothing, unless another one relies on it."""
@@ -93,7 +96,7 @@ class ReplacementMark:
     def write(self, part: ClientPath, old: NameState) -> None:
         """Returns once every completion will refuse the old part. Raises if one may already have chosen it."""
         self._unmarked_record()
-        if not isinstance(self._store.touch(part, old, more=_MARKED), Applied):
+        if not isinstance(self._store.touch(part, old, more={COMMITTING: _MARK}), Applied):
             raise StoreUnavailable(NOT_STORED)
         try:
             self._alert_completions()

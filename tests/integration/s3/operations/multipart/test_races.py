@@ -14,6 +14,7 @@ from objstore.core.uploads import hidden_container, parts_prefix, swift_upload_c
 from objstore.http.wsgi.environ import BEFORE_COMMIT
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.response import page
+from objstore.object_access.store import Applied
 from objstore.object_layer import upload_marks
 from objstore.runtime import green
 from tests.integration.account.passes.test_uploads import DAY_S, LateClock
@@ -353,6 +354,16 @@ def test_an_eventually_consistent_upload_does_without_marks_that_cannot_be_store
     s3.swift.faults.append(fails("POST", "\0uploads\0"))
     assert race.put(s3).status == 200
     assert (race.complete(s3, ONE, BODIES | {2: NEW}).status, race.check()) == (200, 1)
+
+
+def test_marks_are_confirmed_by_a_read_while_the_replicas_are_not_in_sync(new_race, monkeypatch):
+    """After a crash of all nodes, a POST succeeds on every replica, but none of them counts towards a quorum."""
+    monkeypatch.setattr(Applied, "is_on_quorum", False)
+    alone, race = new_race(), new_race()
+    assert alone.put(alone.second, 3).status == alone.complete(alone.first).status == 200
+    assert (alone.numbers(), alone.check()) == (ONE, 1)
+    stalled = Stalled(race.first, race.complete)
+    assert (race.complete_other(race.second).status, stalled.finish().status, race.check()) == (200, 200, 1)
 
 
 # Every step
