@@ -1,4 +1,4 @@
-"""Uses the S3 features of releases 0.3 and 0.4 in one account, and lists the requests that show their state.
+"""Uses the S3 features of releases 0.3 to 0.5 in one account, and lists the requests that show their state.
 
 Every period is about a century long, because the recorded directories get older every day.
 """
@@ -30,10 +30,15 @@ SETTINGS = (
     ("container", "container-copier", "poll_interval", 2),
 )
 """Release 0.3 knows only the first."""
-CONTINUED = ("/uploads?", "/uploads/open", "/trash?", "/snapshots?", "/sharded?", "/source?", "/replica?")
+CONTINUED = (
+    "/uploads?", "/uploads/open", "/trash?", "/snapshots?", "/sharded?", "/source?", "/replica?", "/native?",
+    "/native/open", "/suspended?", "/suspended/kept?versionId=null", "/converted?", "/linked?",
+)  # fmt: skip
 """The beginnings of the targets whose responses continue_work() changes."""
 _SETTINGS_OF_BUCKETS = ("versioning", "object-lock", "encryption", "lifecycle", "policy", "tagging", "replication")
 _SHARDED_NAMES = 25
+_NESTED_PARTS = 129
+"""The fewest parts that get nested manifests."""
 _CUSTOMER_KEY = b"k" * 32
 _SSE_C = {
     "x-amz-server-side-encryption-customer-algorithm": "AES256",
@@ -64,6 +69,12 @@ class Features:
         self._shards()
         self._replication()
 
+    def fill_0_5(self) -> None:
+        """Adds what only the native format has. In a new cluster, the other methods also store their data in it."""
+        self._native_uploads()
+        self._null_entries()
+        self._conversions()
+
     def fill_erasure_coded(self, policy: str) -> None:
         assert self._cluster.request("PUT", "/coded", None, {"X-Storage-Policy": policy}, user=USER)[0] == 201
         self._versioned("coded")
@@ -87,13 +98,20 @@ class Features:
         yield from self._further
 
     def continue_work(self) -> None:
-        """Continues what an earlier release has begun: an open upload, the trash, a snapshot, shards and a rule."""
+        """Continues what an earlier release has begun: open uploads, the trash, a snapshot, shards and a rule."""
         (upload_id,) = self.send("GET", "/uploads?uploads").texts("Upload/UploadId")
         self._complete("/uploads/open", upload_id)
         if self._has("trash", "versioning"):
             self._command("trash", "restore", "trash/deleted", "--yes")
             for target in ("/snapshots/kept", "/sharded/12-later", "/source/later"):
                 self.send("PUT", target, b"after the upgrade")
+        if self._has("native", "versioning"):
+            (upload_id,) = self.send("GET", "/native?uploads").texts("Upload/UploadId")
+            self.send("PUT", f"/native/open?partNumber=2&uploadId={upload_id}", b"after the upgrade")
+            self._complete("/native/open", upload_id)
+            for bucket in ("suspended", "converted", "linked"):
+                etag = self.send("HEAD", f"/{bucket}/kept").headers["etag"]
+                self.send("PUT", f"/{bucket}/kept", b"after the upgrade", {"If-Match": etag})
         self.check_continued_work()
 
     def check_continued_work(self) -> None:
@@ -108,6 +126,11 @@ class Features:
             )
             eventually(lambda: self._replication_status("/source/existing") == "COMPLETED", "the copy is confirmed")
             assert self._replication_status("/replica/existing") == "REPLICA"
+        if self._has("native", "versioning"):
+            assert self.send("GET", "/native/open").body == b"replacedafter the upgrade"
+            for bucket, count in {"suspended": 2, "converted": 4, "linked": 4}.items():
+                assert self.send("GET", f"/{bucket}/kept").body == b"after the upgrade"
+                assert self.send("GET", f"/{bucket}?versions").texts("Version/Key").count("kept") == count
 
     def send(self, method: str, target: str, body: bytes = b"", headers: dict[str, str] | None = None) -> Answer:
         digest = {"Content-MD5": base64.b64encode(hashlib.md5(body).digest()).decode()} if body else {}
@@ -199,16 +222,55 @@ class Features:
         for name in ("existing", "parts"):
             eventually(lambda name=name: self._s3.head(f"/replica/{name}").status == 200, f"{name} is replicated")
 
-    def _versioned(self, bucket: str) -> None:
-        enabled = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
-        self.send("PUT", f"/{bucket}?versioning", enabled)
+    def _native_uploads(self) -> None:
+        """Stores nested manifests, and leaves an open upload with a replaced part."""
+        self.send("PUT", "/native")
+        self._versioned("native")
+        self._complete("/native/nested", self._begin("/native/nested", part_count=_NESTED_PARTS))
+        self.send("DELETE", f"/native/aborted?uploadId={self._begin('/native/aborted')}")
+        upload_id = self._begin("/native/open")
+        self.send("PUT", f"/native/open?partNumber=1&uploadId={upload_id}", b"replaced")
+        self._further += [
+            _signed(f"/native/open?uploadId={upload_id}"),
+            _signed(f"/native/nested?partNumber={_NESTED_PARTS}"),
+            _signed("/native/nested?attributes", headers={"x-amz-object-attributes": "ObjectParts,ObjectSize"}),
+        ]
+
+    def _null_entries(self) -> None:
+        self._history("suspended")
+        self._versioned("suspended", "Suspended")
+        (newest, *_) = self.send("GET", "/suspended?versions").texts("Version/VersionId")
+        self.send("DELETE", f"/suspended/kept?versionId={newest}")
+        self.send("PUT", "/suspended/kept", b"while suspended")
+        self.send("DELETE", "/suspended/removed")
+
+    def _conversions(self) -> None:
+        """Converts one bucket to Swift's format, and another there and back."""
+        for bucket, formats in {"linked": ("swift",), "converted": ("swift", "native")}.items():
+            self._history(bucket)
+            for each in formats:
+                self._command("bucket", "convert", bucket, "--to", each)
+
+    def _history(self, bucket: str) -> None:
+        """Creates a bucket whose key `kept` has a null version and two others, and whose key `removed` is deleted."""
+        self.send("PUT", f"/{bucket}")
+        etag = self.send("PUT", f"/{bucket}/kept", b"from before versioning", {"If-None-Match": "*"}).headers["etag"]
+        self._versioned(bucket)
+        self.send("PUT", f"/{bucket}/kept", b"second", {"If-Match": etag})
+        self._upload(f"/{bucket}/kept")
+        self.send("PUT", f"/{bucket}/removed", b"removed")
+        self.send("DELETE", f"/{bucket}/removed")
+
+    def _versioned(self, bucket: str, status: str = "Enabled") -> None:
+        document = f"<VersioningConfiguration><Status>{status}</Status></VersioningConfiguration>"
+        self.send("PUT", f"/{bucket}?versioning", document.encode())
 
     def _upload(self, target: str, headers: dict[str, str] | None = None) -> None:
         self._complete(target, self._begin(target, headers))
 
-    def _begin(self, target: str, headers: dict[str, str] | None = None) -> str:
+    def _begin(self, target: str, headers: dict[str, str] | None = None, part_count: int = 2) -> str:
         (upload_id,) = self.send("POST", f"{target}?uploads", headers=headers).texts("UploadId")
-        for number in (1, 2):
+        for number in range(1, part_count + 1):
             self.send("PUT", f"{target}?partNumber={number}&uploadId={upload_id}", b"part %d" % number)
         return upload_id
 

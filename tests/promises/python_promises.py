@@ -1,7 +1,7 @@
 """Compares this checkout with the Python names and signatures that the files in python/ record.
 
 python/RELEASE.txt has the lines of python_api.py that a release added or changed. Up to release 0.4 these are all
-public names. Later files have only the names that doc/python.md lists.
+public names. 0.5.txt has all names that doc/python.md listed in that release, and later files have those that it gains.
 """
 
 from __future__ import annotations

@@ -17,12 +17,17 @@ assert NAMES, "no directories found: the test would check nothing"
 CENTURY_S = 100 * 365 * 86_400
 
 
+def stored_format_of(cluster):
+    return re.findall(r"stored_format.*", cluster.directory.swift_conf.read_text())
+
+
 @pytest.mark.long_except(releases.OLDEST, f"{list(releases.COMMITS.values())[-1]}-features")
 @pytest.mark.parametrize("name", NAMES)
 def test_a_directory_of_an_earlier_release_opens_whole(name, tmp_path, directory_ports):
     records.note("upgrade", f"the directory `{name}`")
     recorded = directories.recorded(name)
     cluster = Cluster(directories.unpack(name, tmp_path))
+    stored_format = stored_format_of(cluster)
     # An outdated container replica can be the last to report to the account. Only a repeated report corrects that.
     cluster.configure("container-updater", "tell_again_after", 1, kind="container")
     # The directory holds deletions that one replica has missed, and it gets older every day. After reclaim_age, the
@@ -55,5 +60,5 @@ def test_a_directory_of_an_earlier_release_opens_whole(name, tmp_path, directory
         until(lambda: cluster.request("GET", "/new")[2] == b"object\n", "the new object is listed")
         assert cluster.request("GET", "/new/object")[2] == b"today"
         until(lambda: all(read_copy(cluster.device_path(node)) for node in cluster.nodes), "the drives gain copies")
-    # The release that wrote the directory would refuse this setting, so only the operator may add it.
-    assert "stored_format" not in cluster.directory.swift_conf.read_text()
+    # The release that wrote the directory would refuse a later format, so only the operator may set one.
+    assert stored_format_of(cluster) == stored_format

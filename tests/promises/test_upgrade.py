@@ -1,6 +1,6 @@
 """Three machines go from an earlier release to today's and back, one at a time, while clients use the others.
 
-doc/operations/upgrade.md says the steps. The oldest release stores everything through the Swift API, and release 0.4
+doc/operations/upgrade.md says the steps. The oldest release stores everything through the Swift API, and release 0.5
 uses the features of S3.
 """
 
@@ -187,10 +187,11 @@ def is_counted(machine, user):
 
 
 def filled_with_features(machine):
-    """Works like filled() for the features of release 0.4 that three drives allow."""
+    """Works like filled() for the features of release 0.5 that three drives allow."""
     account = features.Features(machine)
     account.fill_0_3()
     account.fill_0_4()
+    account.fill_0_5()
     features.eventually(lambda: features.is_sharded(machine), "the bucket is sharded")
     return answers.settled(machine, lambda _: account.questions())
 
@@ -262,21 +263,18 @@ def test_machines_of_the_last_release_are_upgraded_one_at_a_time(tmp_path):
                 replace_release(machine, TODAY, load)
                 wait_until_in_sync(machines.all)
                 all_agree(machine, recorded)
-                if machine is first:
+                if machine in (first, machines.all[-1]):
                     report = checked(first)
-                    assert report["verdict"] == "incomplete", report
-                    assert all("upgrade the node" in each["reason"] for each in report["silent"])
-        report = checked(first)
-        assert report["verdict"] in ("ok", "degraded"), report  # The replicators need not have ended.
+                    assert report["verdict"] in ("ok", "degraded"), report  # The replicators need not have ended.
         account.continue_work()
         load.check(first, more_than=5)
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("release", ["0.1", "0.4"])
+@pytest.mark.parametrize("release", ["0.1", "0.5"])
 def test_machines_are_upgraded_and_rolled_back_one_at_a_time(release, tmp_path):
     records.note("upgrade", f"three machines from {release} and back, under load")
-    earlier, has_features = installed(release, tmp_path), release == "0.4"
+    earlier, has_features = installed(release, tmp_path), release == "0.5"
     with Machines(tmp_path) as machines:
         first = start_three(machines, earlier, has_features)
         recorded = filled_with_features(first) if has_features else filled(first, "admin:admin")
@@ -291,7 +289,7 @@ def test_machines_are_upgraded_and_rolled_back_one_at_a_time(release, tmp_path):
                 all_agree(machine, recorded)
                 if has_features and machine is first:
                     for each in machines.all:
-                        until(lambda it=each: shows_releases(it, "0.4.0", __version__), "status names both", poll_s=1)
+                        until(lambda it=each: shows_releases(it, "0.5.0", __version__), "status names both", poll_s=1)
             if has_features:
                 features.Features(first).continue_work()
                 recorded = [each for each in recorded if not each[0].target.startswith(features.CONTINUED)]
