@@ -4,7 +4,7 @@ from typing import NamedTuple
 
 
 class Layout(NamedTuple):
-    """Each drive has its own node, and a replica or a fragment of every object. Databases have up to three replicas.
+    """Each drive has its own node, a replica or a fragment of every object, and a replica of every database.
 
     fragments: The numbers of data and parity fragments, or None for replicas.
     """

@@ -43,10 +43,6 @@ OPEN_FAULTS = (
         False, " in pending file:", {Broken.WRONG_LISTING, *_UNREPORTED},
     ),
     OpenFault(
-        "The lifecycle daemon removes a delete marker if the listing has no version behind it.",
-        False, " in pending file:", {Broken.DELETED, Broken.OLD_DATA},
-    ),
-    OpenFault(
         "An anonymous request gets 404 while the account's servers refuse their drives.",
         False, " in drive label:", {Broken.FALSE_404},
     ),
@@ -63,6 +59,10 @@ OPEN_FAULTS = (
         "A setting has no checksum, and the greater value or the later timestamp wins.",
         True, "flipped bit in container database: setting",
         {Broken.SPREAD, Broken.WRONG_SETTING, Broken.WEAKER_PROTECTION, *_UNREPORTED},
+    ),
+    OpenFault(
+        "Replicas compare only the names and the timestamps of their rows.",
+        True, "flipped bit in container database: table object$", {Broken.NOT_REPAIRED},
     ),
     OpenFault(
         "A replica with an invalid timestamp responds with 500, and is never replaced.",

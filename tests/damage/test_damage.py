@@ -33,7 +33,7 @@ SHOWN_BY = {
     "truncated-log": {Broken.OLD_DATA, Broken.FALSE_404, Broken.STATUS_OK},
     "bad-row": {Broken.FALSE_404},
     "iam-register": {Broken.FALSE_REFUSAL, Broken.WEAKER_PROTECTION},
-    "pending-row": {Broken.OLD_DATA, Broken.WRONG_LISTING, Broken.DELETED, *SILENT},
+    "pending-row": set(),
 }
 """The violations that each directed case still has."""
 
