@@ -52,7 +52,7 @@ OPEN_FAULTS = (
     ),
     OpenFault(
         "Damage to DIR/etc passes for an operator's edit, and replaces the copy on every drive.",
-        False, " in (ring builder|cluster settings):", {Broken.SPREAD},
+        False, " in (ring builder|cluster settings|key):", {Broken.SPREAD},
     ),
     # Tolerated damage
     OpenFault(
@@ -69,8 +69,8 @@ OPEN_FAULTS = (
         True, "flipped bit in container database: stat row", {Broken.NOT_REPAIRED},
     ),
     OpenFault(
-        "An unreadable record is not taken for damage, so it stays, and ends the check of its drive.",
-        True, "read error in volume:", {Broken.NOT_REPAIRED},
+        "An unreadable write is not taken for damage, so it stays, and ends the check of its drive.",
+        True, "read error in (volume|object file):", {Broken.NOT_REPAIRED},
     ),
     OpenFault(
         "The start ends if it cannot read this file, although it does without a missing one.",
