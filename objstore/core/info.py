@@ -93,6 +93,11 @@ class ContainerInfo:
         return self.move is not None and self.move.is_running
 
     @property
+    def policy_indexes(self) -> tuple[int, ...]:
+        """The policies that may have the container's objects."""
+        return self.move.policies if self.move is not None and self.move.is_running else (self.policy_index,)
+
+    @property
     def is_sharded(self) -> bool:
         """Whether the container's rows are in shard containers, or are being moved there."""
         return self.sharding_state in SHARDED_STATES

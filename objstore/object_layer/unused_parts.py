@@ -63,7 +63,7 @@ def prove_unused(store: BoundStore, key: ClientPath, upload: str, parts: Sequenc
     _check_key(store, key, parts)
     info = store.info(key)
     if info.exists:
-        policies = info.move.policies if info.move is not None and info.is_moving else (info.policy_index,)
+        policies = info.policy_indexes
     else:
         proof = store.container_proof(key)
         if proof.existence is not Existence.DELETED:

@@ -198,7 +198,7 @@ class ProxyApp:
         holds = PartHolds(deletions.write_row, self._services.clock)
         identities = self.access_keys
         collector = self._collector if self._collects else None
-        evidence = DeletionEvidence(self._services)
+        evidence = DeletionEvidence(infos)
         readiness = ClusterReadiness(self._services)
         events = EventQueues(self._services, self)
         replication_targets = StoredReplicationTargets(self._services, self)

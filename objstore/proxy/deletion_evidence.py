@@ -1,6 +1,6 @@
 """The reads with which a daemon proves that data is unused: of a container's replicas, and of a key's drives.
 
-None of them depends on the cached info of the container, or on its listing. This module implements EvidenceService.
+None of them needs the container's listing. This module implements EvidenceService.
 """
 
 from __future__ import annotations
@@ -9,47 +9,56 @@ from collections.abc import Sequence
 from typing import cast
 
 from objstore.core.entries import ENTRIES_FORMAT
-from objstore.core.existence import ContainerProof
+from objstore.core.existence import ContainerProof, Existence
 from objstore.core.info import ObjectInfo
 from objstore.core.timestamp import Timestamp
 from objstore.http.client.api import ConnectionPool
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
-from objstore.peers.deletion_proof import container_proof, query_replicas
+from objstore.peers.deletion_proof import account_existence, container_proof, query_replicas
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.recent_timeouts import RecentTimeouts
 from objstore.proxy.entries.reads import KeyReader
 from objstore.proxy.entries.survey import EntriesUnavailable, KeySurvey
+from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.moves.forms import Names
-from objstore.proxy.services import Services
 from objstore.wire.request import OF_A_DAEMON
 
 
 class DeletionEvidence:
-    def __init__(self, services: Services) -> None:
-        self._services = services
-        self._unresponsive = RecentTimeouts(services.clock.monotonic)
-
-    def container(self, account: str, container: str) -> ContainerProof:
-        services = self._services
-        client = NodeClient(
+    def __init__(self, infos: InfoCache) -> None:
+        self._infos = infos
+        services = self._services = infos.services
+        self._client = NodeClient(
             "objstore proxy",
             Timeouts(services.settings.conn_timeout, services.settings.node_timeout),
             headers=OF_A_DAEMON,
-            unresponsive=self._unresponsive,
+            unresponsive=RecentTimeouts(services.clock.monotonic),
             pool=cast(ConnectionPool, services.caller.pool),  # Only tests have another kind.
         )
-        place = services.container_place(account, container)
-        replies = query_replicas(client, place.members, place.partition, account, container)
-        return container_proof(replies, place.members, services.clock.now())
+
+    def account(self, account: str) -> Existence:
+        place = self._services.account_place(account)
+        return account_existence(query_replicas(self._client, place.members, place.partition, account), place.members)
+
+    def container(self, account: str, container: str) -> ContainerProof:
+        place = self._services.container_place(account, container)
+        replies = query_replicas(self._client, place.members, place.partition, account, container)
+        return container_proof(replies, place.members, self._services.clock.now())
 
     def entries(self, environ: Environ, key: Names, policies: Sequence[int]) -> dict[Timestamp, bool] | None:
         services, found = self._services, dict[Timestamp, bool]()
+        # Before the format is confirmed, a server may not know entries. While it is lowered, buckets still have them.
+        if (
+            services.cluster.stored_format < ENTRIES_FORMAT
+            and not self._infos.container(environ, *key[:2]).may_have_entries
+        ):
+            return found
         for index in policies:
             policy = services.cluster.policies.by_index(index)
             if policy is None:
                 return None
-            if not policy.accepts_entries or services.cluster.stored_format < ENTRIES_FORMAT:
+            if not policy.accepts_entries:
                 continue
             try:
                 for ticks, is_live in KeySurvey(services, environ, key, index).stored_ids().items():

@@ -132,6 +132,7 @@ def test_features_do_not_ask_for_the_format_of_versions():
         "object_layer/conversion/steps",
         "object_layer/service",  # Only with entries does a write meet the object whose parts it frees.
         "object_layer/snapshots/catalog",  # Only entries have seals.
+        "object_layer/unused_parts",  # Only entries can be found on their key's drives.
     }
 
 

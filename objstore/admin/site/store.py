@@ -25,9 +25,8 @@ from objstore.core.existence import Existence
 from objstore.http.client.peer_identity import calling_as
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.internal_client import InternalClient
-from objstore.peers.deletion_proof import account_existence, container_proof, query_replicas
-from objstore.peers.queue_rows import direct_client
 from objstore.proxy.app import ProxyApp, make_services
+from objstore.proxy.deletion_evidence import DeletionEvidence
 from objstore.proxy.register import VALUE_BYTES_MAX, SealedRegisters
 from objstore.proxy.settings import ProxySettings
 from objstore.runtime import green
@@ -133,7 +132,7 @@ class SiteStore:
             with calling_as(identity_of(self.cluster)), shutdown.collecting() as self._hooks:
                 self.proxy = ProxyApp(make_services(self.cluster, settings, {}, _QUIET))
                 self.client = InternalClient(self.proxy.at_the_edge(self.proxy), "objstore site")
-                self._calls = direct_client("site")
+                self._evidence = DeletionEvidence(self.proxy.infos)
 
         green.in_hub(open_proxy)
         secrets, prefix = self.cluster.secrets, self.cluster.limits.auto_create_account_prefix
@@ -142,19 +141,12 @@ class SiteStore:
 
     def close(self) -> None:
         green.in_hub(lambda: shutdown.run(self._hooks))
-        green.in_hub(self._calls.close)
 
     def require_deleted(self, account: str, bucket: str = "") -> None:
         """Raises SiteError unless a majority proves the deletion of an account or its bucket. It runs in the hub."""
-        services, names = self.proxy.infos.services, [account, bucket] if bucket else [account]
-        place = services.container_place(account, bucket) if bucket else services.account_place(account)
-        replies = query_replicas(self._calls, place.members, place.partition, *names)
-        if bucket:
-            found = container_proof(replies, place.members, services.clock.now()).existence
-        else:
-            found = account_existence(replies, place.members)
+        found = self._evidence.container(account, bucket).existence if bucket else self._evidence.account(account)
         if found is not Existence.DELETED:
-            raise SiteError(f"{'/'.join(names)} looks deleted, but a majority of its replicas does not confirm that")
+            raise SiteError(f"{account}/{bucket} looks deleted, but its replicas do not confirm that")
 
     def send(
         self,

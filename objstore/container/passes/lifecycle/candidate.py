@@ -55,8 +55,7 @@ class StoredBucket(NamedTuple):
         evidence: EvidenceService = self.environ[EVIDENCE]
         names = self.bucket.account, self.bucket.name
         info = infos.container(self.environ, *names)
-        policies = info.move.policies if info.move is not None and info.is_moving else (info.policy_index,)
-        found = evidence.entries(self.environ, (*names, key), policies) if info.exists else None
+        found = evidence.entries(self.environ, (*names, key), info.policy_indexes) if info.exists else None
         if found is None:
             raise RulesNotApplied("too few servers have listed the key's entries")
         return {at for at, is_live in found.items() if is_live}
