@@ -44,7 +44,11 @@ def account_existence(replies: Sequence[Reply], members: Sequence[ReplicaLocatio
 
 
 def container_proof(replies: Sequence[Reply], members: Sequence[ReplicaLocation], now: Timestamp) -> ContainerProof:
-    """Judges the result of query_replicas() for a container. Rows that follow a deletion put it in doubt."""
+    """Judges the result of query_replicas() for a container.
+
+    Rows put a deletion in doubt, even a confirmed one. In a container that was created again, one damaged digit can put
+    the earlier deletion behind the creation, and replication gives that time to every replica.
+    """
     if not is_complete(replies, members):
         return ContainerProof(Existence.UNKNOWN)
     stored = [each for each in replies if container_info.known_policy(each.headers) is not None]
@@ -53,7 +57,10 @@ def container_proof(replies: Sequence[Reply], members: Sequence[ReplicaLocation]
     deleting = replicas_with_deletion(stored)
     due = [each for each in deleting if container_info.deleted_at(each.headers).seconds < now.seconds + CLOCK_ERROR_S]
     infos = [container_info.decode(each.status, each.headers) for each in stored]
-    if is_majority(due, members) and not any(each.entry_count for each in infos):
+    has_rows = any(each.entry_count for each in infos) or any(
+        container_info.HAS_ROWS in each.headers for each in stored
+    )
+    if is_majority(due, members) and not has_rows:
         existence = Existence.DELETED
     else:
         existence = Existence.PRESENT if not deleting and any(each.exists for each in infos) else Existence.UNKNOWN

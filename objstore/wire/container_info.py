@@ -7,7 +7,11 @@
     X-Backend-Storage-Policy-Index
 
 A 404 has these headers too. They describe the deleted container, or are all zero, with policy 0, if there is no
-database. Every other response also has:
+database. A HEAD that asks for the digest (consistency/times.py) also learns whether the deleted container has rows:
+
+    X-Backend-Objstore-Has-Rows: yes         they have arrived too late, or the time of the deletion is damaged
+
+Every other response also has:
 
     X-Container-Object-Count, X-Container-Bytes-Used, X-Timestamp, X-Put-Timestamp
     X-Container-Read, -Write, -Sync-Key, -Sync-To, X-Versions-Location, X-Container-Meta-…, X-Container-Sysmeta-…
@@ -41,6 +45,7 @@ SHARDING_STATE = "x-backend-sharding-state"
 HAS_SHARDS = "x-backend-objstore-has-shards"
 SHARD_GENERATION = "x-backend-objstore-shard-generation"
 ENTRY_COUNT = "x-backend-objstore-entry-count"
+HAS_ROWS = "x-backend-objstore-has-rows"
 UNUSED = "x-backend-objstore-unused"
 """The proxy adds this header to the result of a quorum read in which all members have reported no database."""
 _CREATED, _PUT = "x-backend-timestamp", "x-backend-put-timestamp"

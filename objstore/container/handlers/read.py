@@ -36,6 +36,7 @@ from objstore.wire import shard_range
 from objstore.wire.consistency.times import DIGEST, PAGE_DIGEST, WANTS_PAGE_DIGEST, page_digest
 from objstore.wire.container_info import (
     ENTRY_COUNT,
+    HAS_ROWS,
     HAS_SHARDS,
     NO_DATABASE,
     RECORD_POLICY,
@@ -62,6 +63,8 @@ def head(service: ContainerService, request: Request) -> Response:
         return plain(HTTPStatus.NOT_FOUND, headers=NO_DATABASE.headers() | digest_headers(request, None))
     headers = backend_headers(state.info) | _digest_headers(request, state)
     if state.is_gone:
+        if is_quorum_read(request) and state.info.object_count:
+            headers[HAS_ROWS] = "yes"
         return plain(HTTPStatus.NOT_FOUND, headers=headers)
     add_live_headers(headers, state)
     headers["content-type"] = f"{media_type}; charset=utf-8"

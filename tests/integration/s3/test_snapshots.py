@@ -17,10 +17,13 @@ from objstore.http.wsgi.environ import BEFORE_COMMIT
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.object_layer import page_reads
 from objstore.object_layer.snapshots import reads
+from objstore.runtime.clock import SystemClock
 from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.wire.container_change import confirmed
 from tests.integration.object.passes.test_expire import Expiry
 from tests.support import moves
 from tests.support.both_apis import Site
+from tests.support.database_replicas import Replicas
 from tests.support.iam import OWNER, Iam, allow, deny, new_name, policy
 from tests.support.lifecycle import LONE_MARKERS, LifecycleWorld, expire, noncurrent, rule
 from tests.support.moves import MoveWorld
@@ -545,3 +548,23 @@ def test_the_snapshots_of_a_bucket_outlast_the_loss_of_its_database(nodes, bucke
             folder.with_name("aside").rename(folder)
     assert bucket.contents() == {"k": b"first"}
     assert counts == {"failures": 1}
+
+
+def test_the_snapshots_of_a_bucket_outlast_a_false_deletion_that_has_spread(nodes, bucket):
+    bucket.put("k", b"first")
+    bucket.snapshot()
+    bucket.put("k", b"second")
+    proxy = nodes.proxy()
+    upkeep = SnapshotUpkeep(InternalClient(FilteredClient(proxy).app, "test"), "AUTH_main", bucket.name)
+
+    def set_deletion(at):
+        with closing(Replicas(nodes, "container")) as replicas:
+            for position in range(3):
+                database = replicas.broker(position, names=("AUTH_main", bucket.name)).database
+                database.write(lambda each: each.execute("UPDATE container_info SET delete_timestamp = ?", (at,)))
+
+    with proxy.app.infos.changing("AUTH_main", bucket.name):
+        set_deletion(confirmed(SystemClock().now()).internal)
+        counts = upkeep.run(time.time(), 1, lambda: True)
+        set_deletion("0")
+    assert (bucket.contents(), counts) == ({"k": b"first"}, {"failures": 1})

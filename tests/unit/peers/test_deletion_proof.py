@@ -9,7 +9,7 @@ from objstore.peers.node_client import Reply
 from objstore.ring.model import ReplicaLocation
 from objstore.wire import account_info
 from objstore.wire.consistency.times import STALE_HEADERS
-from objstore.wire.container_info import NO_DATABASE, ContainerTimestamps
+from objstore.wire.container_info import HAS_ROWS, NO_DATABASE, ContainerTimestamps
 from tests.support.rings import make_device
 
 PRESENT, DELETED, ABSENT, UNKNOWN = Existence
@@ -26,6 +26,7 @@ CONTAINERS = {
     "deleted": stored(404, 10, 20),
     "recreated": stored(204, 30, 20),
     "revived": stored(204, 10, 20, **{"x-container-object-count": "1"}),
+    "with_rows": stored(404, 10, 20, **{HAS_ROWS: "yes"}),
     "future": stored(404, 10, 2 * NOW_S),
     "early": stored(404, 10, 2),
     "none": (404, NO_DATABASE.headers()),
@@ -56,6 +57,7 @@ def responses(kinds, text):
         ("deleted none none", UNKNOWN),
         ("deleted live live", UNKNOWN),
         ("deleted deleted revived", UNKNOWN),
+        ("deleted deleted with_rows", UNKNOWN),
         ("future future future", UNKNOWN),
         ("early", UNKNOWN),
     ],
