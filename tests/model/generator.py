@@ -11,7 +11,7 @@ import random
 from collections.abc import Callable, Collection
 from itertools import count
 
-from tests.model.program import Program, Step, step
+from tests.model.program import SITES, Program, Step, step
 from tests.model.runner import BUCKETS, RETENTION_DAYS_MAX
 from tests.model.spec.store import GONE
 from tests.model.spec.values import COMPLIANCE, GOVERNANCE, SWIFT
@@ -31,17 +31,20 @@ _WEIGHTS = (0.3, 1, 1, 3)
 
 
 def generate(
-    seed: int, *, has_calendar: bool = True, only: Collection[str] = (), native: Collection[int] = ()
+    seed: int, *, has_calendar: bool = True, only: Collection[str] = (), native: Collection[int] = SITES
 ) -> Program:
     """has_calendar: The driver controls time. Without it, clocks are right, and no retention is in compliance mode.
     only: If given, the seed draws from these FEATURES and LINKS, and has more of them the fewer they are.
-    native: The sites, 0 and 1, whose buckets keep versions in the native format.
+    native: The sites, 0 and 1, whose buckets keep versions in the native format. Without any, the seed also
+    draws the engine.
     """
     generator = _Generator(seed, has_calendar, only)
-    setup, steps = program = generator.program()
+    setup, steps = generator.program()
+    setup["native"] = tuple(native)
     if not native:
-        return program
-    return Program(setup | {"engine": "packed", "native": tuple(native)}, generator.with_conversions(steps))
+        return Program(setup, steps)
+    del setup["engine"]
+    return Program(setup, generator.with_conversions(steps))
 
 
 class _Generator:

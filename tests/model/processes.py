@@ -23,9 +23,10 @@ from objstore.admin.users.owner import OWNER, set_owner_key
 from objstore.middleware.auth.tempauth.access_keys import KeyPair
 from tests.model.driver import ACCOUNT, POLICIES, Hold, Response
 from tests.model.outcome import Outcome, play
-from tests.model.program import Program
+from tests.model.program import SITES, Program, stored_formats
 from tests.model.runner import BUCKETS
 from tests.model.spec.store import PART_BYTES_MIN
+from tests.sim.new_cluster import ENGINE
 from tests.support import sites
 from tests.support.cluster import Cluster, until
 from tests.support.cluster_pair import KEYS
@@ -56,10 +57,10 @@ class RealClusters:
     keys = KEYS
 
     def __init__(
-        self, root: Path, stack: ExitStack, *, engine: str = "packed", erasure: bool = False, encrypts: bool = False,
-        small: bool = False, native: Collection[int] = (),
+        self, root: Path, stack: ExitStack, *, engine: str = ENGINE, erasure: bool = False, encrypts: bool = False,
+        small: bool = False, native: Collection[int] = SITES,
     ) -> None:  # fmt: skip
-        self._native = native
+        self._formats = stored_formats(engine, native)
         self._root, self._stack, self._engine, self._erasure, self._encrypts = root, stack, engine, erasure, encrypts
         self._replicas = 1 if small else 3
         self._clusters: list[Cluster] = []
@@ -76,7 +77,7 @@ class RealClusters:
             options["nodes"] = 1 if self._replicas == 1 else 4 + erasure
             cluster = Cluster(root, policies=policies, engine=self._engine, **options).init()
             set_owner_key(cluster.directory, KeyPair.chosen(KEYS[0], OWNER, KEYS[1]), "test")
-            cluster.configure_cluster("objstore", "stored_format", 5 if len(self._clusters) in self._native else 4)
+            cluster.configure_cluster("objstore", "stored_format", self._formats[len(self._clusters)])
             cluster.configure_cluster("storage-policy:1", "storage_classes", "COLD")
             cluster.configure("filter:s3api", "min_segment_size", PART_BYTES_MIN)
             cluster.configure("filter:encryption", "encrypt", "all" if self._encrypts else "requested")

@@ -63,7 +63,7 @@ class Runner:
         self._last_writer = 0
 
     def play(self, program: Program) -> None:
-        self.model.native_sites = program.setup.get("native", ())
+        self.model.native_sites = program.native_sites
         for each in program.steps:
             self.run(each)
         self.log.append("# the end")

@@ -23,11 +23,13 @@ from objstore.object_layer.conversion import steps as conversion_steps
 from objstore.proxy.app import ProxyApp
 from tests.model import simulated_pair
 from tests.model.driver import DAY_S, Hold, Response
+from tests.model.program import SITES, stored_formats
 from tests.model.simulated_cluster import KEYS, PORT, SimCluster
 from tests.model.simulated_pair import SimDirectory
 from tests.sim import host
 from tests.sim import world as simulated_world
 from tests.sim.host import EPOCH_S, HOST, Process, current_process
+from tests.sim.new_cluster import ENGINE
 from tests.sim.nodes import COPIER, MOVER, SERVER_SETTINGS, Node
 from tests.sim.world import SEGMENT_BYTES, World
 from tests.support.storage_nodes import ProxyClient
@@ -47,10 +49,10 @@ class SimulatedClusters:
     keys = KEYS
 
     def __init__(
-        self, root: Path, errors: list[str], *, engine: str = "packed", erasure: bool = False, encrypts: bool = False,
-        eager: bool = False, small: bool = False, native: Collection[int] = (),
+        self, root: Path, errors: list[str], *, engine: str = ENGINE, erasure: bool = False, encrypts: bool = False,
+        eager: bool = False, small: bool = False, native: Collection[int] = SITES,
     ) -> None:  # fmt: skip
-        self._native = native
+        self._formats = stored_formats(engine, native)
         self._world = partial(World, root, 2, (0.0,), engine, is_small=small)
         self._scheme, self._encrypts, self._is_eager, self._errors = (
             SCHEME if erasure else None,
@@ -76,9 +78,7 @@ class SimulatedClusters:
     def _cluster(self, site: int) -> SimCluster:
         while len(self.clusters) <= site:
             first = self.clusters[0].world if self.clusters else None
-            world = self._world(
-                None if first else self._scheme, first, stored_format=4 + (len(self.clusters) in self._native)
-            )
+            world = self._world(None if first else self._scheme, first, stored_format=self._formats[len(self.clusters)])
             Route.dial = lambda route, *address, network=world.network: network.dial(*address)
 
             def directory(etc: Path, world: World = world) -> SimDirectory:

@@ -11,7 +11,7 @@
     python -m tests.sim --mix reads --seeds 1..40      every read must see every acknowledged write (reads.py)
     python -m tests.sim --mix churn --seeds 1..40      the same, for a container that is repeatedly created and deleted
     python -m tests.sim --mix race --seeds 1..40       the same, for one object that all clients keep writing
-    python -m tests.sim --mix swaps --engine native    the same, with conditional writes
+    python -m tests.sim --mix swaps --seeds 1..40      the same, with conditional writes
     python -m tests.sim --mix versions --seeds 1..10   the same through S3, with versions and wrong clocks (versions.py)
     python -m tests.sim --mix moves --seeds 1..40      no request may fail when a drive is lost during a ring change
     python -m tests.sim --mix growth --seeds 1..40     reads stay consistent while the replica count rises (growing.py)
@@ -22,9 +22,12 @@
     python -m tests.sim --mix locks --faults 3         no locked version is lost, although clocks are ahead (locks.py)
     python -m tests.sim --mix events --seeds 1..40     every acknowledged change reaches its target (events.py)
     python -m tests.sim --engine memory --seeds 1..40  any mix, with the objects in the memory engine (stores.py)
-    python -m tests.sim --engine native --mix versions the packed engine, with the native format of versions
+    python -m tests.sim --format 4 --mix versions      the packed engine, with Swift's format of versions
+    python -m tests.sim --engine files --consistency available       a cluster like Swift's
     python -m tests.sim --scheme 2+2 --mix reads       the objects are erasure-coded (fragments.py, campaign.py)
     python -m tests.sim --scheme 2+2 --mix lone-commit one of the directed scenarios of fragment_scenarios.py
+
+Without such options, the cluster has the engine, the stored format and the consistency of a new one (new_cluster.py).
 
 The code under test is objstore itself: the proxy application, the HTTP client and server with their framing, the three
 storage servers with their engine and brokers, SQLite, rings from the real builder, and every daemon with its runner.

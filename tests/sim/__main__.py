@@ -32,7 +32,8 @@ from objstore.core.policy import ErasureScheme  # noqa: E402  (objstore may be i
 from objstore.erasure.library import driver_of  # noqa: E402
 from tests.sim.fragment_scenarios import SCENARIOS  # noqa: E402
 from tests.sim.mutations import MUTATIONS  # noqa: E402
-from tests.sim.run import ERASURE_MIXES, JUDGED, MEMORY, MIXES, has_attributes, run_seed  # noqa: E402
+from tests.sim.new_cluster import CONSISTENCY, ENGINE, STORED_FORMAT, SWIFT_FORMAT  # noqa: E402
+from tests.sim.run import AVAILABLE_MIXES, ERASURE_MIXES, JUDGED, MEMORY, MIXES, has_attributes, run_seed  # noqa: E402
 from tests.sim.stores import STORES  # noqa: E402
 from tests.sim.tally import Tally  # noqa: E402
 from tests.sim.troubles import ERASURE_TROUBLES, TROUBLES, troubles_of  # noqa: E402
@@ -50,6 +51,8 @@ def main(argv: list[str] | None = None) -> int:
     arguments = _parser().parse_args(argv)
     if arguments.scheme and arguments.mix not in ERASURE_MIXES:
         _parser().error(f"--scheme works with the mixes {', '.join(ERASURE_MIXES)}")
+    if arguments.consistency == "available" and arguments.mix not in AVAILABLE_MIXES:
+        _parser().error(f"--consistency available works with the mixes {', '.join(AVAILABLE_MIXES)}")
     if arguments.mix in SCENARIOS and not arguments.scheme:
         _parser().error(f"the mix {arguments.mix} needs --scheme")
     if arguments.scheme:
@@ -161,7 +164,24 @@ def _parser() -> argparse.ArgumentParser:
         f"or how many, which then differ by seed; there are {', '.join(ERASURE_TROUBLES)} "
         "(default: none, then each alone)",
     )
-    parser.add_argument("--engine", choices=STORES, default="files", help="the storage engine of every policy")
+    parser.add_argument(
+        "--engine",
+        choices=STORES,
+        default=ENGINE,
+        help="the storage engine of every policy; native is another name of packed (default: %(default)s)",
+    )
+    parser.add_argument(
+        "--format",
+        type=int,
+        choices=range(SWIFT_FORMAT, STORED_FORMAT + 1),
+        help=f"the setting stored_format; with {SWIFT_FORMAT}, versions have Swift's format "
+        "(default: that of a new cluster with this engine)",
+    )
+    parser.add_argument(
+        "--consistency",
+        choices=("strong", "available"),
+        help=f"that setting (default: {CONSISTENCY}, and available in the mix policies)",
+    )
     parser.add_argument("--scheme", type=_scheme, metavar="K+M", help="store the objects with this erasure coding")
     parser.add_argument("--mutation", choices=sorted(MUTATIONS), help="break something on purpose")
     parser.add_argument("--keep", action="store_true", help="leave the nodes' files where they are")
@@ -221,6 +241,8 @@ def _start(run: _Run, arguments: argparse.Namespace) -> tuple[int, int]:
             engine=arguments.engine,
             troubles=troubles,
             scheme=arguments.scheme,
+            stored_format=arguments.format,
+            consistency=arguments.consistency or "",
         )
         with open(sending, "wb") as file:
             file.write(json.dumps(asdict(outcome)).encode("utf-8", "backslashreplace"))
@@ -252,8 +274,8 @@ def _digest(trace: list[str]) -> str:
 
 def _tell(seed: int, outcome: dict, arguments: argparse.Namespace) -> None:
     trace = outcome["trace"] if arguments.trace else outcome["trace"][-_TAIL:]
-    options = f"--mix {arguments.mix} --engine {arguments.engine}"
-    options += f" --scheme {arguments.scheme}" if arguments.scheme else ""
+    names = ("mix", "engine", "format", "consistency", "scheme", "faults")
+    options = " ".join(f"--{name} {value}" for name in names if (value := getattr(arguments, name)))
     print(f"--- seed {seed} failed; all of it: python -m tests.sim {options} --seed {seed} --trace")
     print("\n".join(trace))
     for problem in outcome["problems"]:

@@ -1,4 +1,4 @@
-"""Runs the simulator on erasure-coded policies, with its seeds spread over the schemes, engines, mixes and faults.
+"""Runs the simulator on erasure-coded policies, with its seeds spread over the schemes, formats, mixes and faults.
 
     python -m tests.sim.campaign [--seeds 2000] [--first 1000] [--jobs 2] [--without moves]
 
@@ -31,18 +31,22 @@ MIXES = (
     ("--mix", "moves", "--faults", "2"),
     ("--mix", "race", "--faults", "interrupted,clocks,emptied"),
     ("--mix", "locks", "--faults", "2"),
+    ("--mix", "versions", "--faults", "2"),
+    ("--mix", "plain", "--consistency", "available"),
 )
 SCHEMES = ("2+2", "4+2", "2+2")
-ENGINES = ("packed", "files")
-"""The three lengths have no common divisor, so that their cycles meet in every combination."""
+FORMATS = ((), (), ("--engine", "files"), (), ("--format", "4"))
+"""Most batches have the settings of a new cluster. The three lengths have no common divisor, so that their cycles meet
+in every combination.
+"""
 
 
 def batches(first: int, count: int, without: str = "", size: int = BATCH_SEEDS) -> Iterator[tuple[range, list[str]]]:
     """Yields the seeds and the other options of each batch. `without` names a mix to leave out."""
     starts = range(first, first + count, size)
-    kinds = (kind for kind in zip(cycle(MIXES), cycle(SCHEMES), cycle(ENGINES)) if kind[0][1] != without)
-    for start, (mix, scheme, engine) in zip(starts, kinds, strict=False):
-        yield range(start, min(start + size, first + count)), [*mix, "--scheme", scheme, "--engine", engine]
+    kinds = (kind for kind in zip(cycle(MIXES), cycle(SCHEMES), cycle(FORMATS)) if kind[0][1] != without)
+    for start, (mix, scheme, formats) in zip(starts, kinds, strict=False):
+        yield range(start, min(start + size, first + count)), [*mix, "--scheme", scheme, *formats]
 
 
 def main(argv: Sequence[str]) -> int:

@@ -7,8 +7,6 @@ bucket, clients overwrite most of its objects. After the cluster has healed:
 - an object whose overwrite was acknowledged has the body of an overwrite;
 - no old object is current any more;
 - the bucket with versioning still has every acknowledged body as a version.
-
-Odd seeds use strong consistency, and even seeds `consistency = available`.
 """
 
 from __future__ import annotations
@@ -75,10 +73,10 @@ class LifecycleScenario:
         self._listed = {bucket: green.Future() for bucket in (PLAIN, VERSIONED)}
         self.counts: Counter[str] = Counter()
 
-    def run(self, seed: int) -> list[str]:
+    def run(self) -> list[str]:
         """Returns the violations."""
         world = self._world
-        world.start("strong" if seed % 2 else "available")
+        world.start()
         self._run_daemons(REPLICATORS)  # The first pass records the sync state of the drives.
         self._fill_buckets()
         eventlet.sleep(2 * DAY_S)

@@ -34,6 +34,7 @@ from tests.sim.judge import violations
 from tests.sim.lifecycle import LifecycleScenario
 from tests.sim.locks import LockingClients
 from tests.sim.losses import Losses
+from tests.sim.new_cluster import CONSISTENCY, ENGINE
 from tests.sim.nodes import DAEMONS, RECONCILER, REPLICATORS, SERVER_SETTINGS
 from tests.sim.policy_split import PolicySplit
 from tests.sim.reads import converse
@@ -69,6 +70,8 @@ ERASURE_MIXES = (
     *SCENARIOS,
 )
 """The mixes that can run on an erasure-coded policy. The others aim at mechanisms of replication."""
+AVAILABLE_MIXES = ("plain", "deep", "accounts", "rsync", "policies", "lifecycle")
+"""The mixes that can run with `consistency = available`. The others check promises of strong consistency."""
 _SCENARIOS_WITH_HISTORY = {"buckets": buckets.BucketMoves, "classes": classes.ClassChanges, "shards": shards.Sharding}
 _CHANGES = {moving.script: moving.Change, growing.script: growing.Growth, power.script: power.PowerGrowth}
 """The change of the rings that accompanies a script."""
@@ -118,12 +121,14 @@ def run_seed(
     *,
     keeps: bool = False,
     mix: str = "plain",
-    engine: str = "files",
+    engine: str = ENGINE,
     clients: int = 3,
     requests: int = 14,
     faults: int = 9,
     troubles: Sequence[str] = (),
     scheme: ErasureScheme | None = None,
+    stored_format: int | None = None,
+    consistency: str = "",
 ) -> Outcome:
     """Runs one seed.
 
@@ -133,15 +138,20 @@ def run_seed(
     engine: A key of STORES.
     troubles: The faults of the mix `reads`, which ignores `clients`, `requests` and `faults`.
     scheme: The erasure coding of the objects, in one of ERASURE_MIXES.
+    stored_format: As for World.
+    consistency: That of a new cluster by default. The mix `policies` has `available`, because only then can both sides
+    of a partition create a container.
     """
     outcome = begin(seed, memory)
     root = Path(tempfile.mkdtemp(dir=memory, prefix=f"sim-{seed}-"))
     place = str(root)
     HOST.trace = lambda text: outcome.trace.append(f"{HOST.now_s:.5f} {text.replace(place, '')}")
     worlds: list[World] = []
+    consistency = consistency or ("available" if mix == "policies" else CONSISTENCY)
+    settings = {"engine": engine, "scheme": scheme, "stored_format": stored_format, "consistency": consistency}
 
     def world_with(*arguments: Any, **options: Any) -> World:
-        worlds.append(World(root, *arguments, engine=engine, scheme=scheme, **options))
+        worlds.append(World(root, *arguments, **settings, **options))
         return worlds[-1]
 
     try:
@@ -173,7 +183,7 @@ def run_seed(
             start = partial(start_strong, has_moves=False)
             outcome.problems += SitesScenario(world_with, start, seed).run()
         elif mix == "lifecycle":
-            outcome.problems += LifecycleScenario(world_with()).run(seed)
+            outcome.problems += LifecycleScenario(world_with()).run()
         else:
             _play(world_with(2 if mix == "policies" else 1), outcome, mix, clients, requests, faults)
         if not outcome.problems and mix not in _DIRECTED:
@@ -204,7 +214,7 @@ def begin(seed: int, memory: Path) -> Outcome:
 
 def _play(world: World, outcome: Outcome, mix: str, client_count: int, requests: int, fault_count: int) -> None:
     history = History()
-    if world.scheme is not None and outcome.seed % 2:
+    if world.consistency == "strong":
         start_strong(world, has_moves=True)
     else:
         world.start()

@@ -227,7 +227,7 @@ class MemoryStore:
 Store = FileStore | MemoryStore
 STORES: dict[str, Store] = {"files": FileStore(), "packed": PackedStore(), "memory": MemoryStore()}
 STORES["native"] = STORES["packed"]
-"""With this name, buckets also keep their versions in the native format."""
+"""Another name of the packed engine, which keeps versions in the native format unless a run lowers the format."""
 
 
 def _corrupted(data: bytes) -> bytes:

@@ -10,11 +10,20 @@ from pathlib import Path
 
 import pytest
 
+from objstore.cluster.setup.ini_templates import Admin
+from objstore.cluster.setup.init import InitPlan, write_shared
+from objstore.config.cluster import load_cluster
 from tests.sim import campaign
 from tests.support import records
 
 ROOT = Path(__file__).parents[2]
 PATIENCE_S = 1800
+
+FILES = ("--engine", "files")
+SWIFT_VERSIONS = ("--format", "4")
+AVAILABLE = ("--consistency", "available")
+LIKE_SWIFT = (*FILES, *AVAILABLE)
+"""The settings of older clusters. A run without such options has those of a new cluster."""
 
 CAUGHT_BY = {mutation: ("plain", "1..40") for mutation in ("no fsync", "tombstones forgotten", "oldest wins")}
 """The mix and the seeds that detect each mutation. The search stops at the first failure. The ranges are wide because
@@ -37,6 +46,32 @@ CAUGHT_BY_MORE = {
     "deleted before it was moved": ("policies", "1..20"),
 }
 """More mutations, which only the long tests try."""
+SETTINGS_OF = {
+    # These break code that only the file engine, or only Swift's format of versions, relies on.
+    "lost on the way": LIKE_SWIFT,
+    "unchecked reads": LIKE_SWIFT,
+    "rsync is believed": LIKE_SWIFT,
+    "promises forgotten": FILES,
+    "fragments unverified": FILES,
+    "version ids trust clocks": SWIFT_VERSIONS,
+    "refused versions stay": SWIFT_VERSIONS,
+    "overtaken writes stand": SWIFT_VERSIONS,
+    "links unchecked": SWIFT_VERSIONS,
+    "last arrival wins": SWIFT_VERSIONS,
+    # These lose a write that was acknowledged with the help of handoffs, which strong consistency does not count.
+    "early removal": LIKE_SWIFT,
+    "early database removal": LIKE_SWIFT,
+    "one is enough": LIKE_SWIFT,
+    # These concern a new cluster too, but its first seeds do not expose them.
+    "tombstones forgotten": LIKE_SWIFT,
+    "a vote for an emptied disk": FILES,
+    "nothing withdrawn": FILES,
+    "one phase": FILES,
+    "late uploads ignored": FILES,
+    "snapshots trust clocks": SWIFT_VERSIONS,
+    "pins ignore leases": SWIFT_VERSIONS,
+}
+"""The options of the mutations that do not run with the settings of a new cluster."""
 FOUND = {
     ("plain", 66): "a handoff stored a PUT that failed with 503, and had no container server to update",
     (
@@ -46,7 +81,7 @@ FOUND = {
     ("deep", 95): "a server that was killed after an object's commit never sent the container update",
     ("policies", 1): "a replicated database that vanished with its drive caused an unexpected error",
 }
-"""The seeds that found a bug, and the bug that each found."""
+"""The seeds that found a bug with LIKE_SWIFT, and the bug that each found."""
 
 
 READS = ("none", "busy", "killed,clocks", "frozen", "in-turns", "left-behind", "2")
@@ -118,6 +153,7 @@ def simulate(*arguments):
 
 def assert_noticed(mutation, mix, seeds, *options):
     """Asserts that a check, and not a crash of the run, fails a seed that passes without the mutation."""
+    options = (*options, *SETTINGS_OF.get(mutation, ()))
     found = simulate("--mix", mix, "--mutation", mutation, "--seeds", seeds, "--failures", "1", *options)
     output = found.stdout[-3_000:] + found.stderr[-3_000:]
     problems = re.findall(r"^seed (\d+): (.*)", found.stdout, re.MULTILINE)
@@ -145,19 +181,28 @@ def seeds_pass(first, last, *options):
     )
 
 
-def test_after_all_faults_everything_acknowledged_is_there_whole_and_counted():
-    assert "1 seeds, 0 failed" in passes("--seeds", "1..1")
-
-
-def test_the_cluster_heals_on_the_packed_engine_which_merges_and_compacts_meanwhile():
-    trace = passes("--engine", "packed", "--seed", "1", "--trace")
+def test_a_new_cluster_heals_while_its_logs_merge_and_compact(tmp_path):
+    trace = passes("--seed", "1", "--trace", "--keep", "--memory", str(tmp_path))
     assert "a log merges its tail" in trace and "a log compacts a volume" in trace
+
+    (tmp_path / "new").mkdir()
+    write_shared(tmp_path / "new", InitPlan(), Admin("account", "user", "key"))
+    settings = [
+        (cluster.policies.default.engine, cluster.stored_format, cluster.is_strong)
+        for cluster in map(load_cluster, (tmp_path / "new", *tmp_path.glob("sim-*/p0")))
+    ]
+    assert len(settings) == 2 and settings[0] == settings[1]
+
+
+def test_a_cluster_with_the_settings_of_swift_heals():
+    seeds_pass(1, 1, *LIKE_SWIFT)
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("mix", ["plain", "deep", "accounts", "rsync", "policies", "events", "lifecycle"])
-def test_the_cluster_heals_on_the_packed_engine_in_every_mix(mix):
-    seeds_pass(2, 2, "--engine", "packed", "--mix", mix)
+@pytest.mark.parametrize("options", [LIKE_SWIFT, AVAILABLE], ids=["files", "packed"])
+@pytest.mark.parametrize("mix", ["plain", "deep", "accounts", "rsync", "policies", "lifecycle"])
+def test_the_cluster_heals_without_strong_consistency_in_every_mix(mix, options):
+    seeds_pass(2, 2, "--mix", mix, *options)
 
 
 @pytest.mark.long
@@ -165,8 +210,9 @@ def test_the_cluster_heals_on_the_packed_engine_in_every_mix(mix):
     ("mix", "faults"),
     [("reads", "in-turns"), ("reads", "3"), ("race", "busy,clocks"), ("moves", "none"), ("locks", "busy,killed")],
 )
-def test_strong_consistency_holds_on_the_packed_engine(mix, faults):
-    seeds_pass(1, 1, "--engine", "packed", "--mix", mix, "--faults", faults)
+@pytest.mark.parametrize("options", [FILES, SWIFT_VERSIONS], ids=["files", "format 4"])
+def test_strong_consistency_holds_in_the_older_formats(mix, faults, options):
+    seeds_pass(1, 1, "--mix", mix, "--faults", faults, *options)
 
 
 @pytest.mark.long
@@ -178,7 +224,7 @@ def test_a_drive_that_has_lost_a_write_is_not_trusted(engine):
 @pytest.mark.long
 @pytest.mark.parametrize("mutation", PACKED_CAUGHT_BY)
 def test_mutations_of_write_batches_and_of_the_packed_engine_are_noticed(mutation):
-    assert_noticed(mutation, *PACKED_CAUGHT_BY[mutation], "--engine", "packed")
+    assert_noticed(mutation, *PACKED_CAUGHT_BY[mutation])
 
 
 @pytest.mark.long
@@ -209,8 +255,9 @@ def test_after_faults_that_look_for_certain_losses_everything_is_there():
 
 
 @pytest.mark.long
-def test_every_acknowledged_change_reaches_its_event_target():
-    seeds_pass(1, 2, "--mix", "events")
+@pytest.mark.parametrize("options", [(), FILES], ids=["new", "files"])
+def test_every_acknowledged_change_reaches_its_event_target(options):
+    seeds_pass(1, 2, "--mix", "events", *options)
 
 
 @pytest.mark.long
@@ -227,7 +274,7 @@ def test_after_all_faults_everything_is_there_by_rsync_and_with_two_policies(mix
 @pytest.mark.long
 @pytest.mark.parametrize(("mix", "seed"), FOUND)
 def test_what_a_seed_has_found_stays_fixed(mix, seed):
-    assert "1 seeds, 0 failed" in passes("--mix", mix, "--seed", str(seed))
+    assert "1 seeds, 0 failed" in passes("--mix", mix, "--seed", str(seed), *LIKE_SWIFT)
 
 
 @pytest.mark.long
@@ -279,7 +326,7 @@ def test_no_read_misses_an_acknowledged_write_in_many_more_runs():
     seeds_pass(9, 14, "--mix", "reads", "--faults", "killed,clocks")
 
 
-@pytest.mark.long_except("one answer")
+@pytest.mark.long_except("clocks trusted")
 @pytest.mark.parametrize("mutation", PROMISE_CAUGHT_BY)
 def test_clients_hear_of_it_when_the_promise_is_broken(mutation):
     assert_heard("reads", mutation, PROMISE_CAUGHT_BY[mutation])
@@ -294,18 +341,18 @@ def test_clients_hear_of_it_when_a_write_comes_twice(mutation):
 @pytest.mark.long
 @pytest.mark.parametrize("options", ["--faults busy,clocks", "--faults cut-off,killed", "--faults 3 --scheme 2+2"])
 def test_of_competing_conditional_writes_at_most_one_succeeds(options):
-    seeds_pass(1, 4, "--mix", "swaps", "--engine", "native", *options.split())
+    seeds_pass(1, 4, "--mix", "swaps", *options.split())
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("mutation", SWAPS_CAUGHT_BY)
 def test_clients_hear_of_it_when_promises_in_the_log_are_forgotten(mutation):
-    assert_heard("swaps", mutation, SWAPS_CAUGHT_BY[mutation], "--engine", "native")
+    assert_heard("swaps", mutation, SWAPS_CAUGHT_BY[mutation])
 
 
-@pytest.mark.parametrize("engine", ["packed", "native"])
-def test_s3_clients_with_wrong_clocks_see_no_impossible_version_in_one_run(engine):
-    told = passes("--mix", "versions", "--engine", engine, "--seeds", "1..1", "--faults", "none")
+@pytest.mark.parametrize("options", [(), SWIFT_VERSIONS], ids=["new", "format 4"])
+def test_s3_clients_with_wrong_clocks_see_no_impossible_version_in_one_run(options):
+    told = passes("--mix", "versions", "--seeds", "1..1", "--faults", "none", *options)
     assert re.search(r"^runs that hold +1$", told, re.MULTILINE), told
 
 
@@ -313,13 +360,14 @@ def test_s3_clients_with_wrong_clocks_see_no_impossible_version_in_one_run(engin
 @pytest.mark.parametrize(
     ("faults", "options"),
     [
-        ("none", "--engine packed"),
-        ("busy", "--engine packed"),
-        ("2", "--engine files"),
+        ("none", ""),
+        ("busy", ""),
+        ("cut-off", ""),
+        ("2", ""),
         ("interrupted", "--scheme 2+2"),
-        ("cut-off", "--engine native"),
-        ("2", "--engine native"),
-        ("interrupted", "--scheme 2+2 --engine native"),
+        ("busy", "--format 4"),
+        ("2", "--engine files"),
+        ("interrupted", "--scheme 2+2 --engine files"),
     ],
 )
 def test_s3_clients_with_wrong_clocks_see_no_impossible_version(faults, options):
@@ -329,7 +377,13 @@ def test_s3_clients_with_wrong_clocks_see_no_impossible_version(faults, options)
 @pytest.mark.long
 @pytest.mark.parametrize(
     ("faults", "options"),
-    [("none", "--engine packed"), ("3", "--engine packed"), ("interrupted", "--scheme 2+2"), ("3", "--engine native")],
+    [
+        ("none", ""),
+        ("3", ""),
+        ("interrupted", "--scheme 2+2"),
+        ("3", "--format 4"),
+        ("interrupted", "--scheme 2+2 --engine files"),
+    ],
 )
 def test_snapshots_have_the_right_versions_and_never_change(faults, options):
     seeds_pass(1, 2, "--mix", "snapshots", "--faults", faults, *options.split())
@@ -338,19 +392,19 @@ def test_snapshots_have_the_right_versions_and_never_change(faults, options):
 @pytest.mark.long
 @pytest.mark.parametrize("mutation", ["snapshots trust clocks", "pins ignore leases"])
 def test_mutations_of_snapshots_are_noticed(mutation):
-    assert_heard("snapshots", mutation, "none", "--engine", "packed")
+    assert_heard("snapshots", mutation, "none")
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("mutation", VERSIONS_CAUGHT_BY)
 def test_mutations_of_versioning_are_noticed(mutation):
-    assert_heard("versions", mutation, VERSIONS_CAUGHT_BY[mutation], "--engine", "packed")
+    assert_heard("versions", mutation, VERSIONS_CAUGHT_BY[mutation])
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("mutation", ["entries trust clocks", "keys unpromised"])
 def test_mutations_of_entries_are_noticed(mutation):
-    assert_heard("versions", mutation, "none", "--engine", "native")
+    assert_heard("versions", mutation, "none")
 
 
 @pytest.mark.long
@@ -398,7 +452,7 @@ def test_a_server_that_misses_data_under_another_power_is_noticed(mutation):
 
 @pytest.mark.long
 def test_what_clients_heard_gives_away_that_the_oldest_wins():
-    found = simulate("--mix", "reads", "--seed", "1", "--faults", "none", "--mutation", "oldest wins")
+    found = simulate("--mix", "reads", "--seed", "1", "--faults", "none", "--mutation", "oldest wins", *FILES)
     assert found.returncode == 1 and "c/o1: an object older than an acknowledged write: #" in found.stdout
 
 
@@ -415,7 +469,7 @@ def test_what_is_broken_on_purpose_in_other_places_is_noticed(mutation):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("options", [(), ("--engine", "native")], ids=["swift", "native"])
+@pytest.mark.parametrize("options", [(), FILES], ids=["new", "files"])
 @pytest.mark.parametrize("faults", ["none", "busy,killed", "3"])
 def test_no_locked_version_is_lost(faults, options):
     seeds_pass(1, 1, "--mix", "locks", "--faults", faults, *options)
@@ -428,14 +482,14 @@ def test_the_loss_of_a_locked_version_is_noticed(mutation):
 
 
 def test_erasure_coded_objects_survive_interrupted_writes_a_lost_drive_and_a_new_ring():
-    options = "--engine", "packed", "--mix", "reads", "--faults", "interrupted,emptied,moved"
+    options = "--mix", "reads", "--faults", "interrupted,emptied,moved"
     trace = passes("--scheme", "2+2", *options, "--seed", "1", "--trace")
     assert " is killed" in trace and "SSYNC" in trace
 
 
 @pytest.mark.long
 def test_an_object_that_a_read_has_rolled_forward_still_expires():
-    passes("--scheme", "2+2", "--mix", "accounts", "--engine", "packed", "--seed", "1")
+    passes("--scheme", "2+2", "--mix", "accounts", *SWIFT_VERSIONS, "--seed", "1")
 
 
 @pytest.mark.long
@@ -463,7 +517,7 @@ def test_erasure_coded_objects_survive_the_directed_scenarios(mix, scheme, engin
 @pytest.mark.long
 @pytest.mark.parametrize("mutation", SCENARIO_CAUGHT_BY)
 def test_the_directed_scenarios_expose_their_mutations(mutation):
-    assert_noticed(mutation, SCENARIO_CAUGHT_BY[mutation], "1..6", "--scheme", "2+2", "--engine", "packed")
+    assert_noticed(mutation, SCENARIO_CAUGHT_BY[mutation], "1..6", "--scheme", "2+2")
 
 
 def test_every_mutation_is_tried():
@@ -477,7 +531,7 @@ def test_every_mutation_is_tried():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("options", [(), ("--scheme", "2+2", "--engine", "packed")], ids=["copies", "2+2"])
+@pytest.mark.parametrize("options", [(), ("--scheme", "2+2"), FILES], ids=["copies", "2+2", "files"])
 @pytest.mark.parametrize("faults", ["none", "2"])
 def test_clients_notice_nothing_while_their_buckets_move(faults, options):
     seeds_pass(1, 1, "--mix", "buckets", "--faults", faults, *options)
@@ -490,7 +544,7 @@ def test_mutations_of_a_move_are_noticed(mutation):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("options", [(), ("--scheme", "2+2", "--engine", "packed")], ids=["copies", "2+2"])
+@pytest.mark.parametrize("options", [(), ("--scheme", "2+2"), FILES], ids=["copies", "2+2", "files"])
 @pytest.mark.parametrize("faults", ["none", "2"])
 def test_clients_notice_nothing_while_objects_change_their_class(faults, options):
     seeds_pass(1, 1, "--mix", "classes", "--faults", faults, *options)
@@ -502,7 +556,7 @@ def test_a_body_that_is_deleted_too_early_is_noticed():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("options", [(), ("--engine", "packed"), ("--scheme", "2+2", "--engine", "packed")], ids=str)
+@pytest.mark.parametrize("options", [(), ("--scheme", "2+2"), FILES], ids=["copies", "2+2", "files"])
 @pytest.mark.parametrize("faults", ["none", "2"])
 def test_listings_stay_consistent_while_shards_are_split_and_merged(faults, options):
     seeds_pass(1, 1, "--mix", "shards", "--faults", faults, *options)

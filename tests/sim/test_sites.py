@@ -8,9 +8,7 @@ MUTATIONS = ("last arrival wins", "deletions dropped", "failures skipped", "echo
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(
-    "options", ["--engine packed", "--engine files", "--engine packed --scheme 2+2", "--engine native"]
-)
+@pytest.mark.parametrize("options", ["", "--scheme 2+2", "--format 4", "--engine files"])
 def test_two_sites_converge(options):
     seeds_pass(1, 4, "--mix", "sites", *options.split())
 
@@ -18,4 +16,4 @@ def test_two_sites_converge(options):
 @pytest.mark.long
 @pytest.mark.parametrize("mutation", MUTATIONS)
 def test_mutations_of_replication_are_noticed(mutation):
-    assert_noticed(mutation, "sites", "2..30", "--engine", "packed")
+    assert_noticed(mutation, "sites", "2..30")

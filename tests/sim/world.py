@@ -17,6 +17,7 @@ from objstore.ring.formats.ring_file import load, save
 from objstore.ring.model import Ring
 from tests.sim.host import HOST, Process
 from tests.sim.network import Network
+from tests.sim.new_cluster import CONSISTENCY, ENGINE, SWIFT_FORMAT, stored_format_of
 from tests.sim.nodes import PORTS, Node, make_proxy
 from tests.sim.stores import STORES, PackedStore
 
@@ -70,6 +71,8 @@ class World:
     scheme: The erasure coding of the first policy. The cluster then has one node more than the scheme has fragments.
     beside: Another cluster on the same network. The nodes and proxies of this one are then numbered from 10.
     is_small: The cluster has one node and one replica, which costs a third of the CPU time.
+    stored_format: By default that of a new cluster with this engine, or Swift's without strong consistency.
+    consistency: The value of that setting, unless start() is given another.
     """
 
     def __init__(
@@ -77,13 +80,16 @@ class World:
         root: Path,
         policy_count: int = 1,
         skews_s: Sequence[float] = SKEWS_S,
-        engine: str = "files",
+        engine: str = ENGINE,
         scheme: ErasureScheme | None = None,
         beside: World | None = None,
         is_small: bool = False,
-        stored_format: int = 4,
+        stored_format: int | None = None,
+        consistency: str = CONSISTENCY,
     ) -> None:
-        self.stored_format = 5 if engine == "native" else stored_format
+        newest_format = stored_format_of(ENGINE if engine == "native" else engine)
+        self.stored_format = stored_format or (newest_format if consistency == "strong" else SWIFT_FORMAT)
+        self.consistency = consistency
         self._first = 0 if beside is None else 10
         self.store = STORES[engine]
         self.root = root = root if beside is None else root / "second"
@@ -115,7 +121,8 @@ class World:
         """The number of drives that store an object of the first policy."""
         return 3 if self.scheme is None else self.scheme.fragment_count
 
-    def start(self, consistency: str = "available") -> None:
+    def start(self, consistency: str = "") -> None:
+        self.consistency = consistency or self.consistency
         self.network.install()
         body_budget.OBJECT_BYTES_MAX = 1 << 16  # The mixes stream bodies that are just above this size.
         if isinstance(self.store, PackedStore):
@@ -138,7 +145,7 @@ class World:
         conf = SWIFT_CONF.replace("simulated", "simulated" + "-second" * bool(self._first))
         conf += "" if self.scheme is None else _ERASURE_CODING.format(self.scheme)
         conf += engine + (_SECOND_POLICY + engine) * (self.policy_count - 1)
-        conf += f"[objstore]\nconsistency = {consistency}\nstored_format = {self.stored_format}\n"
+        conf += f"[objstore]\nconsistency = {self.consistency}\nstored_format = {self.stored_format}\n"
         for name, directory in self.directories.items():
             (directory / "swift.conf").write_text(conf)
             self.push_rings(name)
