@@ -6,22 +6,17 @@ with and without conditions, and delete objects and versions. version_history.py
 
 from __future__ import annotations
 
-import io
 import random
-import time
-from collections.abc import Mapping
 from hashlib import md5
-from xml.etree.ElementTree import Element, fromstring
+from xml.etree.ElementTree import fromstring
 
 import eventlet
-from greenlet import GreenletExit
 
 from objstore.runtime.shared_memory import generations
-from tests.s3.signing import Signer, sha256
-from tests.sim.host import HOST, Ended
+from tests.sim.host import HOST
+from tests.sim.s3_requests import S3Requests, document_of
 from tests.sim.version_history import CREATES, DELETE, LIST, PUT, READ, REMOVE, Entry, Exchange, violations
 from tests.sim.world import Proxy, World
-from tests.support import both_apis
 from tests.support.storage_nodes import Answer
 
 _STATES = {"enabled": "Enabled", "suspended": "Suspended", "plain": ""}
@@ -33,15 +28,14 @@ _CLIENTS, _ROUNDS, _STEPS = 3, 6, 3
 _PAUSES_S = (0.0, 0.0, 0.005, 0.02, 0.1)
 _SKEWS_S = (0.0, 0.0, 600.0, -10.0, 0.01)
 _STREAMED_BYTES = 66_000
-_TIMEOUT_S = 120.0
-_SIGNER = Signer("main:owner", "secret")
 
 
 class VersioningClients:
     def __init__(self, world: World, seed: int) -> None:
         self._world = world
         self._seed = seed
-        self._sites: dict[str, tuple[object, both_apis.Site]] = {}
+        self._requests = S3Requests()
+        self._send = self._requests.send
         self._etags: dict[bytes, str] = {}
         self._last_s = 0.0
         self.exchanges: list[Exchange] = []
@@ -116,7 +110,7 @@ class VersioningClients:
     def _put_in_parts(self, proxy: Proxy, path: str, chance: random.Random) -> None:
         body = chance.randbytes(20)
         etag = self._etags[body] = md5(md5(body).digest()).hexdigest() + "-1"
-        created = _document(self._send(proxy, "POST", f"{path}?uploads"))
+        created = document_of(self._send(proxy, "POST", f"{path}?uploads"))
         if created is None:
             return
         upload = f"?uploadId={created.findtext('{*}UploadId')}"
@@ -187,64 +181,6 @@ class VersioningClients:
             exchange.answered, exchange.status = self._moment(), answer.status
         return exchange, answer
 
-    # Transport
-
     def _moment(self) -> float:
         self._last_s = max(HOST.now_s, self._last_s + 1e-7)
         return self._last_s
-
-    def _send(
-        self,
-        proxy: Proxy,
-        method: str,
-        target: str,
-        body: bytes = b"",
-        headers: Mapping[str, str] = {},
-        delay_s: float = 0.0,
-    ) -> Answer | None:
-        """Returns the response, or None if there was none. The body arrives after `delay_s`."""
-        if self._sites.get(proxy.name, (None,))[0] is not proxy.app:
-            self._sites[proxy.name] = proxy.app, both_apis.Site(proxy)
-        site, (path, _, query) = self._sites[proxy.name][1], target.partition("?")
-
-        def request() -> Answer:
-            named = {"host": both_apis.HOST, **headers}
-            named |= _SIGNER.header(method, target, named, sha256(body), time.time())
-            return site.request(method, path, named, body, query, environ={"wsgi.input": _LateBody(body, delay_s)})
-
-        HOST.trace(f"{proxy.name} S3 {method} {target} {dict(headers) or ''}")
-        try:
-            with eventlet.Timeout(_TIMEOUT_S):
-                answer = proxy.process.run(request)
-        except (GreenletExit, Ended, eventlet.Timeout):
-            return None
-        HOST.trace(
-            f"{proxy.name} S3 {method} {target}: {answer.status} {answer.body[:300] if answer.status > 499 else ''}"
-        )
-        return answer
-
-
-class _LateBody:
-    """A request body whose first byte is delayed."""
-
-    def __init__(self, body: bytes, delay_s: float) -> None:
-        self._body, self._delay_s = io.BytesIO(body), delay_s
-
-    def read(self, size: int = -1) -> bytes:
-        delay_s, self._delay_s = self._delay_s, 0.0
-        eventlet.sleep(delay_s)
-        return self._body.read(size)
-
-    read_some = read
-
-    def readinto(self, buffer: memoryview) -> int:
-        piece = self.read(len(buffer))
-        buffer[: len(piece)] = piece
-        return len(piece)
-
-    def continue_with(self, headers: object) -> None:
-        pass
-
-
-def _document(answer: Answer | None) -> Element | None:
-    return fromstring(answer.body) if answer is not None and answer.status == 200 else None
