@@ -7,12 +7,15 @@ stays in the way of other promises and of removals until its id is settled:
     all members respond, and none has either    Nothing is needed, because an expired promise admits no write.
     the silent members are no quorum            The id is aborted, and gets a tombstone.
     otherwise                                   The write stays in doubt.
+
+While a bucket moves, a write has promises in both policies but is stored in only one. A tombstone in the other one
+would outrank it, so an id is withdrawn only if no policy has it.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from http import HTTPStatus
 
@@ -42,6 +45,7 @@ class KeyPromises:
 
     headers: Those of any request for the key.
     withdraw: Writes the tombstone of an id in a policy, and returns whether a quorum has it.
+    current_surveys: Returns a survey for each policy that may have the key's entries by now.
     """
 
     def __init__(
@@ -51,6 +55,7 @@ class KeyPromises:
         key: str,
         headers: Sequence[tuple[str, str]],
         withdraw: Callable[[int, Timestamp], bool],
+        current_surveys: Callable[[], Sequence[KeySurvey]],
         *,
         use_replication: bool,
     ) -> None:
@@ -59,6 +64,7 @@ class KeyPromises:
         self._key = key
         self._headers = for_policy(plain_headers(headers), survey.policy_index)
         self._withdraw = withdraw
+        self._current_surveys = current_surveys
         self._use_replication = use_replication
         self.round = PromiseRound(services, survey.place, self._headers, use_replication=use_replication)
         self.met = ZERO
@@ -132,19 +138,36 @@ class KeyPromises:
 
     def settle(self, stamp: Timestamp) -> None:
         """Completes or withdraws the write of an expired promise, and releases the promise."""
-        survey, name, place = self.survey, entry_name(self._key, stamp), self.survey.place
+        if possible := self._possible_holders(self.survey, stamp):
+            others = [each for each in self._current_surveys() if each.policy_index != self.survey.policy_index]
+            holders = {self.survey: possible, **{each: self._possible_holders(each, stamp) for each in others}}
+            if None not in holders.values():
+                self._withdraw_everywhere(stamp, {survey: devices for survey, devices in holders.items() if devices})
+        self.round.withdraw(stamp, self.survey.place.members)
+
+    def _possible_holders(self, survey: KeySurvey, stamp: Timestamp) -> set[int] | None:
+        """Returns the drives of a policy that may have an id's entry, or None if a quorum has it or its tombstone."""
+        name, members = entry_name(self._key, stamp), survey.place.members
         pages, in_sync, _ = survey.pages(Timestamp(stamp.ticks + 1))
-        holders = {member for member, page in pages.items() if stamp.ticks in page.states}
         if any(stamp.ticks in page.null for page in pages.values()):
             if survey.head_of(self._key, is_thorough=True).status >= HTTPStatus.INTERNAL_SERVER_ERROR:
                 raise EntriesUnavailable
-        elif holders or len(pages) < len(place.members):
-            if not (holders and CHANGED in survey.head_of(name, is_thorough=True).headers):
-                possible = {node.id for node in place.members if node.index in holders or node.index not in in_sync}
-                is_aborted = abort_write(
-                    self._services, survey.place_of(name), self._headers, stamp, possible, set(),
-                    use_replication=self._use_replication, quorum=write_quorum_of(place),
-                )  # fmt: skip
-                if not (is_aborted and self._withdraw(survey.policy_index, stamp)):
-                    raise EntriesUnavailable
-        self.round.withdraw(stamp, place.members)
+            return None
+        holders = {member for member, page in pages.items() if stamp.ticks in page.states}
+        if not holders and len(pages) == len(members):
+            return set()
+        if holders and CHANGED in survey.head_of(name, is_thorough=True).headers:
+            return None
+        return {node.id for node in members if node.index in holders or node.index not in in_sync}
+
+    def _withdraw_everywhere(self, stamp: Timestamp, holders: Mapping[KeySurvey, set[int]]) -> None:
+        """Aborts an id in all policies that may have it, and only then writes its tombstones."""
+        for survey, possible in holders.items():
+            if not abort_write(
+                self._services, survey.place_of(entry_name(self._key, stamp)),
+                for_policy(self._headers, survey.policy_index), stamp, possible, set(),
+                use_replication=self._use_replication, quorum=write_quorum_of(survey.place),
+            ):  # fmt: skip
+                raise EntriesUnavailable
+        if not all(self._withdraw(survey.policy_index, stamp) for survey in holders):
+            raise EntriesUnavailable

@@ -38,9 +38,10 @@ from objstore.proxy.consistency.conditional_write import (
     may_be_stored,
 )
 from objstore.proxy.consistency.promised_read import PromisedRead, can_promise_at_once, filter_refusal, read_and_promise
+from objstore.proxy.consistency.promises import PROMISE_SPREAD_S
 from objstore.proxy.entries.promises import KeyPromises
 from objstore.proxy.entries.reads import KeyReader, LatestRead
-from objstore.proxy.entries.survey import EntriesUnavailable, write_quorum_of
+from objstore.proxy.entries.survey import EntriesUnavailable, KeySurvey, write_quorum_of
 from objstore.proxy.handlers.object_change import ObjectChange, ObjectChanges
 from objstore.proxy.responses import failure
 from objstore.proxy.services import Services
@@ -76,9 +77,14 @@ def key_promises(services: Services, changes: ObjectChanges, change: ObjectChang
     def withdraw(policy_index: int, stamp: Timestamp) -> bool:
         return withdraw_id(services, changes, change._replace(policy_index=policy_index), stamp)
 
+    def current_surveys() -> list[KeySurvey]:
+        return key_reader(services, changes.with_current_move(change)).surveys()
+
     headers = changes.headers(change)
     return [
-        KeyPromises(services, survey, change.key, headers, withdraw, use_replication=change.is_replicated)
+        KeyPromises(
+            services, survey, change.key, headers, withdraw, current_surveys, use_replication=change.is_replicated
+        )
         for survey in key_reader(services, change).surveys()
     ]
 
@@ -315,7 +321,9 @@ class EntryAddition:
                 if not promises.acquire(stamp, head, seen, read.results if read else None):
                     return None
                 given.append(promises)
-            if not self._is_policy_current():
+            # The policies count as one round, so that a promise that has expired in one admits no write in the other.
+            is_late = len(given) > 1 and green.monotonic() > started_s + PROMISE_SPREAD_S
+            if is_late or not self._is_policy_current():
                 return None
             given = []
             return WriteAttempt(stamp, WriteOrder.PROMISED, promised_s=started_s)
