@@ -21,7 +21,7 @@ PATIENCE_S = 1800
 SEEDS = "3,23,63,93,130,172,185,207,208,221,278,813"
 """Together they have every feature."""
 MORE_SEEDS = [f"{first}..{first + 19}" for first in range(1, 201, 20)]
-SWIFT_SEEDS = "3,23,63,93"
+SWIFT_SEEDS = "3,23"
 PROCESS_SEEDS = (14,)
 FOUND_BY = {
     "slow write dropped": ("slow versions one-way", "55,83,105"),

@@ -13,6 +13,7 @@
     python -m tests.sim --mix race --seeds 1..40       the same, for one object that all clients keep writing
     python -m tests.sim --mix swaps --seeds 1..40      the same, with conditional writes
     python -m tests.sim --mix versions --seeds 1..10   the same through S3, with versions and wrong clocks (versions.py)
+    python -m tests.sim --mix versions --features moves races        only with bucket moves and racing multipart steps
     python -m tests.sim --mix moves --seeds 1..40      no request may fail when a drive is lost during a ring change
     python -m tests.sim --mix growth --seeds 1..40     reads stay consistent while the replica count rises (growing.py)
     python -m tests.sim --mix power --seeds 1..40      no request may fail while the partition power rises (power.py)

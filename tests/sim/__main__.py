@@ -37,9 +37,10 @@ from tests.sim.run import AVAILABLE_MIXES, ERASURE_MIXES, JUDGED, MEMORY, MIXES,
 from tests.sim.stores import STORES  # noqa: E402
 from tests.sim.tally import Tally  # noqa: E402
 from tests.sim.troubles import ERASURE_TROUBLES, TROUBLES, troubles_of  # noqa: E402
+from tests.sim.versions import FEATURES  # noqa: E402
 from tests.sim.world import SEGMENT_BYTES  # noqa: E402
 
-_SECONDS_PER_SEED = 120
+_SECONDS_PER_SEED = 300
 """The CPU time after which a run is stopped and its current position is reported."""
 _TAIL = 60
 _Run = tuple[int, str]
@@ -182,6 +183,13 @@ def _parser() -> argparse.ArgumentParser:
         choices=("strong", "available"),
         help=f"that setting (default: {CONSISTENCY}, and available in the mix policies)",
     )
+    parser.add_argument(
+        "--features",
+        nargs="*",
+        choices=FEATURES,
+        metavar="NAME",
+        help=f"of versions: any or none of {', '.join(FEATURES)} (default: races, and moves and splits by seed)",
+    )
     parser.add_argument("--scheme", type=_scheme, metavar="K+M", help="store the objects with this erasure coding")
     parser.add_argument("--mutation", choices=sorted(MUTATIONS), help="break something on purpose")
     parser.add_argument("--keep", action="store_true", help="leave the nodes' files where they are")
@@ -243,6 +251,7 @@ def _start(run: _Run, arguments: argparse.Namespace) -> tuple[int, int]:
             scheme=arguments.scheme,
             stored_format=arguments.format,
             consistency=arguments.consistency or "",
+            features=arguments.features,
         )
         with open(sending, "wb") as file:
             file.write(json.dumps(asdict(outcome)).encode("utf-8", "backslashreplace"))

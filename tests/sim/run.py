@@ -8,7 +8,7 @@ import logging
 import shutil
 import tempfile
 import traceback
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -20,6 +20,7 @@ from objstore.admin.check.findings import FindingKind, FindingSeverity
 from objstore.core.policy import ErasureScheme
 from objstore.replication import backfill
 from tests.sim import blackout, buckets, classes, growing, lost_write, moving, power, rsync, shards
+from tests.sim.bucket_changes import MOVES, SPLITS
 from tests.sim.checks import Checks
 from tests.sim.clients import ACCOUNT, Clients
 from tests.sim.conversation import Conversation, Script, churn, race, script, swaps
@@ -42,7 +43,7 @@ from tests.sim.reaped import Reaped
 from tests.sim.sites import SitesScenario
 from tests.sim.snapshots import SnapshotClients
 from tests.sim.troubles import Troubles
-from tests.sim.versions import VersioningClients
+from tests.sim.versions import VersioningClients, features_of
 from tests.sim.world import World
 from tests.support.durability import Shadow
 from tests.support.memory_files import MEMORY, has_attributes
@@ -82,6 +83,8 @@ _HEALED = ("plain", "deep", "accounts", "rsync", "buckets", "shards")
 _CHECK_ROUNDS = 4
 _PAUSE_S = 61.0
 """Longer than a proxy's error limiting of a failed node, and than the interval between ring reloads."""
+_FAULTS_BEGIN_S = 40.0
+"""The latest start of the faults among clients that wait for moves and splits, and therefore run for longer."""
 _OVERLOAD = 10.0
 """As in the cluster's own plans, no node gets two replicas of a partition. Otherwise one node would be a majority."""
 
@@ -129,6 +132,7 @@ def run_seed(
     scheme: ErasureScheme | None = None,
     stored_format: int | None = None,
     consistency: str = "",
+    features: Sequence[str] | None = None,
 ) -> Outcome:
     """Runs one seed.
 
@@ -141,6 +145,7 @@ def run_seed(
     stored_format: As for World.
     consistency: That of a new cluster by default. The mix `policies` has `available`, because only then can both sides
     of a partition create a container.
+    features: Those of the mix `versions`. By default the seed determines them.
     """
     outcome = begin(seed, memory)
     root = Path(tempfile.mkdtemp(dir=memory, prefix=f"sim-{seed}-"))
@@ -162,7 +167,10 @@ def run_seed(
         elif mix == "locks":
             _lock(world_with(skews_s=(0.0,)), outcome, troubles)
         elif mix == "versions":
-            _write_versions(world_with(skews_s=(0.0,)), outcome, troubles)
+            features = features_of(seed) if features is None else features
+            kind = partial(VersioningClients, features=features, has_faults=bool(troubles))
+            begins_s = _FAULTS_BEGIN_S if MOVES in features or SPLITS in features else 0.0
+            _write_versions(world_with(1 + (MOVES in features), skews_s=(0.0,)), outcome, troubles, kind, begins_s)
         elif mix == "snapshots":
             _write_versions(world_with(skews_s=(0.0,)), outcome, troubles, SnapshotClients)
         elif mix == "events":
@@ -295,13 +303,20 @@ def _lock(world: World, outcome: Outcome, names: Sequence[str]) -> None:
 
 
 def _write_versions(
-    world: World, outcome: Outcome, names: Sequence[str], kind: type[VersioningClients] = VersioningClients
+    world: World,
+    outcome: Outcome,
+    names: Sequence[str],
+    kind: Callable[[World, int], VersioningClients] = VersioningClients,
+    faults_begin_s: float = 0.0,
 ) -> None:
     _report_rarely()
     start_strong(world, has_moves="moved" in names)
     clients, troubles = kind(world, outcome.seed), Troubles(world, outcome.seed)
     clients.prepare()
-    troubles.begin(names)
+    if faults_begin_s and "left-behind" not in names:
+        eventlet.spawn_after(HOST.random.uniform(0, faults_begin_s), troubles.begin, names)
+    else:
+        troubles.begin(names)
     clients.run()
     troubles.end()
     problems = clients.problems()

@@ -140,6 +140,13 @@ VERSIONS_CAUGHT_BY = {
     "links unchecked": "busy",
 }
 """Mutations of versioning, and the faults that make each visible to S3 clients."""
+FEATURES_CAUGHT_BY = {
+    "scans skipped": "moves",
+    "second shard skipped": "splits",
+    "unused parts always deleted": "races",
+    "replacements unmarked": "races",
+}
+"""Mutations that the mix `versions` detects only with one of its features."""
 CRASHES = ("unexpected: ", "stuck: ", "the run ended with status ")
 """The problems that no check has found. A mutation that only causes one of them shows nothing about the checks."""
 
@@ -350,10 +357,15 @@ def test_clients_hear_of_it_when_promises_in_the_log_are_forgotten(mutation):
     assert_heard("swaps", mutation, SWAPS_CAUGHT_BY[mutation])
 
 
-@pytest.mark.parametrize("options", [(), SWIFT_VERSIONS], ids=["new", "format 4"])
+@pytest.mark.long_except("new")
+@pytest.mark.parametrize("options", ["--features races", "--format 4"], ids=["new", "format 4"])
 def test_s3_clients_with_wrong_clocks_see_no_impossible_version_in_one_run(options):
-    told = passes("--mix", "versions", "--seeds", "1..1", "--faults", "none", *options)
-    assert re.search(r"^runs that hold +1$", told, re.MULTILINE), told
+    seeds_pass(1, 1, "--mix", "versions", "--faults", "none", *options.split())
+
+
+@pytest.mark.long
+def test_s3_clients_notice_nothing_while_sharded_buckets_move():
+    seeds_pass(1, 1, "--mix", "versions", "--faults", "none", "--features", "moves", "splits", "races")
 
 
 @pytest.mark.long
@@ -365,12 +377,13 @@ def test_s3_clients_with_wrong_clocks_see_no_impossible_version_in_one_run(optio
         ("cut-off", ""),
         ("2", ""),
         ("interrupted", "--scheme 2+2"),
-        ("busy", "--format 4"),
+        ("busy", "--format 4 --features races"),
         ("2", "--engine files"),
         ("interrupted", "--scheme 2+2 --engine files"),
     ],
 )
 def test_s3_clients_with_wrong_clocks_see_no_impossible_version(faults, options):
+    """Unless the options name features, one of the two seeds has moves, and the other one splits."""
     seeds_pass(2, 3, "--mix", "versions", "--faults", faults, *options.split())
 
 
@@ -398,13 +411,19 @@ def test_mutations_of_snapshots_are_noticed(mutation):
 @pytest.mark.long
 @pytest.mark.parametrize("mutation", VERSIONS_CAUGHT_BY)
 def test_mutations_of_versioning_are_noticed(mutation):
-    assert_heard("versions", mutation, VERSIONS_CAUGHT_BY[mutation])
+    assert_heard("versions", mutation, VERSIONS_CAUGHT_BY[mutation], "--features")
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("mutation", ["entries trust clocks", "keys unpromised"])
 def test_mutations_of_entries_are_noticed(mutation):
-    assert_heard("versions", mutation, "none")
+    assert_heard("versions", mutation, "none", "--features")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("mutation", FEATURES_CAUGHT_BY)
+def test_each_feature_of_the_mix_versions_exposes_its_mutations(mutation):
+    assert_heard("versions", mutation, "none", "--features", FEATURES_CAUGHT_BY[mutation])
 
 
 @pytest.mark.long

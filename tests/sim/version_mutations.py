@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 from objstore.http.wsgi.environ import CONDITION
 from objstore.object_access import store
+from objstore.object_layer.upload_marks import CompletionMark, ReplacementMark
 from objstore.object_layer.versions import commit, promotion
 from objstore.object_layer.versions.key import CurrentObject, KeyVersions
 from objstore.storage import keys
@@ -48,6 +49,16 @@ def _keys_unpromised() -> None:
     keys.check_promise = lambda *arguments: None
 
 
+def _unused_parts_always_deleted() -> None:
+    """A completion deletes the parts that it has not chosen, although another one may have chosen them."""
+    CompletionMark.delete_record_if_alone = lambda self: self._store.delete(self._name) is not None
+
+
+def _replacements_unmarked() -> None:
+    """An UploadPart replaces a part without regard to a completion that is running."""
+    ReplacementMark.write = lambda *_: None
+
+
 MUTATIONS: dict[str, Callable[[], None]] = {
     "version ids trust clocks": _version_ids_trust_clocks,
     "refused versions stay": _refused_versions_stay,
@@ -55,4 +66,6 @@ MUTATIONS: dict[str, Callable[[], None]] = {
     "links unchecked": _links_unchecked,
     "entries trust clocks": _entries_trust_clocks,
     "keys unpromised": _keys_unpromised,
+    "unused parts always deleted": _unused_parts_always_deleted,
+    "replacements unmarked": _replacements_unmarked,
 }

@@ -1,24 +1,40 @@
 """The mix `versions`, in which S3 clients race for a few keys while the proxies' clocks jump.
 
 The requests are signed, and pass the S3 filter and the filters below it. Clients upload quickly, slowly and in parts,
-with and without conditions, and delete objects and versions. version_history.py finds the impossible responses.
+with and without conditions, and delete objects and versions. version_history.py finds the impossible responses. At the
+end, every acknowledged version must be readable with its bytes.
+
+A run can have these FEATURES too:
+
+    moves, splits   The buckets move between two policies, and their listings are split and merged (bucket_changes.py).
+    races           Completions, replacements of a part and aborts of one multipart upload race (upload_races.py).
 """
 
 from __future__ import annotations
 
 import random
+from collections.abc import Collection, Iterator
+from functools import partial
 from hashlib import md5
 from xml.etree.ElementTree import fromstring
 
 import eventlet
 
+from objstore.account.passes.uploads import MIN_AGE_S
+from objstore.config.inifile import IniFile
+from objstore.node.assembly import internal_pipeline
 from objstore.runtime.shared_memory import generations
+from tests.sim.bucket_changes import MOVES, SPLITS, BucketChanges
 from tests.sim.host import HOST
+from tests.sim.nodes import REPLICATORS, UPLOAD_REAPER
 from tests.sim.s3_requests import S3Requests, document_of
+from tests.sim.upload_races import UploadRace, completion_of
 from tests.sim.version_history import CREATES, DELETE, LIST, PUT, READ, REMOVE, Entry, Exchange, violations
 from tests.sim.world import Proxy, World
 from tests.support.storage_nodes import Answer
 
+RACES = "races"
+FEATURES = (MOVES, SPLITS, RACES)
 _STATES = {"enabled": "Enabled", "suspended": "Suspended", "plain": ""}
 """The versioning state of each bucket."""
 _PRUNED = "/enabled/pruned"
@@ -28,14 +44,27 @@ _CLIENTS, _ROUNDS, _STEPS = 3, 6, 3
 _PAUSES_S = (0.0, 0.0, 0.005, 0.02, 0.1)
 _SKEWS_S = (0.0, 0.0, 600.0, -10.0, 0.01)
 _STREAMED_BYTES = 66_000
+_RACE_COUNT = 4
+_ERRORS_FORGOTTEN_S = 61.0
+
+
+def features_of(seed: int) -> list[str]:
+    """Returns the features of a run that names none. Moves and splits together take three times as long as either."""
+    return [RACES, *((MOVES, SPLITS), (), (MOVES,), (SPLITS,), (MOVES,), (SPLITS,))[seed % 6]]
 
 
 class VersioningClients:
-    def __init__(self, world: World, seed: int) -> None:
+    """features: Some of FEATURES. has_faults: Whether requests may fail while the clients run."""
+
+    def __init__(self, world: World, seed: int, features: Collection[str] = (), has_faults: bool = False) -> None:
         self._world = world
         self._seed = seed
         self._requests = S3Requests()
         self._send = self._requests.send
+        self._features, self._has_faults = features, has_faults
+        self._changes = BucketChanges(world, self._requests, seed, features, has_faults)
+        self._races: list[UploadRace] = []
+        self._problems: list[str] = []
         self._etags: dict[bytes, str] = {}
         self._last_s = 0.0
         self.exchanges: list[Exchange] = []
@@ -55,23 +84,83 @@ class VersioningClients:
     def run(self) -> None:
         """Runs rounds in which all clients work on one key. The clocks change between the rounds."""
         chance = random.Random(f"rounds of {self._seed}")
-        for number in range(_ROUNDS):
+        rounds = [self._share_key] * _ROUNDS
+        if RACES in self._features:
+            for _ in range(_RACE_COUNT):
+                rounds.insert(chance.randint(0, len(rounds)), self._race_on_upload)
+        self._changes.begin()
+        for number, play in enumerate(rounds):
             for proxy in self._world.proxies:
                 proxy.process.skew_s = chance.choice(_SKEWS_S)
-            path = chance.choice(_PATHS)
-            names = [f"{self._seed}/{number}/{client}" for client in range(_CLIENTS)]
-            for each in [eventlet.spawn(self._talk, path, random.Random(name)) for name in names]:
-                each.wait()
-            self._inspect(chance.choice(self._world.proxies), path)
+            play(number, chance)
             eventlet.sleep(chance.uniform(0, 4))
+        self._changes.end()
 
     def problems(self) -> list[str]:
-        """Reads every key once more, and returns the violations of the whole history."""
-        for path in sorted({each.path for each in self.exchanges}):
-            self._inspect(self._world.proxies[0], path)
+        """Reads every key before and after the cluster has healed, and returns the violations of the whole history."""
+        proxy, paths = self._world.proxies[0], sorted({each.path for each in self.exchanges})
+        for path in paths:
+            self._inspect(proxy, path)
+        self._settle()
+        for path in paths:
+            self._inspect(proxy, path)
+        self._problems += self._unreadable_versions(proxy)
+        self._problems += [each for race in self._races for each in race.problems(proxy, may_fail=False)]
         if not any(each.kind == PUT and each.is_done for each in self.exchanges):
             return ["nothing was checked: no upload was acknowledged"]
-        return list(violations(self.exchanges))
+        return [*violations(self.exchanges), *dict.fromkeys(self._problems)]
+
+    # Rounds
+
+    def _share_key(self, number: int, chance: random.Random) -> None:
+        path = chance.choice(_PATHS)
+        self._changes.before_round(path)
+        names = [f"{self._seed}/{number}/{client}" for client in range(_CLIENTS)]
+        for each in [eventlet.spawn(self._talk, path, random.Random(name)) for name in names]:
+            each.wait()
+        self._inspect(chance.choice(self._world.proxies), path)
+
+    def _race_on_upload(self, number: int, chance: random.Random) -> None:
+        bucket, own = chance.choice(_PATHS).split("/")[1], random.Random(f"{self._seed}/{number}")
+        race = UploadRace(self._world, self._requests, f"/{bucket}/{number}-upload", bucket == "enabled")
+        self._races.append(race)
+        race.prepare(own)
+        self._changes.before_round(race.path)
+        race.run(own)
+        self._problems += race.problems(own.choice(self._world.proxies), may_fail=self._has_faults)
+
+    # The end
+
+    def _settle(self) -> None:
+        """Ends the faults and the moves, and lets the daemons delete the parts that they take for unused."""
+        world = self._world
+        for node in world.nodes:
+            node.pipeline = partial(internal_pipeline, IniFile(node.swift_dir, {}), node.swift_dir)
+        if self._has_faults:
+            eventlet.sleep(_ERRORS_FORGOTTEN_S)
+            world.heal()
+            for _ in range(2):
+                self._run_daemons("object-updater", *REPLICATORS)
+                eventlet.sleep(_ERRORS_FORGOTTEN_S)
+        self._problems += self._changes.settle()
+        for pause_s, name in ((0, "object-expirer"), (MIN_AGE_S, UPLOAD_REAPER), (0, "object-expirer")):
+            eventlet.sleep(pause_s + 2 * max(_SKEWS_S))
+            self._run_daemons(name)
+
+    def _run_daemons(self, *names: str) -> None:
+        for name in names:
+            for node in self._world.nodes:
+                HOST.trace(f"{node.name} {name} {node.run_pass(name)}")
+
+    def _unreadable_versions(self, proxy: Proxy) -> Iterator[str]:
+        removed = {each.id for each in self.exchanges if each.kind == REMOVE}
+        for put in self.exchanges:
+            if put.kind == PUT and put.is_done and put.path.startswith("/enabled/") and put.id not in ("", *removed):
+                answer = self._send(proxy, "GET", f"{put.path}?versionId={put.id}")
+                if answer is None or self._etags.get(answer.body) != put.etag:
+                    yield f"an acknowledged version is unreadable: {put}: {answer and answer.status}"
+
+    # Clients
 
     def _inspect(self, proxy: Proxy, path: str) -> None:
         self._get(proxy, path)
@@ -109,20 +198,17 @@ class VersioningClients:
 
     def _put_in_parts(self, proxy: Proxy, path: str, chance: random.Random) -> None:
         body = chance.randbytes(20)
-        etag = self._etags[body] = md5(md5(body).digest()).hexdigest() + "-1"
+        parts, etag = completion_of({1: body})
+        self._etags[body] = etag
         created = document_of(self._send(proxy, "POST", f"{path}?uploads"))
         if created is None:
             return
         upload = f"?uploadId={created.findtext('{*}UploadId')}"
         stored = self._send(proxy, "PUT", f"{path}{upload}&partNumber=1", body)
         if stored is not None and stored.status == 200:
-            part = f"<Part><PartNumber>1</PartNumber><ETag>{stored.headers['etag']}</ETag></Part>"
-            parts, condition = (
-                f"<CompleteMultipartUpload>{part}</CompleteMultipartUpload>",
-                self._condition(proxy, path, chance),
-            )
+            condition = self._condition(proxy, path, chance)
             exchange = Exchange(PUT, path, self._moment(), etag=etag, condition=condition)
-            self._write(exchange, proxy, "POST", upload, parts.encode())
+            self._write(exchange, proxy, "POST", upload, parts)
 
     def _delete(self, proxy: Proxy, path: str, chance: random.Random) -> None:
         condition = self._condition(proxy, path, chance).replace(CREATES, "")
