@@ -8,7 +8,7 @@ import logging
 import shutil
 import tempfile
 import traceback
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -20,6 +20,7 @@ from objstore.admin.check.findings import FindingKind, FindingSeverity
 from objstore.core.policy import ErasureScheme
 from objstore.replication import backfill
 from tests.sim import blackout, buckets, classes, growing, lost_write, moving, power, rsync, shards
+from tests.sim.bucket_changes import MOVES, SPLITS
 from tests.sim.checks import Checks
 from tests.sim.clients import ACCOUNT, Clients
 from tests.sim.conversation import Conversation, Script, churn, race, script, swaps
@@ -34,6 +35,7 @@ from tests.sim.judge import violations
 from tests.sim.lifecycle import LifecycleScenario
 from tests.sim.locks import LockingClients
 from tests.sim.losses import Losses
+from tests.sim.new_cluster import CONSISTENCY, ENGINE
 from tests.sim.nodes import DAEMONS, RECONCILER, REPLICATORS, SERVER_SETTINGS
 from tests.sim.policy_split import PolicySplit
 from tests.sim.reads import converse
@@ -41,7 +43,7 @@ from tests.sim.reaped import Reaped
 from tests.sim.sites import SitesScenario
 from tests.sim.snapshots import SnapshotClients
 from tests.sim.troubles import Troubles
-from tests.sim.versions import VersioningClients
+from tests.sim.versions import VersioningClients, features_of
 from tests.sim.world import World
 from tests.support.durability import Shadow
 from tests.support.memory_files import MEMORY, has_attributes
@@ -69,6 +71,8 @@ ERASURE_MIXES = (
     *SCENARIOS,
 )
 """The mixes that can run on an erasure-coded policy. The others aim at mechanisms of replication."""
+AVAILABLE_MIXES = ("plain", "deep", "accounts", "rsync", "policies", "lifecycle")
+"""The mixes that can run with `consistency = available`. The others check promises of strong consistency."""
 _SCENARIOS_WITH_HISTORY = {"buckets": buckets.BucketMoves, "classes": classes.ClassChanges, "shards": shards.Sharding}
 _CHANGES = {moving.script: moving.Change, growing.script: growing.Growth, power.script: power.PowerGrowth}
 """The change of the rings that accompanies a script."""
@@ -79,6 +83,8 @@ _HEALED = ("plain", "deep", "accounts", "rsync", "buckets", "shards")
 _CHECK_ROUNDS = 4
 _PAUSE_S = 61.0
 """Longer than a proxy's error limiting of a failed node, and than the interval between ring reloads."""
+_FAULTS_BEGIN_S = 40.0
+"""The latest start of the faults among clients that wait for moves and splits, and therefore run for longer."""
 _OVERLOAD = 10.0
 """As in the cluster's own plans, no node gets two replicas of a partition. Otherwise one node would be a majority."""
 
@@ -118,12 +124,15 @@ def run_seed(
     *,
     keeps: bool = False,
     mix: str = "plain",
-    engine: str = "files",
+    engine: str = ENGINE,
     clients: int = 3,
     requests: int = 14,
     faults: int = 9,
     troubles: Sequence[str] = (),
     scheme: ErasureScheme | None = None,
+    stored_format: int | None = None,
+    consistency: str = "",
+    features: Sequence[str] | None = None,
 ) -> Outcome:
     """Runs one seed.
 
@@ -133,15 +142,21 @@ def run_seed(
     engine: A key of STORES.
     troubles: The faults of the mix `reads`, which ignores `clients`, `requests` and `faults`.
     scheme: The erasure coding of the objects, in one of ERASURE_MIXES.
+    stored_format: As for World.
+    consistency: That of a new cluster by default. The mix `policies` has `available`, because only then can both sides
+    of a partition create a container.
+    features: Those of the mix `versions`. By default the seed determines them.
     """
     outcome = begin(seed, memory)
     root = Path(tempfile.mkdtemp(dir=memory, prefix=f"sim-{seed}-"))
     place = str(root)
     HOST.trace = lambda text: outcome.trace.append(f"{HOST.now_s:.5f} {text.replace(place, '')}")
     worlds: list[World] = []
+    consistency = consistency or ("available" if mix == "policies" else CONSISTENCY)
+    settings = {"engine": engine, "scheme": scheme, "stored_format": stored_format, "consistency": consistency}
 
     def world_with(*arguments: Any, **options: Any) -> World:
-        worlds.append(World(root, *arguments, engine=engine, scheme=scheme, **options))
+        worlds.append(World(root, *arguments, **settings, **options))
         return worlds[-1]
 
     try:
@@ -152,7 +167,10 @@ def run_seed(
         elif mix == "locks":
             _lock(world_with(skews_s=(0.0,)), outcome, troubles)
         elif mix == "versions":
-            _write_versions(world_with(skews_s=(0.0,)), outcome, troubles)
+            features = features_of(seed) if features is None else features
+            kind = partial(VersioningClients, features=features, has_faults=bool(troubles))
+            begins_s = _FAULTS_BEGIN_S if MOVES in features or SPLITS in features else 0.0
+            _write_versions(world_with(1 + (MOVES in features), skews_s=(0.0,)), outcome, troubles, kind, begins_s)
         elif mix == "snapshots":
             _write_versions(world_with(skews_s=(0.0,)), outcome, troubles, SnapshotClients)
         elif mix == "events":
@@ -173,7 +191,7 @@ def run_seed(
             start = partial(start_strong, has_moves=False)
             outcome.problems += SitesScenario(world_with, start, seed).run()
         elif mix == "lifecycle":
-            outcome.problems += LifecycleScenario(world_with()).run(seed)
+            outcome.problems += LifecycleScenario(world_with()).run()
         else:
             _play(world_with(2 if mix == "policies" else 1), outcome, mix, clients, requests, faults)
         if not outcome.problems and mix not in _DIRECTED:
@@ -204,7 +222,7 @@ def begin(seed: int, memory: Path) -> Outcome:
 
 def _play(world: World, outcome: Outcome, mix: str, client_count: int, requests: int, fault_count: int) -> None:
     history = History()
-    if world.scheme is not None and outcome.seed % 2:
+    if world.consistency == "strong":
         start_strong(world, has_moves=True)
     else:
         world.start()
@@ -285,13 +303,20 @@ def _lock(world: World, outcome: Outcome, names: Sequence[str]) -> None:
 
 
 def _write_versions(
-    world: World, outcome: Outcome, names: Sequence[str], kind: type[VersioningClients] = VersioningClients
+    world: World,
+    outcome: Outcome,
+    names: Sequence[str],
+    kind: Callable[[World, int], VersioningClients] = VersioningClients,
+    faults_begin_s: float = 0.0,
 ) -> None:
     _report_rarely()
     start_strong(world, has_moves="moved" in names)
     clients, troubles = kind(world, outcome.seed), Troubles(world, outcome.seed)
     clients.prepare()
-    troubles.begin(names)
+    if faults_begin_s and "left-behind" not in names:
+        eventlet.spawn_after(HOST.random.uniform(0, faults_begin_s), troubles.begin, names)
+    else:
+        troubles.begin(names)
     clients.run()
     troubles.end()
     problems = clients.problems()
