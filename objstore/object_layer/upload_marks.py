@@ -9,9 +9,11 @@ The methods raise OperationRefused.
 
 from __future__ import annotations
 
+import random
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 
+from objstore.consistency.conflicts import CONTENTION_TIMEOUT_S, ConflictOutcome, WriteAttempts
 from objstore.core.names import ClientPath
 from objstore.core.uploads import COMMITTING, FIRST_COMPLETION
 from objstore.core.version_names import follow_up_timestamp
@@ -19,8 +21,9 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import plain
 from objstore.object_access.bound import BoundStore
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
-from objstore.object_access.store import Applied, NameState, WriteResult
+from objstore.object_access.store import Applied, NameState, Overtaken, WriteResult
 from objstore.object_access.terms import NO_TERMS, WriteTerms
+from objstore.runtime import green
 from objstore.wire.consistency.times import ReplicaTimes
 
 COMMIT_S_MAX = 3600.0
@@ -30,6 +33,8 @@ NOT_STORED = "The state of the upload could not be stored."
 _MARK = "yes"
 _ATTEMPTS = 3
 """How often a mark is written while concurrent marks overwrite it."""
+_PAUSE_S = 0.02
+"""The longest pause after a replacement's first conflict. It grows with each further one."""
 
 
 class CompletionMark:
@@ -95,9 +100,7 @@ class ReplacementMark:
 
     def write(self, part: ClientPath, old: NameState) -> None:
         """Returns once every completion will refuse the old part. Raises if one may already have chosen it."""
-        self._unmarked_record()
-        if not isinstance(self._store.touch(part, old, more={COMMITTING: _MARK}), Applied):
-            raise StoreUnavailable(NOT_STORED)
+        old = self._mark(part, old)
         try:
             self._alert_completions()
         except OperationRefused:
@@ -106,6 +109,19 @@ class ReplacementMark:
                     if (found := self._store.head(part)).changed == follow_up_timestamp(old.changed):
                         _unmark(self._store, part, found)
             raise
+
+    def _mark(self, part: ClientPath, old: NameState) -> NameState:
+        """Marks whatever the part is by now, and returns its state before that. Others may be replacing it too."""
+        attempts = WriteAttempts(timeout_s=CONTENTION_TIMEOUT_S, monotonic=self._store.clock.monotonic)
+        while True:
+            self._unmarked_record()
+            if isinstance(result := self._store.touch(part, old, more={COMMITTING: _MARK}), Applied):
+                return old
+            if not isinstance(result, Overtaken) or attempts.decide() is not ConflictOutcome.RETRIED:
+                self._read()  # The upload may have ended, and its parts with it.
+                raise StoreUnavailable(NOT_STORED)
+            green.sleep(random.uniform(0, _PAUSE_S * attempts.count))
+            old = self._store.head(part)
 
     def _alert_completions(self) -> None:
         """Makes sure that the record has been posted to. A completion skips the marks of the parts until then."""

@@ -340,6 +340,18 @@ def test_a_part_whose_replacement_has_failed_can_be_uploaded_again_or_left_out(n
         assert (race.complete(race.first, OTHER if is_left_out else ONE).status, race.check()) == (200, 1)
 
 
+def test_a_replacement_that_another_has_overtaken_marks_the_new_part(new_race):
+    race, others = new_race(), [b"second", b"first"]
+
+    def overtake(environ):
+        if others and environ["REQUEST_METHOD"] == "POST" and environ["PATH_INFO"].endswith("00002"):
+            assert race.put(race.first, body=others.pop()).status == 200
+
+    race.second.swift.faults.append(overtake)
+    assert (race.put(race.second).status, others) == (200, [])
+    assert (race.complete(race.first, ONE, BODIES | {2: NEW}).status, race.check()) == (200, 1)
+
+
 @pytest.mark.long
 def test_a_retry_of_a_part_does_not_hinder_the_completion(new_race):
     race = new_race()
