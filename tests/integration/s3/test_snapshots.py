@@ -550,10 +550,11 @@ def test_the_snapshots_of_a_bucket_outlast_the_loss_of_its_database(nodes, bucke
     assert counts == {"failures": 1}
 
 
-def test_the_snapshots_of_a_bucket_outlast_a_false_deletion_that_has_spread(nodes, bucket):
+@pytest.mark.parametrize("method", ["PUT", "DELETE"])
+def test_the_snapshots_of_a_bucket_outlast_a_false_deletion_that_has_spread(nodes, bucket, method):
     bucket.put("k", b"first")
     bucket.snapshot()
-    bucket.put("k", b"second")
+    assert bucket(method, "/k").status < 300
     proxy = nodes.proxy()
     upkeep = SnapshotUpkeep(InternalClient(FilteredClient(proxy).app, "test"), "AUTH_main", bucket.name)
 
