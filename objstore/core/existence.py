@@ -14,7 +14,7 @@ class Existence(Enum):
     PRESENT = "its replicas have it, so its account may be lost"
     DELETED = "a majority has its deletion"
     ABSENT = "no replica has its database or a record of its deletion"
-    UNKNOWN = "too few of its replicas respond and agree"
+    UNKNOWN = "its replicas are unavailable, disagree, or have a deletion that may be damaged"
 
 
 class ContainerProof(NamedTuple):

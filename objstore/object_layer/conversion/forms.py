@@ -173,8 +173,8 @@ def _failure(name: ClientPath, problem: str) -> OperationRefused:
 def _unreadable(name: ClientPath) -> str:
     key, version_id = _version_in(name)
     return (
-        f"The version {version_id} of {key!r} is listed, but cannot be read. Run `objstore check`. If that reports the "
-        "version as lost, delete it by its id, so that the conversion can continue without it."
+        f"The version {version_id} of {key!r} cannot be read. If `objstore check` reports it as lost, delete it by its "
+        "id."
     )
 
 

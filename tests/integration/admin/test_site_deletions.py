@@ -34,7 +34,7 @@ def test_a_damaged_time_of_deletion_is_not_reported(site):
     assert site.proxy.put(f"{BUCKET}/o").status == 201
     statement = "UPDATE container_info SET delete_timestamp = '3' || substr(delete_timestamp, 2)"
     damage_database(site.nodes, "AUTH_a/c", statement)
-    with pytest.raises(SiteError, match="a majority of its replicas does not confirm"):
+    with pytest.raises(SiteError, match="its replicas do not confirm"):
         site.items.read(ITEM, KNOWN)
 
 

@@ -60,7 +60,7 @@ def test_a_lost_version_stops_the_conversion_until_it_is_deleted(nodes, s3, want
     bucket, listed = history.bucket, history.bucket.versions()
     lose_object(nodes, history.stored_path(lost))
     refused = bucket.convert_window(wanted)
-    assert (refused.status, b"of 'k' is listed, but cannot be read" in refused.body) == (503, True)
+    assert (refused.status, b"of 'k' cannot be read" in refused.body) == (503, True)
     assert b"objstore check" in refused.body and bucket.versions() == listed
     bucket.delete("k", refused.body.partition(b"The version ")[2].split()[0].decode())
     assert bucket.convert(wanted)["format"] == wanted
