@@ -119,7 +119,7 @@ def _check_drives(
     # from an owner that is there now.
     entries = store.stored_entries(key, policies)
     for entry in (entry_name(name, at) for at, is_live in entries.items() if is_live):
-        if entry not in rows or is_multipart_row(rows[entry], ""):
+        if entry not in rows:
             state = store.head_on_drives(key._replace(obj=entry), policies)
             _check_not_owner(state, upload)
             if not state.changed.is_set():

@@ -22,7 +22,7 @@ from objstore.wire import account_info, container_info
 from objstore.wire.consistency.times import WANTS_DIGEST
 
 CLOCK_ERROR_S = 3600.0
-"""A deletion that is dated further ahead does not count yet. A damaged digit usually moves it much further."""
+"""A deletion further in the future does not count yet. A damaged digit usually moves it much further."""
 
 
 def query_replicas(client: NodeClient, members: Sequence[ReplicaLocation], partition: int, *names: str) -> list[Reply]:
@@ -57,10 +57,8 @@ def container_proof(replies: Sequence[Reply], members: Sequence[ReplicaLocation]
     deleting = replicas_with_deletion(stored)
     due = [each for each in deleting if container_info.deleted_at(each.headers).seconds < now.seconds + CLOCK_ERROR_S]
     infos = [container_info.decode(each.status, each.headers) for each in stored]
-    has_rows = any(each.entry_count for each in infos) or any(
-        container_info.HAS_ROWS in each.headers for each in stored
-    )
-    if is_majority(due, members) and not has_rows:
+    has_rows = any(container_info.HAS_ROWS in each.headers for each in stored)
+    if is_majority(due, members) and not (has_rows or any(each.entry_count for each in infos)):
         existence = Existence.DELETED
     else:
         existence = Existence.PRESENT if not deleting and any(each.exists for each in infos) else Existence.UNKNOWN

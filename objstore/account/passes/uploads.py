@@ -64,7 +64,7 @@ _FILTERS = ("slo", "versioned_writes", "symlink")
 """These filters determine which objects need parts."""
 _DAY_S = 86400.0
 _SKEW_S = 900.0
-"""The error that is allowed between the clocks that have dated a bucket and one of its uploads."""
+"""The allowed skew between the clocks that have given a bucket and one of its uploads their timestamps."""
 _log = logging.getLogger("objstore.account-upload-reaper")
 
 
