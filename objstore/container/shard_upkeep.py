@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import json
 import logging
-import sqlite3
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -29,6 +28,7 @@ from objstore.db.container import retired, shards
 from objstore.db.container.broker import SHARDED, ContainerBroker, ContainerStat, ContainerState
 from objstore.db.location import CONTAINERS
 from objstore.db.replication import outbound
+from objstore.db.sql import Connection
 from objstore.http.status import HTTPStatus
 from objstore.peers.node_client import NodeClient, Reply
 from objstore.peers.shards import ShardingFailed, ShardPeers
@@ -197,7 +197,7 @@ class ShardUpkeep:
             raise ShardingFailed(shard, f"no quorum for {len(rows)} rows", results)
 
 
-def _next_batch(connection: sqlite3.Connection, after: int) -> tuple[dict[str | None, list[Row]], int]:
+def _next_batch(connection: Connection, after: int) -> tuple[dict[str | None, list[Row]], int]:
     """Returns the next rows by the name of their shard (None if no shard covers them), and their last ROWID."""
     batch: dict[str | None, list[Row]] = {}
     for row in outbound.rows_after(connection, CONTAINERS, after, ROWS_PER_BATCH):
@@ -207,6 +207,6 @@ def _next_batch(connection: sqlite3.Connection, after: int) -> tuple[dict[str | 
     return batch, after
 
 
-def _remove(connection: sqlite3.Connection, rows: Sequence[Row]) -> None:
+def _remove(connection: Connection, rows: Sequence[Row]) -> None:
     """Deletes forwarded rows. A row that has changed since it was read has a new ROWID, and is kept."""
     connection.executemany("DELETE FROM object WHERE ROWID = ?", [(row["ROWID"],) for row in rows])

@@ -8,7 +8,6 @@ neither the request nor a daemon has to open the new database.
 from __future__ import annotations
 
 import os
-import sqlite3
 import weakref
 from functools import cached_property
 
@@ -19,8 +18,9 @@ from objstore.db.container import schema
 from objstore.db.container.broker import ContainerBroker, ContainerStat, insert_stat, new_replica_id
 from objstore.db.location import CONTAINERS
 from objstore.db.replication.summary import read_overview, store
+from objstore.db.sql import Connection
 
-CAN_COPY = hasattr(sqlite3.Connection, "serialize")
+CAN_COPY = hasattr(Connection, "serialize")
 """SQLite before 3.36 is usually built without serialize()."""
 
 
@@ -60,7 +60,7 @@ class ContainerTemplate:
         return overview.stat if broker.database.create_file(fill) else None
 
     @cached_property
-    def _connection(self) -> sqlite3.Connection:
+    def _connection(self) -> Connection:
         connection = connect(":memory:", create=True)
         weakref.finalize(self, connection.close)
         schema.create_tables(connection)

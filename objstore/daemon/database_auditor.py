@@ -41,6 +41,7 @@ from objstore.db.maintenance.audit import (
     reindex,
 )
 from objstore.db.maintenance.vacuum import vacuum
+from objstore.db.sql import Connection
 from objstore.runtime import green
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
@@ -240,7 +241,7 @@ class DatabaseAuditor:
             self.pace.charge(ended, ended - started)
         return found
 
-    def _check_stat(self, connection: sqlite3.Connection) -> None:
+    def _check_stat(self, connection: Connection) -> None:
         if connection.execute(f"SELECT 1 FROM {self.databases.kind.stat_table}").fetchone() is None:
             raise MissingStat
 
@@ -259,7 +260,7 @@ class DatabaseAuditor:
     def _recount(self, database: Database, path: str, reason: str) -> Counts:
         datadir = database.location.datadir
 
-        def change(connection: sqlite3.Connection) -> str:
+        def change(connection: Connection) -> str:
             # Check again under the lock, because the file may have been replaced.
             reason = miscount(connection, datadir)
             if reason:

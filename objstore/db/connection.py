@@ -28,6 +28,7 @@ from typing import TypeVar
 from urllib.parse import quote
 
 from objstore.db import listing_row
+from objstore.db.sql import Connection
 from objstore.runtime.host.thread_speed import thread_speed
 
 T = TypeVar("T")
@@ -89,7 +90,7 @@ def chexor_all(old: str, rows: Iterable[tuple[str, str]]) -> str:
     return f"{total:032x}"
 
 
-def connect(path: str, *, create: bool = False) -> sqlite3.Connection:
+def connect(path: str, *, create: bool = False) -> Connection:
     """Opens a connection in autocommit mode, which any thread may use, one at a time.
 
     A missing file is created only if `create` is true. Raises sqlite3.Error.
@@ -112,7 +113,7 @@ def connect(path: str, *, create: bool = False) -> sqlite3.Connection:
 
 
 @contextmanager
-def read_transaction(connection: sqlite3.Connection) -> Iterator[None]:
+def read_transaction(connection: Connection) -> Iterator[None]:
     """Runs queries against one snapshot. SQLite takes its lock and checks for a journal only once for all of them."""
     if connection.in_transaction:
         yield
@@ -125,7 +126,7 @@ def read_transaction(connection: sqlite3.Connection) -> Iterator[None]:
             connection.execute("COMMIT")
 
 
-def pace(connection: sqlite3.Connection, share: Callable[[], float]) -> None:
+def pace(connection: Connection, share: Callable[[], float]) -> None:
     """Makes long statements sleep every few milliseconds, so that they use at most share() of a processor.
 
     A statement keeps its locks meanwhile, so the file must be a private copy. The calling thread must run it.
@@ -140,7 +141,7 @@ def pace(connection: sqlite3.Connection, share: Callable[[], float]) -> None:
     connection.set_progress_handler(rest, _PACED_STEPS)
 
 
-def keep_changes_in_memory(connection: sqlite3.Connection) -> None:
+def keep_changes_in_memory(connection: Connection) -> None:
     """Makes the following transactions leave the drive alone until their commit.
 
     That commit would not be atomic, so the caller must roll them back instead.
@@ -223,7 +224,7 @@ class Handle:
     """
 
     path: str
-    connection: sqlite3.Connection
+    connection: Connection
     identity: tuple[int, int]
     is_checked: bool = False
     used_s: float = 0.0

@@ -66,6 +66,7 @@ from objstore.db.pending import records as pending
 from objstore.db.pending.group_commit import AppendGroups
 from objstore.db.pending.tail import Tail, Tails
 from objstore.db.quarantine import quarantine
+from objstore.db.sql import Connection
 from objstore.runtime import green
 from objstore.runtime.concurrency.background_steps import REPAIR_FLOOR, BackgroundSteps
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
@@ -215,7 +216,7 @@ class Database:
         with disk_errors(self.location.device):
             return self.shared.threads.read_short(self.location.device_path, function, *args, **kwargs)
 
-    def read(self, function: Callable[[sqlite3.Connection], T], *, path: str | None = None, fresh: bool = True) -> T:
+    def read(self, function: Callable[[Connection], T], *, path: str | None = None, fresh: bool = True) -> T:
         """Calls a function with a connection to the current file, or to the file at `path`, and returns its result.
 
         The function runs in a native thread, and is called again if the file was locked. It has to be brief, because a
@@ -250,7 +251,7 @@ class Database:
                 fresh = False
                 self._merge_for_reader()
 
-    def query(self, function: Callable[[sqlite3.Connection], T], *, path: str | None = None, fresh: bool = True) -> T:
+    def query(self, function: Callable[[Connection], T], *, path: str | None = None, fresh: bool = True) -> T:
         """Works like read(), but needs no free space.
 
         The function may see rows that are not committed, and will get other ROWIDs. It must not derive a sync point.
@@ -271,7 +272,7 @@ class Database:
                 LOCK_TIMEOUT_S,
             )
 
-    def view(self, function: Callable[[sqlite3.Connection, Sequence[str]], T], *, is_complete: bool) -> T:
+    def view(self, function: Callable[[Connection, Sequence[str]], T], *, is_complete: bool) -> T:
         """Works like query(), but usually leaves the pending rows in their file, and then needs only one thread call.
 
         function: Also gets the database's files, of which the connection has the last.
@@ -290,7 +291,7 @@ class Database:
                 return self._query(call, None, False)
         return self._query(call, None, True)
 
-    def log(self, function: Callable[[sqlite3.Connection], tuple[T, Sequence[bytes] | None]]) -> T:
+    def log(self, function: Callable[[Connection], tuple[T, Sequence[bytes] | None]]) -> T:
         """Works like write(), but usually makes the change durable by an append, with one sync instead of five.
 
         function: Returns its result, and the pending records whose merge has the same effect as the function. If it
@@ -331,7 +332,7 @@ class Database:
                 self._previewed_bytes = 0
                 _merge_later(self)
 
-    def write(self, function: Callable[[sqlite3.Connection], T], *, timeout_s: float = LOCK_TIMEOUT_S) -> T:
+    def write(self, function: Callable[[Connection], T], *, timeout_s: float = LOCK_TIMEOUT_S) -> T:
         """Merges the pending rows and calls a function, in one durable transaction.
 
         The function runs in a native thread, so it must not log or wait. If it raises, the whole transaction is rolled
@@ -339,7 +340,7 @@ class Database:
         """
         return self._following(self._write, function, timeout_s)
 
-    def _write(self, function: Callable[[sqlite3.Connection], T], timeout_s: float) -> T:
+    def _write(self, function: Callable[[Connection], T], timeout_s: float) -> T:
         with self.shared.writers.held(self.location.directory, timeout_s):
             return self._commit(function, timeout_s)
 
@@ -350,7 +351,7 @@ class Database:
             if self._merged <= begun:
                 self._commit(lambda connection: None, timeout_s)
 
-    def _commit(self, function: Callable[[sqlite3.Connection], T], timeout_s: float) -> T:
+    def _commit(self, function: Callable[[Connection], T], timeout_s: float) -> T:
         shared, location = self.shared, self.location
         self._begun = number = self._begun + 1
         with disk_errors(location.device):
@@ -392,7 +393,7 @@ class Database:
         if is_pending or (not files and self._has_left(location)):
             self._following(self._merge_pending, timeout_s)
 
-    def create(self, initialize: Callable[[sqlite3.Connection], None]) -> bool:
+    def create(self, initialize: Callable[[Connection], None]) -> bool:
         """Creates the database atomically. Returns False if it already exists.
 
         Raises InsufficientStorage or OSError.
@@ -682,9 +683,7 @@ class Database:
         for path in self.location.files():
             self.shared.handles.forget(path)
 
-    def _transact(
-        self, handle: Handle, pending_data: bytes, function: Callable[[sqlite3.Connection], T]
-    ) -> tuple[T, int]:
+    def _transact(self, handle: Handle, pending_data: bytes, function: Callable[[Connection], T]) -> tuple[T, int]:
         """Completes the open transaction. Returns the function's result and the number of unreadable records."""
         connection = handle.connection
         connection.execute(f"PRAGMA cache_size = -{WRITE_CACHE_KIB}")
@@ -744,7 +743,7 @@ def _exists(path: str) -> bool:
     return True
 
 
-def _fill(path: str, initialize: Callable[[sqlite3.Connection], None]) -> None:
+def _fill(path: str, initialize: Callable[[Connection], None]) -> None:
     """Initializes a new file without a journal. The file still has a temporary name, so no reader can find it."""
     connection = connect(path)
     try:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-import sqlite3
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
+
+from objstore.db.sql import Connection
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,7 +27,7 @@ class DatabaseKind:
     server: str
     stat_table: str
     parse_row: Callable[[tuple[Any, ...]], Any]
-    merge_rows: Callable[[sqlite3.Connection, Sequence[Any]], None]
-    needs_migration: Callable[[sqlite3.Connection], bool]
-    migrate: Callable[[sqlite3.Connection], None]
-    is_costly: Callable[[sqlite3.Connection, Sequence[Any]], bool] = lambda connection, rows: False
+    merge_rows: Callable[[Connection, Sequence[Any]], None]
+    needs_migration: Callable[[Connection], bool]
+    migrate: Callable[[Connection], None]
+    is_costly: Callable[[Connection, Sequence[Any]], bool] = lambda connection, rows: False

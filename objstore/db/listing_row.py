@@ -9,7 +9,6 @@ handled in SQL, because every link to a version has one.
 from __future__ import annotations
 
 import json
-import sqlite3
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from typing import Any
@@ -17,6 +16,7 @@ from typing import Any
 from objstore.core.entries import null_position
 from objstore.core.timestamp import InvalidTimestamp, Timestamp, decode
 from objstore.db.merge import BYTES, ObjectRow, parameters_of, split_bytes
+from objstore.db.sql import Connection
 
 _STORED_TIME = (
     "replace(datetime(CAST(created_at AS INTEGER), 'unixepoch'), ' ', 'T') || substr(created_at, 11, 6) || '0'"
@@ -66,7 +66,7 @@ def item_of(row: ObjectRow, *, has_write_time: bool = False) -> dict[str, Any]:
     }
 
 
-def add_functions(connection: sqlite3.Connection) -> None:
+def add_functions(connection: Connection) -> None:
     for function, arguments in (
         (_listed_size, 2),
         (_listed_type, 1),

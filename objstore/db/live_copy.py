@@ -21,6 +21,8 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
+from objstore.db.sql import Connection
+
 LARGE_BYTES = 4 << 20
 """The size from which maintenance must not lock a whole database. An audit of a smaller one takes under 0.1 s."""
 DISTURBED = 3
@@ -46,7 +48,7 @@ def is_large(path: str) -> bool:
     return os.stat(path).st_size > LARGE_BYTES
 
 
-def keep_journal(connection: sqlite3.Connection, path: str) -> None:
+def keep_journal(connection: Connection, path: str) -> None:
     """Keeps the journal of a write transaction that has not changed anything yet, if the file is being copied."""
     marker = f"{os.path.dirname(path)}/{_MARKER}"
     if not os.access(marker, os.F_OK):

@@ -6,7 +6,6 @@ merging the same rows again changes nothing. In an account, a merged row always 
 
 from __future__ import annotations
 
-import sqlite3
 from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import Any
@@ -16,6 +15,7 @@ from objstore.db.connection import chexor_all
 from objstore.db.container import current, seals
 from objstore.db.container.moved import read_spans_policies
 from objstore.db.merge import ContainerRow, ObjectRow, merge_container, merge_object, merge_objects
+from objstore.db.sql import Connection
 
 MANY = 100
 """The number of new rows from which they are counted in bulk. The trigger takes three times as long as the insert."""
@@ -45,7 +45,7 @@ _INSERT_CONTAINER = (
 )
 
 
-def merge_object_rows(connection: sqlite3.Connection, rows: Sequence[ObjectRow]) -> None:
+def merge_object_rows(connection: Connection, rows: Sequence[ObjectRow]) -> None:
     """Merges object rows, given in order of arrival, into a container's table."""
     current.prepare_for(connection, rows)
     incoming = merge_objects(rows)
@@ -76,13 +76,13 @@ def merge_object_rows(connection: sqlite3.Connection, rows: Sequence[ObjectRow])
         _insert_many(connection, new)
 
 
-def merge_policies(connection: sqlite3.Connection, policy_index: int) -> None:
+def merge_policies(connection: Connection, policy_index: int) -> None:
     """Leaves one row for each name, when a container with misplaced rows is first moved out of this policy."""
     query = f"SELECT {', '.join(ObjectRow._fields)} FROM object WHERE storage_policy_index != ?"
     _merge_by_name(connection, [ObjectRow._make(row) for row in connection.execute(query, (policy_index,))])
 
 
-def _merge_by_name(connection: sqlite3.Connection, rows: Sequence[ObjectRow]) -> None:
+def _merge_by_name(connection: Connection, rows: Sequence[ObjectRow]) -> None:
     """Merges rows whatever their policies (container/moved.py). A row gets the policy of its newest data."""
     stored: dict[str, list[tuple[ObjectRow, int]]] = {}
     for *fields, row_id in _stored(connection, _SELECT_OBJECTS, [row.name for row in rows]):
@@ -96,7 +96,7 @@ def _merge_by_name(connection: sqlite3.Connection, rows: Sequence[ObjectRow]) ->
     connection.executemany(_INSERT_OBJECT, changed)
 
 
-def merge_container_rows(connection: sqlite3.Connection, rows: Sequence[ContainerRow]) -> None:
+def merge_container_rows(connection: Connection, rows: Sequence[ContainerRow]) -> None:
     """Merges container rows, given in order of arrival, into an account's table."""
     merged: dict[str, ContainerRow] = {}
     replaced: list[tuple[int]] = []
@@ -111,7 +111,7 @@ def merge_container_rows(connection: sqlite3.Connection, rows: Sequence[Containe
     connection.executemany(_INSERT_CONTAINER, list(new.values()))
 
 
-def _insert_many(connection: sqlite3.Connection, rows: Sequence[ObjectRow]) -> None:
+def _insert_many(connection: Connection, rows: Sequence[ObjectRow]) -> None:
     """Inserts rows without the counting trigger, and updates the counts and the hash once.
 
     The trigger is dropped and restored unchanged within the caller's transaction, so no other connection sees the table
@@ -153,7 +153,7 @@ def _winner(stored: ObjectRow | None, incoming: ObjectRow) -> ObjectRow | None:
         return incoming
 
 
-def _stored(connection: sqlite3.Connection, query: str, names: Sequence[str]) -> Iterator[tuple[Any, ...]]:
+def _stored(connection: Connection, query: str, names: Sequence[str]) -> Iterator[tuple[Any, ...]]:
     distinct = list(dict.fromkeys(names))
     size = next((each for each in _QUERY_SIZES if each >= len(distinct)), _QUERY_SIZES[-1])
     for start in range(0, len(distinct), size):

@@ -18,6 +18,7 @@ from objstore.db.connection import BUSY_TIMEOUT_S, Busy, connect, read_transacti
 from objstore.db.database import MissingStat
 from objstore.db.location import Location
 from objstore.db.on_disk import FileSignature
+from objstore.db.sql import Connection
 from objstore.runtime.clock import Clock
 
 T = TypeVar("T")
@@ -32,7 +33,7 @@ class UnreadableDatabase(Exception):
     """A database cannot be read, temporarily or permanently. The auditor deals with permanent damage."""
 
 
-def read_file(path: str, query: Callable[[sqlite3.Connection], T], timeout_s: float = BUSY_TIMEOUT_S) -> T:
+def read_file(path: str, query: Callable[[Connection], T], timeout_s: float = BUSY_TIMEOUT_S) -> T:
     """Runs a query on a connection of its own. It does not see pending rows. Raises UnreadableDatabase.
 
     timeout_s: How long to wait for a writer.

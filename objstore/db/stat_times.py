@@ -8,7 +8,8 @@ next valid one replaces it.
 from __future__ import annotations
 
 import re
-import sqlite3
+
+from objstore.db.sql import Connection
 
 NEVER = "0"
 _is_internal = re.compile(r"[0-9]{10}\.[0-9]{5}(?:_[0-9a-f]{16})?").fullmatch
@@ -24,7 +25,7 @@ def valid_deletion(put_timestamp: object, delete_timestamp: object) -> str:
     return valid_time(delete_timestamp) if put_timestamp in (NEVER, valid_time(put_timestamp)) else NEVER
 
 
-def raise_time(connection: sqlite3.Connection, table: str, column: str, timestamp: str) -> None:
+def raise_time(connection: Connection, table: str, column: str, timestamp: str) -> None:
     """Sets a timestamp column of a stat table to a valid timestamp, unless it holds a valid one that is newer."""
     assert column in ("put_timestamp", "delete_timestamp")
     for (stored,) in connection.execute(f"SELECT {column} FROM {table}").fetchall():

@@ -13,6 +13,7 @@ from typing import Any
 
 from objstore.core.listing import Selection, after_prefix
 from objstore.db.connection import read_transaction
+from objstore.db.sql import Connection
 
 _STEPS_MAX = 8
 """The largest number of a subdirectory's rows to skip one by one. A new query costs as much as this many rows."""
@@ -52,7 +53,7 @@ class _Bounds:
 
 
 def walk(
-    connection: sqlite3.Connection, select: str, where: str, values: tuple[Any, ...], selection: Selection
+    connection: Connection, select: str, where: str, values: tuple[Any, ...], selection: Selection
 ) -> list[Row | str]:
     """Returns one page in order. Rows are tuples that begin with the name, and subdirectories are strings.
 
@@ -72,7 +73,7 @@ def walk(
 
 
 def rows_and_tombstones(
-    connection: sqlite3.Connection, select: str, where: str, values: tuple[Any, ...], selection: Selection
+    connection: Connection, select: str, where: str, values: tuple[Any, ...], selection: Selection
 ) -> list[Row]:
     """Returns up to selection.limit live rows, followed by up to as many tombstones. Ignores delimiter and path."""
     bounds = _bounds(selection, selection.prefix)
@@ -85,7 +86,7 @@ def rows_and_tombstones(
         return [row for query in queries for row in query.rows(bounds, selection.limit)]
 
 
-def tombstones(connection: sqlite3.Connection, select: str, selection: Selection) -> list[Row]:
+def tombstones(connection: Connection, select: str, selection: Selection) -> list[Row]:
     """Returns up to selection.limit rows with `deleted = 1`, including those in subdirectories."""
     bounds = _bounds(selection, selection.scope[0])
     query = _Query(connection, f"{select} WHERE deleted = 1", (), selection.reverse)
@@ -94,7 +95,7 @@ def tombstones(connection: sqlite3.Connection, select: str, selection: Selection
 
 @dataclass(frozen=True, slots=True)
 class _Query:
-    connection: sqlite3.Connection
+    connection: Connection
     text: str
     values: tuple[Any, ...]
     reverse: bool

@@ -5,7 +5,6 @@ They read a database as a client's request does: pending rows are merged first, 
 
 from __future__ import annotations
 
-import sqlite3
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -24,6 +23,7 @@ from objstore.db.container import shards
 from objstore.db.container.broker import SHARDED, SHARDING, ContainerBroker
 from objstore.db.database import Database
 from objstore.db.location import ACCOUNTS, Location
+from objstore.db.sql import Connection
 from objstore.dbserver.server import DatabaseServer
 from objstore.inventory.handler import BUDGET_S, CheckHandler, page_size
 from objstore.wire.check import CheckOperation, DatabaseDescription, ListedRow
@@ -150,7 +150,7 @@ def _items(text: str) -> dict[str, list[str]]:
     return {name.lower(): entry for name, entry in meta.parse(text).items()}
 
 
-def _read_rows(connection: sqlite3.Connection, select: str, first: str, end: str | None, limit: int) -> list[ListedRow]:
+def _read_rows(connection: Connection, select: str, first: str, end: str | None, limit: int) -> list[ListedRow]:
     """Returns up to `limit` live rows, and as many of deletions."""
     bounds = (first,) if end is None else (first, end)
     query = f"{select} WHERE deleted = ? AND name >= ?{'' if end is None else ' AND name < ?'} ORDER BY name LIMIT ?"

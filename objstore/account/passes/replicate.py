@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import sqlite3
 from collections.abc import Sequence
 
 from objstore.config.settings import reads
@@ -12,6 +11,7 @@ from objstore.db.account.broker import KIND
 from objstore.db.database import Database
 from objstore.db.location import Location
 from objstore.db.replication.outbound import LocalState
+from objstore.db.sql import Connection
 from objstore.replication.databases.factory import make_replicator
 from objstore.replication.databases.replicator import DatabaseReplicator
 from objstore.replication.databases.settings import AccountReplicatorSettings
@@ -23,7 +23,7 @@ class AccountReplicationHooks:
     def prepare(self, database: Database, state: LocalState) -> Sequence[Location]:
         return ()
 
-    def may_go(self, connection: sqlite3.Connection) -> bool:
+    def may_go(self, connection: Connection) -> bool:
         """Returns True, because an account reports to no other database before it is removed."""
         return True
 

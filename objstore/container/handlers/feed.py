@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import sqlite3
-
 from objstore.container.service import ContainerService
 from objstore.core.errors import Corrupt, NotFound
 from objstore.db.connection import read_transaction
 from objstore.db.container.feed import read_feed
+from objstore.db.sql import Connection
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
@@ -20,7 +19,7 @@ def follow_rows(service: ContainerService, request: Request) -> Response:
     database = service.broker(request.backend_path(4, 4)).database
     query, now_s = RowQuery.decode(request.body.read(_QUERY_BYTES_MAX)), service.node.clock.now().seconds
 
-    def read(connection: sqlite3.Connection) -> RowReply:
+    def read(connection: Connection) -> RowReply:
         with read_transaction(connection):
             return read_feed(connection, query)
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import sqlite3
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
@@ -27,6 +26,7 @@ from objstore.db.container.broker import (
 )
 from objstore.db.container.listing import ListingPage
 from objstore.db.container.moved import spans_policies
+from objstore.db.sql import Connection
 from objstore.dbserver.server import digest_headers, is_quorum_read
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.listing import media_type_of, selection_of
@@ -85,7 +85,7 @@ def get(service: ContainerService, request: Request) -> Response:
             return None
         return info.storage_policy_index if policy_index is None else policy_index
 
-    def read_page(connection: sqlite3.Connection, state: ContainerState) -> ListingPage | None:
+    def read_page(connection: Connection, state: ContainerState) -> ListingPage | None:
         is_refused = state.is_gone and not _overrides_deletion(request, state)
         if is_refused or state.is_retired or _requests_ranges(request, state) or shard_range.wants_rows(request.header):
             return None

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import sqlite3
-
 from objstore.core.errors import BadRequest
 from objstore.core.timestamp import Timestamp
 from objstore.db.connection import read_transaction
 from objstore.db.container import current, seals
 from objstore.db.container.broker import ContainerBroker, read_info
+from objstore.db.sql import Connection
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import JSON, Response, plain
 from objstore.wire import sharding
@@ -16,7 +15,7 @@ from objstore.wire.seals import ReplicaSeal
 
 
 def report(broker: ContainerBroker) -> Response:
-    def read(connection: sqlite3.Connection) -> ReplicaSeal:
+    def read(connection: Connection) -> ReplicaSeal:
         with read_transaction(connection):
             return _state(connection)
 
@@ -24,7 +23,7 @@ def report(broker: ContainerBroker) -> Response:
 
 
 def advance(broker: ContainerBroker, replica_id: str, fence: int, seal: int, *, is_new: bool) -> Response:
-    def change(connection: sqlite3.Connection) -> ReplicaSeal | None:
+    def change(connection: Connection) -> ReplicaSeal | None:
         if replica_id not in ("", read_info(connection).id) or (is_new and seals.is_closed(connection)):
             return None
         return _changed(connection, seals.whole_range(connection)._replace(fence=fence, seal=seal))
@@ -35,20 +34,20 @@ def advance(broker: ContainerBroker, replica_id: str, fence: int, seal: int, *, 
 
 
 def close(broker: ContainerBroker, generation: Timestamp) -> Response:
-    def change(connection: sqlite3.Connection) -> ReplicaSeal:
+    def change(connection: Connection) -> ReplicaSeal:
         return _changed(connection, seals.whole_range(connection)._replace(closed=generation.normal))
 
     return _response(broker.database.write(change))
 
 
-def _changed(connection: sqlite3.Connection, whole: seals.FencedRange) -> ReplicaSeal:
+def _changed(connection: Connection, whole: seals.FencedRange) -> ReplicaSeal:
     if not current.may_derive(connection):
         raise BadRequest("Only the databases of buckets have seals")
     seals.add_ranges(connection, [whole])
     return _state(connection)
 
 
-def _state(connection: sqlite3.Connection) -> ReplicaSeal:
+def _state(connection: Connection) -> ReplicaSeal:
     info = read_info(connection)
     return ReplicaSeal(info.id, info.hash, seals.seal_of(connection))
 

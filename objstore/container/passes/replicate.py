@@ -10,7 +10,6 @@ Rows that have arrived in a sharded container are forwarded to its shards (conta
 
 from __future__ import annotations
 
-import sqlite3
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -28,6 +27,7 @@ from objstore.db.database import Database
 from objstore.db.location import Location
 from objstore.db.merge import ObjectRow
 from objstore.db.replication.outbound import LocalState
+from objstore.db.sql import Connection
 from objstore.db.sync_points import max_row
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.unresponsive import UnresponsiveServers
@@ -77,7 +77,7 @@ class ContainerReplicationHooks:
             database.write(lambda connection: misplaced.queued(connection, through))  # noqa: B023 - run at once
         return tuple(queues)
 
-    def may_go(self, connection: sqlite3.Connection) -> bool:
+    def may_go(self, connection: Connection) -> bool:
         """Returns whether a deleted container's database may be removed.
 
         The account must have acknowledged the deletion. A root is kept while it has shards, which would otherwise be

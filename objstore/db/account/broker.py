@@ -6,7 +6,6 @@ doc/formats/databases.md.
 
 from __future__ import annotations
 
-import sqlite3
 import uuid
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -23,6 +22,7 @@ from objstore.db.location import ACCOUNTS
 from objstore.db.merge import ContainerRow
 from objstore.db.pending import records
 from objstore.db.rows import merge_container_rows
+from objstore.db.sql import Connection
 from objstore.db.stat_times import NEVER, raise_time, valid_deletion
 from objstore.db.walk import Row, walk
 
@@ -139,7 +139,7 @@ class AccountBroker:
         Each item of the page is a subdirectory or a tuple (name, object count, bytes, put timestamp, policy).
         """
 
-        def read(connection: sqlite3.Connection, files: Sequence[str]) -> tuple[AccountState, list[Row | str]]:
+        def read(connection: Connection, files: Sequence[str]) -> tuple[AccountState, list[Row | str]]:
             state, page = self._read_state(connection, for_clients), walk(connection, _LIST, "", (), selection)
             # If the listing includes hidden containers, their bytes appear in their own rows.
             adds_bytes = for_clients and not selection.allow_reserved
@@ -154,7 +154,7 @@ class AccountBroker:
         account that is marked deleted, or that was deleted at or after `timestamp`, is not changed.
         """
 
-        def change(connection: sqlite3.Connection) -> AccountStat:
+        def change(connection: Connection) -> AccountStat:
             before = read_info(connection)
             if before.is_marked_deleted or (before.is_deleted and before.delete_timestamp >= timestamp.internal):
                 return before
@@ -169,7 +169,7 @@ class AccountBroker:
     def post(self, items: meta.Metadata, check: Callable[[meta.Metadata], None]) -> AccountStat:
         """Merges metadata and returns the stat row from before the change. A deleted account is not changed."""
 
-        def change(connection: sqlite3.Connection) -> AccountStat:
+        def change(connection: Connection) -> AccountStat:
             before = read_info(connection)
             if not before.is_deleted:
                 update_metadata(connection, before, items, check)
@@ -183,7 +183,7 @@ class AccountBroker:
         The account may still have containers, which the reaper removes later.
         """
 
-        def change(connection: sqlite3.Connection) -> AccountStat:
+        def change(connection: Connection) -> AccountStat:
             before = read_info(connection)
             if not before.is_deleted and before.put_timestamp < timestamp.internal:
                 connection.execute(
@@ -207,7 +207,7 @@ class AccountBroker:
         """Stores several reports like report(), with one sync for all of them."""
         self.database.append([records.container_record(row) for row in rows], is_batch=True)
 
-    def _read_state(self, connection: sqlite3.Connection, for_clients: bool) -> AccountState:
+    def _read_state(self, connection: Connection, for_clients: bool) -> AccountState:
         hidden: hidden_containers.PolicyCounts = {}
         is_committed = not connection.in_transaction  # See Database.query().
         with read_transaction(connection):
@@ -226,7 +226,7 @@ class AccountBroker:
 
 
 def initialize(
-    connection: sqlite3.Connection,
+    connection: Connection,
     account: str,
     put_timestamp: Timestamp,
     now: Timestamp,
@@ -243,7 +243,7 @@ def initialize(
     )
 
 
-def read_info(connection: sqlite3.Connection) -> AccountStat:
+def read_info(connection: Connection) -> AccountStat:
     """Returns the stat row. Raises MissingStat."""
     row = connection.execute(_INFO).fetchone()
     if row is None:
@@ -254,7 +254,7 @@ def read_info(connection: sqlite3.Connection) -> AccountStat:
     return info
 
 
-def read_policies(connection: sqlite3.Connection) -> dict[int, AccountPolicyUsage]:
+def read_policies(connection: Connection) -> dict[int, AccountPolicyUsage]:
     return {
         index: AccountPolicyUsage(*usage)
         for index, *usage in connection.execute(
@@ -263,13 +263,13 @@ def read_policies(connection: sqlite3.Connection) -> dict[int, AccountPolicyUsag
     }
 
 
-def raise_timestamp(connection: sqlite3.Connection, column: str, timestamp: Timestamp) -> None:
+def raise_timestamp(connection: Connection, column: str, timestamp: Timestamp) -> None:
     """Sets a timestamp column to `timestamp`, unless the column already holds a newer one."""
     raise_time(connection, "account_stat", column, timestamp.internal)
 
 
 def update_metadata(
-    connection: sqlite3.Connection,
+    connection: Connection,
     info: AccountStat,
     items: meta.Metadata,
     check: Callable[[meta.Metadata], None] = lambda metadata: None,

@@ -10,7 +10,6 @@ A changed row gets a new ROWID, which tells the next request which ranges it has
 
 from __future__ import annotations
 
-import sqlite3
 from bisect import bisect_right
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
@@ -18,6 +17,7 @@ from typing import NamedTuple
 from objstore.core.listing import after_prefix
 from objstore.core.names import VERSIONS_PREFIX
 from objstore.core.uploads import hidden_container
+from objstore.db.sql import Connection
 from objstore.db.sync_points import max_row
 from objstore.db.walk import Row
 
@@ -53,7 +53,7 @@ class HiddenUsage(NamedTuple):
     total: PolicyCounts
 
 
-def hidden_usage(connection: sqlite3.Connection, database_id: str, previous: HiddenUsage | None) -> HiddenUsage:
+def hidden_usage(connection: Connection, database_id: str, previous: HiddenUsage | None) -> HiddenUsage:
     """Counts the hidden containers, reusing the unchanged ranges of an earlier result. Call it inside a transaction."""
     last_row = max_row(connection, "container")
     if previous is not None and previous.database_id == database_id:
@@ -65,7 +65,7 @@ def hidden_usage(connection: sqlite3.Connection, database_id: str, previous: Hid
     return HiddenUsage(database_id, last_row, tuple(ranges), _total(ranges))
 
 
-def with_hidden_bytes(connection: sqlite3.Connection, page: Sequence[Row | str]) -> list[Row | str]:
+def with_hidden_bytes(connection: Connection, page: Sequence[Row | str]) -> list[Row | str]:
     """Returns a page of (name, object count, bytes, …) or subdirectories, adding the bytes of parts and versions."""
     extra = {row[0]: 0 for row in page if not isinstance(row, str)}
     for prefix in (_UPLOADS, VERSIONS_PREFIX) if extra else ():
@@ -75,7 +75,7 @@ def with_hidden_bytes(connection: sqlite3.Connection, page: Sequence[Row | str])
     return [row if isinstance(row, str) else (*row[:2], row[2] + extra[row[0]], *row[3:]) for row in page]
 
 
-def _updated(connection: sqlite3.Connection, previous: HiddenUsage, last_row: int) -> HiddenUsage | None:
+def _updated(connection: Connection, previous: HiddenUsage, last_row: int) -> HiddenUsage | None:
     """Counts the ranges with changed rows again. Returns None if a change has left no row to show for it."""
     names = [name for (name,) in connection.execute(_CHANGED, (previous.last_row,))]
     ranges, lowers = list(previous.ranges), [each.lower for each in previous.ranges]
@@ -93,7 +93,7 @@ def _updated(connection: sqlite3.Connection, previous: HiddenUsage, last_row: in
     return HiddenUsage(previous.database_id, last_row, tuple(ranges), total)
 
 
-def _count_ranges(connection: sqlite3.Connection, lower: str, upper: str) -> list[_Range]:
+def _count_ranges(connection: Connection, lower: str, upper: str) -> list[_Range]:
     """Counts the names from `lower` up to `upper` as one or more ranges. The first range starts at `lower`."""
     ranges = [_Range(lower, {})]
     rows = connection.execute(f"SELECT name, storage_policy_index, object_count {_LIVE} ORDER BY name", (lower, upper))

@@ -7,7 +7,6 @@ doc/formats/databases.md.
 
 from __future__ import annotations
 
-import sqlite3
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import partial
@@ -16,6 +15,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.db.account.broker import DELETED, AccountStat, read_info
 from objstore.db.location import Location
 from objstore.db.scanner import UnreadableDatabase, read_file
+from objstore.db.sql import Connection
 from objstore.db.stat_times import valid_time
 
 NAMES_AT_ONCE = 1000
@@ -71,5 +71,5 @@ def containers_of(location: Location) -> Iterator[tuple[str, int]]:
         marker = found[-1][0]
 
 
-def _names(connection: sqlite3.Connection, marker: str) -> list[tuple[str, int]]:
+def _names(connection: Connection, marker: str) -> list[tuple[str, int]]:
     return [(name, count or 0) for name, count in connection.execute(_NAMES, (marker, NAMES_AT_ONCE))]

@@ -6,9 +6,8 @@ replication uses as its cursor, increases with every change. Triggers maintain t
 
 from __future__ import annotations
 
-import sqlite3
-
 from objstore.db import sync_points
+from objstore.db.sql import Connection
 
 NO_HASH = "0" * 32
 
@@ -50,7 +49,7 @@ _NO_UPDATE = """CREATE TRIGGER container_update BEFORE UPDATE ON container BEGIN
     SELECT RAISE(FAIL, 'UPDATE not allowed; DELETE and INSERT'); END"""
 
 
-def create_tables(connection: sqlite3.Connection) -> None:
+def create_tables(connection: Connection) -> None:
     sync_points.create_tables(connection)
     for statement in (
         _CONTAINER,
@@ -66,7 +65,7 @@ def create_tables(connection: sqlite3.Connection) -> None:
         connection.execute(statement)
 
 
-def needs_migration(connection: sqlite3.Connection) -> bool:
+def needs_migration(connection: Connection) -> bool:
     return not (
         "storage_policy_index" in columns(connection, "container")
         and "container_count" in columns(connection, "policy_stat")
@@ -75,7 +74,7 @@ def needs_migration(connection: sqlite3.Connection) -> bool:
     )
 
 
-def migrate(connection: sqlite3.Connection) -> None:
+def migrate(connection: Connection) -> None:
     """Migrates a database of an older release, inside a transaction."""
     if "metadata" not in columns(connection, "account_stat"):
         connection.execute("ALTER TABLE account_stat ADD COLUMN metadata TEXT DEFAULT ''")
@@ -88,17 +87,17 @@ def migrate(connection: sqlite3.Connection) -> None:
         connection.execute(_INDEX)
 
 
-def columns(connection: sqlite3.Connection, table: str) -> frozenset[str]:
+def columns(connection: Connection, table: str) -> frozenset[str]:
     """Returns the names of a table's columns, or an empty set if the table does not exist."""
     return frozenset(row[1] for row in connection.execute(f"PRAGMA table_info({table})"))
 
 
-def _has_index(connection: sqlite3.Connection) -> bool:
+def _has_index(connection: Connection) -> bool:
     query = "SELECT 1 FROM sqlite_master WHERE name = 'ix_container_deleted_name'"
     return connection.execute(query).fetchone() is not None
 
 
-def _rebuild_policy_stat(connection: sqlite3.Connection) -> None:
+def _rebuild_policy_stat(connection: Connection) -> None:
     """Recreates the counts by policy from the rows, so that they are exact regardless of their previous values."""
     for name in ("container_insert_ps", "container_delete_ps"):
         connection.execute(f"DROP TRIGGER IF EXISTS {name}")

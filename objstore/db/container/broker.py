@@ -6,7 +6,6 @@ doc/formats/databases.md.
 
 from __future__ import annotations
 
-import sqlite3
 import uuid
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -30,6 +29,7 @@ from objstore.db.location import CONTAINERS, epoch_of
 from objstore.db.merge import ObjectRow, merge_objects
 from objstore.db.pending import records
 from objstore.db.rows import merge_object_rows, merge_policies
+from objstore.db.sql import Connection
 from objstore.db.stat_times import NEVER, raise_time, valid_deletion
 from objstore.db.walk import rows_and_tombstones, walk
 from objstore.runtime.disk.errors import disk_errors
@@ -47,7 +47,7 @@ def _rows_among(items: Sequence[ObjectRow | DeletionStep]) -> list[ObjectRow]:
     return [item for item in items if not isinstance(item, DeletionStep)]
 
 
-def _merge_pending(connection: sqlite3.Connection, items: Sequence[ObjectRow | DeletionStep]) -> None:
+def _merge_pending(connection: Connection, items: Sequence[ObjectRow | DeletionStep]) -> None:
     if rows := _rows_among(items):
         merge_object_rows(connection, rows)
     for step in (item for item in items if isinstance(item, DeletionStep)):
@@ -269,7 +269,7 @@ class ContainerBroker:
         """Creates the database. Returns False if it already exists."""
         new_id = new_replica_id(self.database)
 
-        def fill(connection: sqlite3.Connection) -> None:
+        def fill(connection: Connection) -> None:
             initialize(connection, account, container, put_timestamp, now, policy_index, new_id, items or {})
 
         return self.database.create(fill)
@@ -299,14 +299,14 @@ class ContainerBroker:
         return ContainerState(info, SHARDING, newest.layout)
 
     def view(
-        self, read_more: Callable[[sqlite3.Connection, ContainerState], T], *, is_complete: bool
+        self, read_more: Callable[[Connection, ContainerState], T], *, is_complete: bool
     ) -> tuple[ContainerState, T | None]:
         """Returns the state and the result of read_more(), both of one moment. See Database.view(). Raises NotFound.
 
         While Swift shards the container, read_more() is not called, because the rows are in another file.
         """
 
-        def read(connection: sqlite3.Connection, files: Sequence[str]) -> tuple[ContainerState, T] | None:
+        def read(connection: Connection, files: Sequence[str]) -> tuple[ContainerState, T] | None:
             with read_transaction(connection):
                 state = _state(connection, epoch_of(files[-1]))
                 return (state, read_more(connection, state)) if len(files) == 1 else None
@@ -336,7 +336,7 @@ class ContainerBroker:
     ) -> ListingPage:
         """Works like listing(). With with_unshown, the result also has the digest of the keys that the page omits."""
 
-        def read(connection: sqlite3.Connection) -> ListingPage:
+        def read(connection: Connection) -> ListingPage:
             with read_transaction(connection):
                 if shards.map_state(connection).is_retired:
                     raise RowsRetired
@@ -349,7 +349,7 @@ class ContainerBroker:
         """Returns the first rows of a selection, including tombstones. During sharding, both files are merged."""
         where, values = ("", ()) if policy_index is None else (OF_POLICY, (policy_index,))
 
-        def read(connection: sqlite3.Connection) -> list[ObjectRow]:
+        def read(connection: Connection) -> list[ObjectRow]:
             found = rows_and_tombstones(connection, _ROWS, where, values, selection)
             return [ObjectRow._make(row) for row in found]
 
@@ -376,7 +376,7 @@ class ContainerBroker:
     def shard_table(self, *, with_deleted: bool = False) -> tuple[list[ShardRange], ShardRange | None, str]:
         """Works like shard_ranges(), and also returns the generation of these ranges."""
 
-        def read(connection: sqlite3.Connection) -> tuple[list[ShardRange], ShardRange | None, str]:
+        def read(connection: Connection) -> tuple[list[ShardRange], ShardRange | None, str]:
             with read_transaction(connection):
                 ranges = shards.read_ranges(connection, with_deleted=with_deleted)
                 return ranges, shards.own_range(connection), shards.map_state(connection).generation
@@ -393,7 +393,7 @@ class ContainerBroker:
         In a shard, the only generation is that of its retirement, which also deletes the container.
         """
 
-        def change(connection: sqlite3.Connection) -> bool:
+        def change(connection: Connection) -> bool:
             if not shards.map_state(connection).generation:
                 is_cleaving = len(self.database.location.files()) > 1
                 if is_cleaving or not generations.may_publish(shards.read_ranges(connection), ranges):
@@ -435,7 +435,7 @@ class ContainerBroker:
         default_index: The policy for a deleted container that is created again without a named policy.
         """
 
-        def change(connection: sqlite3.Connection) -> PutResult:
+        def change(connection: Connection) -> PutResult:
             before = read_totals(connection)
             if before.is_deleted:
                 if before.delete_timestamp >= timestamp.internal:
@@ -462,7 +462,7 @@ class ContainerBroker:
         timestamp: Also raises put_timestamp, unless it is None.
         """
 
-        def change(connection: sqlite3.Connection) -> ContainerStat:
+        def change(connection: Connection) -> ContainerStat:
             before = read_totals(connection)
             if not before.is_deleted:
                 if timestamp is not None:
@@ -479,7 +479,7 @@ class ContainerBroker:
         """
         step = DeletionStep(CLOSED, timestamp, value)
 
-        def change(connection: sqlite3.Connection) -> tuple[ContainerStat, list[bytes] | None]:
+        def change(connection: Connection) -> tuple[ContainerStat, list[bytes] | None]:
             before = read_totals(connection)
             if before.is_deleted or (if_empty and _has_objects(connection, before)):
                 return before, []
@@ -501,7 +501,7 @@ class ContainerBroker:
         retiring = [] if needs_no_check else self.database.files()[:-1]
         is_retiring_empty = all(self.database.read(is_empty, path=path, fresh=False) for path in retiring)
 
-        def change(connection: sqlite3.Connection) -> tuple[DeleteResult, list[bytes] | None]:
+        def change(connection: Connection) -> tuple[DeleteResult, list[bytes] | None]:
             before = read_totals(connection)
             existed = not before.is_deleted
             if not needs_no_check and (not is_retiring_empty or _has_objects(connection, before)):
@@ -513,9 +513,7 @@ class ContainerBroker:
 
         return self._change(change, may_log=is_final)
 
-    def _change(
-        self, change: Callable[[sqlite3.Connection], tuple[T, list[bytes] | None]], *, may_log: bool = True
-    ) -> T:
+    def _change(self, change: Callable[[Connection], tuple[T, list[bytes] | None]], *, may_log: bool = True) -> T:
         if self._may_log and may_log:
             return self.database.log(change)
         return self.database.write(lambda connection: change(connection)[0])
@@ -537,7 +535,7 @@ class ContainerBroker:
         Raises NotFound if there is no database, or if shards may have such rows.
         """
 
-        def change(connection: sqlite3.Connection) -> tuple[bytes | None, list[bytes]]:
+        def change(connection: Connection) -> tuple[bytes | None, list[bytes]]:
             if shards.layout(connection):
                 raise NotFound(self.database.location.hash)
             if not walk(connection, _ROWS, "", (), rivals):
@@ -574,7 +572,7 @@ class ContainerBroker:
             is_visible = is_committing or info.last_report in (acknowledged.NEVER, acknowledged.read(path, *replica))
             return is_visible and acknowledged.write(path, *replica, report)
 
-        def change(connection: sqlite3.Connection) -> None:
+        def change(connection: Connection) -> None:
             if store(is_committing=True):
                 connection.execute(_SET_REPORTED, acknowledged.NEVER)
             else:
@@ -591,14 +589,14 @@ class ContainerBroker:
         """Commits values to the reported_* columns. They replace those that acknowledge() has recorded."""
         self.database.write(partial(self._commit_report, (put, delete, object_count, bytes_used)))
 
-    def _commit_report(self, report: acknowledged.Report, connection: sqlite3.Connection) -> None:
+    def _commit_report(self, report: acknowledged.Report, connection: Connection) -> None:
         for path in self.database.location.files():
             acknowledged.remove(path)
         connection.execute(_SET_REPORTED, report)
 
 
 def page_of(
-    connection: sqlite3.Connection,
+    connection: Connection,
     selection: Selection,
     policy_index: int | None,
     *,
@@ -634,7 +632,7 @@ def new_replica_id(database: Database) -> str:
 
 
 def initialize(
-    connection: sqlite3.Connection,
+    connection: Connection,
     account: str,
     container: str,
     put_timestamp: Timestamp,
@@ -649,7 +647,7 @@ def initialize(
 
 
 def insert_stat(
-    connection: sqlite3.Connection,
+    connection: Connection,
     account: str,
     container: str,
     put_timestamp: Timestamp,
@@ -676,7 +674,7 @@ def insert_stat(
     connection.execute("INSERT INTO policy_stat (storage_policy_index) VALUES (?)", (policy_index,))
 
 
-def read_info(connection: sqlite3.Connection) -> ContainerStat:
+def read_info(connection: Connection) -> ContainerStat:
     """Returns the stat row. Raises MissingStat."""
     row = connection.execute(_INFO).fetchone()
     if row is None:
@@ -695,7 +693,7 @@ def read_info(connection: sqlite3.Connection) -> ContainerStat:
     return info._replace(object_count=object_count, bytes_used=bytes_used)
 
 
-def read_totals(connection: sqlite3.Connection) -> ContainerStat:
+def read_totals(connection: Connection) -> ContainerStat:
     """Returns the stat row like read_info(), but with the counts of the shards for a sharded root."""
     info = read_info(connection)
     if not shards.has_ranges(connection):
@@ -708,13 +706,13 @@ def read_totals(connection: sqlite3.Connection) -> ContainerStat:
     return info.with_counts(*shards.usage(connection), shards.unlisted_count(connection))
 
 
-def _read_state(connection: sqlite3.Connection, epoch: str | None) -> ContainerState:
+def _read_state(connection: Connection, epoch: str | None) -> ContainerState:
     """Returns the state of a database whose file name has this epoch."""
     with read_transaction(connection):
         return _state(connection, epoch)
 
 
-def _state(connection: sqlite3.Connection, epoch: str | None) -> ContainerState:
+def _state(connection: Connection, epoch: str | None) -> ContainerState:
     managed, layout = generations.MapState(), ""
     if shards.has_ranges(connection):
         managed, layout = shards.map_state(connection), shards.layout(connection)
@@ -734,7 +732,7 @@ def _state(connection: sqlite3.Connection, epoch: str | None) -> ContainerState:
     )
 
 
-def read_policies(connection: sqlite3.Connection) -> dict[int, ContainerPolicyUsage]:
+def read_policies(connection: Connection) -> dict[int, ContainerPolicyUsage]:
     return {
         index: ContainerPolicyUsage(*usage)
         for index, *usage in connection.execute(
@@ -743,18 +741,18 @@ def read_policies(connection: sqlite3.Connection) -> dict[int, ContainerPolicyUs
     }
 
 
-def is_empty(connection: sqlite3.Connection) -> bool:
+def is_empty(connection: Connection) -> bool:
     """Returns whether no policy has objects. Misplaced objects count, or they would be lost with the container."""
     query = "SELECT 1 FROM policy_stat WHERE object_count > 0 LIMIT 1"
     return connection.execute(query).fetchone() is None
 
 
-def raise_timestamp(connection: sqlite3.Connection, column: str, timestamp: Timestamp) -> None:
+def raise_timestamp(connection: Connection, column: str, timestamp: Timestamp) -> None:
     """Sets a timestamp column to `timestamp`, unless the column already holds a newer one."""
     raise_time(connection, "container_info", column, timestamp.internal)
 
 
-def mark_deleted(connection: sqlite3.Connection, info: ContainerStat, timestamp: Timestamp) -> None:
+def mark_deleted(connection: Connection, info: ContainerStat, timestamp: Timestamp) -> None:
     """Records a deletion. If the container's last PUT is older than the deletion, its metadata is removed too."""
     raise_timestamp(connection, "delete_timestamp", timestamp)
     if info.put_timestamp < timestamp.internal:
@@ -766,7 +764,7 @@ def mark_deleted(connection: sqlite3.Connection, info: ContainerStat, timestamp:
         current.follow_policy(connection)
 
 
-def _delete_finally(connection: sqlite3.Connection, info: ContainerStat, timestamp: Timestamp) -> None:
+def _delete_finally(connection: Connection, info: ContainerStat, timestamp: Timestamp) -> None:
     """Works like mark_deleted(), but a newer PUT counts as having created the container again."""
     mark_deleted(connection, info, timestamp)
     if info.put_timestamp > timestamp.internal:
@@ -775,17 +773,17 @@ def _delete_finally(connection: sqlite3.Connection, info: ContainerStat, timesta
         )
 
 
-def _has_objects(connection: sqlite3.Connection, info: ContainerStat) -> bool:
+def _has_objects(connection: Connection, info: ContainerStat) -> bool:
     return not is_empty(connection) or (shards.is_root(info) and shards.any_shard_has_objects(connection))
 
 
-def _records_of(connection: sqlite3.Connection, info: ContainerStat, step: DeletionStep) -> list[bytes] | None:
+def _records_of(connection: Connection, info: ContainerStat, step: DeletionStep) -> list[bytes] | None:
     """Returns None for a container with shards or links, whose upkeep reads only the committed state."""
     is_plain = not (sync_links.may_have_link(info.metadata) or shards.has_ranges(connection))
     return [step.record] if is_plain else None
 
 
-def set_policy(connection: sqlite3.Connection, info: ContainerStat, index: int, changed_at: str) -> None:
+def set_policy(connection: Connection, info: ContainerStat, index: int, changed_at: str) -> None:
     """Changes the container's storage policy. The rows of the previous policy become misplaced."""
     if index == info.storage_policy_index:
         return
@@ -798,7 +796,7 @@ def set_policy(connection: sqlite3.Connection, info: ContainerStat, index: int, 
 
 
 def update_metadata(
-    connection: sqlite3.Connection,
+    connection: Connection,
     info: ContainerStat,
     items: meta.Metadata,
     check: Callable[[meta.Metadata], None] = lambda metadata: None,
@@ -814,7 +812,7 @@ def update_metadata(
     follow_move(connection, before, result)
 
 
-def follow_move(connection: sqlite3.Connection, before: meta.Metadata, after: meta.Metadata) -> None:
+def follow_move(connection: Connection, before: meta.Metadata, after: meta.Metadata) -> None:
     """Adopts the policy in a new record of a move, whether a request or replication has brought it (moved.py)."""
     if after.get(MOVE_HEADER) == before.get(MOVE_HEADER):
         return
@@ -831,7 +829,7 @@ def follow_move(connection: sqlite3.Connection, before: meta.Metadata, after: me
         connection.execute("UPDATE container_info SET reported_put_timestamp = '0'")
 
 
-def restart_sync(connection: sqlite3.Connection, before: meta.Metadata, after: meta.Metadata) -> None:
+def restart_sync(connection: Connection, before: meta.Metadata, after: meta.Metadata) -> None:
     """Restarts container sync at the first row if the target has changed, whether by a request or by replication."""
     if any(after.get(name, [""])[0] != before.get(name, [""])[0] for name in (SYNC_TO, sync_links.SYNCED_SHARD)):
         connection.execute("UPDATE container_info SET x_container_sync_point1 = -1, x_container_sync_point2 = -1")

@@ -13,7 +13,6 @@ that is inserted into objstore_withdrawal is replaced by its successor if it was
 
 from __future__ import annotations
 
-import sqlite3
 from collections.abc import Iterable
 
 from objstore.core.entries import HIDDEN_PARAMETER, entry_id
@@ -22,6 +21,7 @@ from objstore.core.names import RESERVED
 from objstore.db.container import entry_sql as sql
 from objstore.db.container.moved import spans_policies
 from objstore.db.merge import ObjectRow
+from objstore.db.sql import Connection
 
 TABLES = ("objstore_current", "objstore_entries")
 IS_DERIVED = "EXISTS (SELECT 1 FROM sqlite_master WHERE name = 'objstore_entries')"
@@ -90,11 +90,11 @@ _UNLISTED = """SELECT coalesce(sum(object_count), 0) - (SELECT shown_count FROM 
     WHERE storage_policy_index = coalesce((SELECT storage_policy_index FROM objstore_entries), storage_policy_index)"""
 
 
-def is_derived(connection: sqlite3.Connection) -> bool:
+def is_derived(connection: Connection) -> bool:
     return bool(connection.execute(f"SELECT {IS_DERIVED}").fetchone()[0])
 
 
-def may_derive(connection: sqlite3.Connection) -> bool:
+def may_derive(connection: Connection) -> bool:
     """Returns whether this is the database of a bucket or of one of its shards."""
     found = connection.execute("SELECT account, container FROM container_info").fetchone()
     return found is not None and is_of_bucket("/".join(found))
@@ -109,17 +109,17 @@ def has_entries(rows: Iterable[ObjectRow]) -> bool:
     return any((RESERVED in row.name and entry_id(row.name)) or HIDDEN_PARAMETER in row.content_type for row in rows)
 
 
-def are_first_entries(connection: sqlite3.Connection, rows: Iterable[ObjectRow]) -> bool:
+def are_first_entries(connection: Connection, rows: Iterable[ObjectRow]) -> bool:
     return has_entries(rows) and not is_derived(connection) and may_derive(connection)
 
 
-def prepare_for(connection: sqlite3.Connection, rows: Iterable[ObjectRow]) -> None:
+def prepare_for(connection: Connection, rows: Iterable[ObjectRow]) -> None:
     """Derives the current rows if these rows, which are about to be inserted, are the database's first entries."""
     if are_first_entries(connection, rows):
         derive(connection)
 
 
-def derive(connection: sqlite3.Connection) -> None:
+def derive(connection: Connection) -> None:
     """Creates the tables or replaces their content, inside a transaction. This reads every live row."""
     for name in _TRIGGERS:
         connection.execute(f"DROP TRIGGER IF EXISTS {name}")
@@ -135,7 +135,7 @@ def derive(connection: sqlite3.Connection) -> None:
         connection.execute(f"CREATE TRIGGER {name} {definition}")
 
 
-def follow_policy(connection: sqlite3.Connection) -> None:
+def follow_policy(connection: Connection) -> None:
     """Adapts the current rows after a change of the container's policy, or of the record of its move (moved.py)."""
     if not is_derived(connection) or (before := policy_of(connection)) == (after := _listed_policy(connection)):
         return
@@ -146,18 +146,18 @@ def follow_policy(connection: sqlite3.Connection) -> None:
         connection.execute("UPDATE objstore_entries SET storage_policy_index = ?", (after,))
 
 
-def policy_of(connection: sqlite3.Connection) -> int | None:
+def policy_of(connection: Connection) -> int | None:
     """Returns the policy from whose rows the current ones are derived, or None for all policies."""
     index: int | None = connection.execute("SELECT storage_policy_index FROM objstore_entries").fetchone()[0]
     return index
 
 
-def unlisted_count(connection: sqlite3.Connection) -> int:
+def unlisted_count(connection: Connection) -> int:
     """Returns the number of live rows that are noncurrent or not shown."""
     return int(connection.execute(_UNLISTED).fetchone()[0])
 
 
-def mismatch(connection: sqlite3.Connection) -> str:
+def mismatch(connection: Connection) -> str:
     """Describes how the tables differ from what the rows imply, or returns "". This reads every live row."""
     if connection.execute("SELECT * FROM objstore_entries").fetchall() != [
         (_listed_policy(connection), *connection.execute(_SHOWN).fetchone())
@@ -170,7 +170,7 @@ def mismatch(connection: sqlite3.Connection) -> str:
     return "" if kept == expected == correct else f"current rows: {kept} kept, {correct:.0f} of {expected} correct"
 
 
-def _listed_policy(connection: sqlite3.Connection) -> int | None:
+def _listed_policy(connection: Connection) -> int | None:
     query = "SELECT account, metadata, storage_policy_index FROM container_info"
     account, metadata, index = connection.execute(query).fetchone()
     return None if spans_policies(account, metadata) else int(index)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sqlite3
 from collections.abc import Iterable, Iterator, Sequence
 
 from objstore.core.entry_bounds import routing_name
@@ -10,6 +9,7 @@ from objstore.core.names import RESERVED, VERSIONS_PREFIX, quoted
 from objstore.db.container import shards
 from objstore.db.container.broker import read_info
 from objstore.db.container.origins import read_origins
+from objstore.db.sql import Connection
 from objstore.db.sync_points import max_row
 from objstore.wire.row_feed import (
     LARGE_BYTES,
@@ -29,7 +29,7 @@ _COLUMNS = "ROWID, name, created_at, deleted, listed_size(content_type, size), c
 _LINK = f"; symlink_target={quoted(VERSIONS_PREFIX)}"
 
 
-def read_feed(connection: sqlite3.Connection, query: RowQuery) -> RowReply:
+def read_feed(connection: Connection, query: RowQuery) -> RowReply:
     info = read_info(connection)
     replica_id, last = info.id, max_row(connection, "object")
     start = _checked(connection, query.cursors.get(replica_id, 0), last)
@@ -60,7 +60,7 @@ def read_feed(connection: sqlite3.Connection, query: RowQuery) -> RowReply:
     return reply._replace(through=cursor_at(*newest) if newest else 0)
 
 
-def _checked(connection: sqlite3.Connection, cursor: int, last: int) -> int:
+def _checked(connection: Connection, cursor: int, last: int) -> int:
     """Returns the cursor, or 0 if it belongs to another history of this database."""
     if not 0 <= row_id_of(cursor) <= last:
         return 0
@@ -68,7 +68,7 @@ def _checked(connection: sqlite3.Connection, cursor: int, last: int) -> int:
     return cursor if all(cursor_at(*found) == cursor for found in row) else 0
 
 
-def _beyond(connection: sqlite3.Connection, cursor: int, passed: Sequence[range]) -> int:
+def _beyond(connection: Connection, cursor: int, passed: Sequence[range]) -> int:
     """Advances a cursor over the following rows that the reader has passed in their origins."""
     select = "SELECT ROWID, name, created_at FROM object WHERE ROWID > ? AND ROWID < ? ORDER BY ROWID {} LIMIT 1"
     for span in passed:
@@ -107,7 +107,7 @@ def _count(following: Iterable[tuple[FeedRow, bool]], reply: RowReply, last: int
 
 
 def _rows_after(
-    connection: sqlite3.Connection, path: str, cursor: int, lanes: int, passed: Sequence[range]
+    connection: Connection, path: str, cursor: int, lanes: int, passed: Sequence[range]
 ) -> Iterator[tuple[FeedRow, bool]]:
     """Yields each row, and whether it is in one of the lanes, is no link to a version, and has not been passed."""
     select = f"SELECT {_COLUMNS}, instr(etag, ?) FROM object WHERE ROWID > ? ORDER BY ROWID LIMIT ?"

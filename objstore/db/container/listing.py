@@ -7,7 +7,6 @@ other listing has the stored rows.
 from __future__ import annotations
 
 import hashlib
-import sqlite3
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -16,6 +15,7 @@ from objstore.db import listing_row
 from objstore.db.connection import read_transaction
 from objstore.db.container import current
 from objstore.db.container import entry_sql as sql
+from objstore.db.sql import Connection
 from objstore.db.walk import Row, tombstones, walk
 
 OF_POLICY = " AND storage_policy_index = ?"
@@ -60,13 +60,13 @@ class ListingPage(NamedTuple):
     seal: int = 0
 
 
-def read_listing(connection: sqlite3.Connection, selection: Selection, policy_index: int | None) -> bytes:
+def read_listing(connection: Connection, selection: Selection, policy_index: int | None) -> bytes:
     """Returns one page of the rows of a policy, or of all policies for None, as a JSON list."""
     return read_page(connection, selection, policy_index, with_unshown=False).body
 
 
 def read_page(
-    connection: sqlite3.Connection, selection: Selection, policy_index: int | None, *, with_unshown: bool
+    connection: Connection, selection: Selection, policy_index: int | None, *, with_unshown: bool
 ) -> ListingPage:
     """Works like read_listing(). Without with_unshown, the result has only a body."""
     with read_transaction(connection):
@@ -78,7 +78,7 @@ def read_page(
         return ListingPage(listing_row.joined(items), _unshown(connection, selection, items) if with_unshown else b"")
 
 
-def _lists_current(connection: sqlite3.Connection, selection: Selection, policy_index: int | None) -> bool:
+def _lists_current(connection: Connection, selection: Selection, policy_index: int | None) -> bool:
     """Misplaced rows have no current rows, so a listing of their policy has their stored names."""
     if selection.is_of_versions or not current.is_derived(connection):
         return False
@@ -86,7 +86,7 @@ def _lists_current(connection: sqlite3.Connection, selection: Selection, policy_
 
 
 def _items(
-    connection: sqlite3.Connection, selection: Selection, policy_index: int | None, table: str, json: str
+    connection: Connection, selection: Selection, policy_index: int | None, table: str, json: str
 ) -> list[Row | str]:
     select, where = _LIST_OF_PATH if table is _CURRENT else _LIST, "" if policy_index is None else OF_POLICY
     values: list[int | str] = [] if policy_index is None else [policy_index]
@@ -102,7 +102,7 @@ def _items(
     return walk(connection, select.format(json=json, table=table), where, tuple(values), selection)
 
 
-def _unshown(connection: sqlite3.Connection, selection: Selection, items: list[Row | str]) -> bytes | None:
+def _unshown(connection: Connection, selection: Selection, items: list[Row | str]) -> bytes | None:
     """Returns ListingPage.unshown. The range of a full page ends at its last item."""
     if len(items) >= selection.limit:
         if not items:

@@ -7,13 +7,13 @@ row. The reconciler reads it and moves each object to the right policy. See doc/
 
 from __future__ import annotations
 
-import sqlite3
 from dataclasses import dataclass
 
 from objstore.core.timestamp import decode
 from objstore.db.container.broker import read_info
 from objstore.db.container.shards import root_of
 from objstore.db.merge import ObjectRow
+from objstore.db.sql import Connection
 from objstore.db.sync_points import max_row
 
 QUEUE_ACCOUNT = ".misplaced_objects"
@@ -39,7 +39,7 @@ class MisplacedRows:
     through: int
 
 
-def misplaced(connection: sqlite3.Connection, policy_index: int | None = None) -> MisplacedRows | None:
+def misplaced(connection: Connection, policy_index: int | None = None) -> MisplacedRows | None:
     """Returns the next batch of rows that are not queued yet, or None if all rows have been checked.
 
     policy_index: For a shard, the policy of its root, under whose name the objects are stored.
@@ -62,7 +62,7 @@ def misplaced(connection: sqlite3.Connection, policy_index: int | None = None) -
     return MisplacedRows(account, container, tuple(ObjectRow._make(row[1:]) for row in found), through)
 
 
-def has_other_policies(connection: sqlite3.Connection) -> bool:
+def has_other_policies(connection: Connection) -> bool:
     """Returns whether there may be misplaced rows. This check is cheap, so callers make it first."""
     query = "SELECT 1 FROM policy_stat WHERE storage_policy_index != (SELECT storage_policy_index FROM container_info)"
     return connection.execute(f"{query} LIMIT 1").fetchone() is not None
@@ -83,7 +83,7 @@ def queue_entry(account: str, container: str, row: ObjectRow) -> tuple[str, Obje
     return str(int(at.seconds) // _HOUR_S * _HOUR_S), entry
 
 
-def queued(connection: sqlite3.Connection, through: int) -> None:
+def queued(connection: Connection, through: int) -> None:
     """Records that all misplaced rows up to a ROWID are durable in the queue."""
     connection.execute(
         "UPDATE container_info SET reconciler_sync_point = ? WHERE reconciler_sync_point < ?", (through, through)

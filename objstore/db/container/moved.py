@@ -9,11 +9,10 @@ A shard has no policy of its own and no record, so it always treats its rows in 
 
 from __future__ import annotations
 
-import sqlite3
-
 from objstore.core.bucket_move import MOVE_HEADER, BucketMove, parse_move
 from objstore.core.names import SHARDS_PREFIX
 from objstore.db import metadata as meta
+from objstore.db.sql import Connection
 
 
 def move_in(metadata_text: str | None) -> BucketMove | None:
@@ -28,6 +27,6 @@ def spans_policies(account: str, metadata_text: str | None) -> bool:
     return account.startswith(SHARDS_PREFIX) or move_in(metadata_text) is not None
 
 
-def read_spans_policies(connection: sqlite3.Connection) -> bool:
+def read_spans_policies(connection: Connection) -> bool:
     row = connection.execute("SELECT account, metadata FROM container_info").fetchone()
     return row is not None and spans_policies(*row)

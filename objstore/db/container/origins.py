@@ -8,13 +8,13 @@ doc/formats/databases.md.
 from __future__ import annotations
 
 import json
-import sqlite3
 from collections.abc import Callable, Iterable, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
 from objstore.db import metadata as meta
 from objstore.db.account.schema import columns
+from objstore.db.sql import Connection
 from objstore.db.sync_points import max_row
 from objstore.wire.row_feed import KEEP_DELETIONS, row_id_of
 
@@ -35,13 +35,13 @@ class RowOrigin(NamedTuple):
         return range(self.start + 1, self.stop + 1 - max(self.last - row_id, 0))
 
 
-def read_origins(connection: sqlite3.Connection) -> list[RowOrigin]:
+def read_origins(connection: Connection) -> list[RowOrigin]:
     if not columns(connection, _TABLE):
         return []
     return [RowOrigin._make(row) for row in connection.execute(f"SELECT * FROM {_TABLE} ORDER BY start")]
 
 
-def inherit(source: sqlite3.Connection, destination: sqlite3.Connection) -> None:
+def inherit(source: Connection, destination: Connection) -> None:
     """Records that a new file gets rows of the source under their own ROWIDs.
 
     The file also takes over the source's readers, and keeps all its tombstones until they have passed them. The
@@ -63,7 +63,7 @@ def inherit(source: sqlite3.Connection, destination: sqlite3.Connection) -> None
 
 
 def merge_copied_rows(
-    connection: sqlite3.Connection, origins: Sequence[RowOrigin], absorb: Callable[[int, int], object]
+    connection: Connection, origins: Sequence[RowOrigin], absorb: Callable[[int, int], object]
 ) -> int:
     """Merges the copied rows of another file into this one, and returns the ROWID there at which they end, or -1.
 
@@ -79,12 +79,12 @@ def merge_copied_rows(
     return max(edges, default=-1)
 
 
-def reclaimable_through(connection: sqlite3.Connection) -> int:
+def reclaimable_through(connection: Connection) -> int:
     """Returns the highest ROWID that all readers have passed."""
     return min(_positions(*_readers(connection)), default=_NO_ROW)
 
 
-def _add(connection: sqlite3.Connection, origins: Iterable[RowOrigin]) -> None:
+def _add(connection: Connection, origins: Iterable[RowOrigin]) -> None:
     if origins := [each for each in origins if each.start < each.stop]:
         connection.execute(f"CREATE TABLE IF NOT EXISTS {_TABLE} (id TEXT, start INTEGER, stop INTEGER, last INTEGER)")
         connection.executemany(f"INSERT INTO {_TABLE} VALUES (?, ?, ?, ?)", origins)
@@ -94,7 +94,7 @@ def _positions(replica_id: str, kept: meta.Metadata) -> list[int]:
     return [row_id_of(json.loads(text).get(replica_id, 0)) for _, text in meta.live(kept)]
 
 
-def _readers(connection: sqlite3.Connection) -> tuple[str, meta.Metadata]:
+def _readers(connection: Connection) -> tuple[str, meta.Metadata]:
     """Returns the id of the replica, and the metadata items with the cursors of its readers."""
     replica_id, text = connection.execute("SELECT id, metadata FROM container_info").fetchone()
     return replica_id, {

@@ -7,7 +7,6 @@ id, the same tables, and only the rows that have not been forwarded. See doc/for
 from __future__ import annotations
 
 import os
-import sqlite3
 import time
 from contextlib import closing
 
@@ -19,6 +18,7 @@ from objstore.db.container.generations import COPIED
 from objstore.db.database import Database
 from objstore.db.location import Location
 from objstore.db.merge import ObjectRow
+from objstore.db.sql import Connection
 from objstore.db.sync_points import OUTGOING, raise_sync_points, sync_point
 from objstore.runtime.disk.fs import Fs
 
@@ -29,7 +29,7 @@ _FORWARDED = "shards-of-"
 _COLUMNS = ", ".join(("ROWID", *ObjectRow._fields))
 
 
-def unforwarded(connection: sqlite3.Connection, count: int) -> tuple[str, list[tuple[int, ObjectRow]]]:
+def unforwarded(connection: Connection, count: int) -> tuple[str, list[tuple[int, ObjectRow]]]:
     """Returns the replica's id, and its first rows that neither a copy has covered nor a shard has confirmed."""
     with read_transaction(connection):
         replica_id = read_info(connection).id
@@ -38,7 +38,7 @@ def unforwarded(connection: sqlite3.Connection, count: int) -> tuple[str, list[t
     return replica_id, [(row[0], ObjectRow._make(row[1:])) for row in found]
 
 
-def note_forwarded(connection: sqlite3.Connection, replica_id: str, row_id: int) -> None:
+def note_forwarded(connection: Connection, replica_id: str, row_id: int) -> None:
     raise_sync_points(connection, [(_FORWARDED + replica_id, row_id)], OUTGOING)
 
 
@@ -64,12 +64,12 @@ def drop_rows(database: Database) -> None:
     database.locked(lambda: replace() if location.files() else None)
 
 
-def _passed(connection: sqlite3.Connection, replica_id: str) -> int:
+def _passed(connection: Connection, replica_id: str) -> int:
     copied = shards.range_named(connection, COPIED + replica_id)
     return max(sync_point(connection, _FORWARDED + replica_id, OUTGOING), copied.object_count if copied else -1)
 
 
-def _successor(connection: sqlite3.Connection, location: Location) -> str | None:
+def _successor(connection: Connection, location: Location) -> str | None:
     """Returns the path of the file that should replace the current one, or None if it has to stay."""
     files, own, info = location.files(), shards.own_range(connection), read_info(connection)
     if not files or own is None or not shards.map_state(connection).is_retired:
@@ -83,7 +83,7 @@ def _successor(connection: sqlite3.Connection, location: Location) -> str | None
     return target if is_due and len(unforwarded(connection, KEPT_MAX + 1)[1]) <= KEPT_MAX else None
 
 
-def _write_successor(fs: Fs, old: sqlite3.Connection, target: str) -> None:
+def _write_successor(fs: Fs, old: Connection, target: str) -> None:
     fd, temporary = fs.open_temporary(os.path.dirname(target), suffix=".db.tmp")
     try:
         with closing(connect(temporary)) as new:
@@ -99,7 +99,7 @@ def _write_successor(fs: Fs, old: sqlite3.Connection, target: str) -> None:
         fs.unlink(temporary)
 
 
-def _copy_tables(old: sqlite3.Connection, new: sqlite3.Connection) -> None:
+def _copy_tables(old: Connection, new: Connection) -> None:
     schema.create_tables(new)
     others = "type = 'table' AND name NOT IN ('object', 'policy_stat') AND name NOT LIKE 'sqlite%'"
     for table, statement in old.execute(f"SELECT name, sql FROM sqlite_master WHERE {others}").fetchall():
@@ -118,6 +118,6 @@ def _copy_tables(old: sqlite3.Connection, new: sqlite3.Connection) -> None:
     _insert(new, "sqlite_sequence", "name, seq", old.execute("SELECT name, seq FROM sqlite_sequence").fetchall())
 
 
-def _insert(connection: sqlite3.Connection, table: str, names: str, rows: list[tuple[object, ...]]) -> None:
+def _insert(connection: Connection, table: str, names: str, rows: list[tuple[object, ...]]) -> None:
     if rows:
         connection.executemany(f"INSERT INTO {table} ({names}) VALUES ({', '.join('?' * len(rows[0]))})", rows)

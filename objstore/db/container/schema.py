@@ -11,6 +11,7 @@ import sqlite3
 
 from objstore.db import sync_points
 from objstore.db.account.schema import NO_HASH, columns
+from objstore.db.sql import Connection
 
 INFO_COLUMNS = (
     "account",
@@ -94,7 +95,7 @@ _NEWEST_COLUMNS = """SELECT shard_range.tombstones, shard_range.reported, contai
     object.storage_policy_index FROM shard_range, container_info, object LIMIT 0"""
 
 
-def create_tables(connection: sqlite3.Connection) -> None:
+def create_tables(connection: Connection) -> None:
     sync_points.create_tables(connection)
     for statement in (
         _OBJECT,
@@ -111,7 +112,7 @@ def create_tables(connection: sqlite3.Connection) -> None:
     _create_shard_range(connection)
 
 
-def needs_migration(connection: sqlite3.Connection) -> bool:
+def needs_migration(connection: Connection) -> bool:
     try:
         connection.execute(_NEWEST_COLUMNS)
     except sqlite3.OperationalError as error:
@@ -121,7 +122,7 @@ def needs_migration(connection: sqlite3.Connection) -> bool:
     return False
 
 
-def migrate(connection: sqlite3.Connection) -> None:
+def migrate(connection: Connection) -> None:
     """Migrates a database of an older release, inside a transaction."""
     if "storage_policy_index" not in columns(connection, "object"):
         connection.execute("ALTER TABLE object ADD COLUMN storage_policy_index INTEGER DEFAULT 0")
@@ -136,12 +137,12 @@ def migrate(connection: sqlite3.Connection) -> None:
             connection.execute(f"ALTER TABLE shard_range ADD COLUMN {name} {kind}")
 
 
-def _create_shard_range(connection: sqlite3.Connection) -> None:
+def _create_shard_range(connection: Connection) -> None:
     connection.execute(_SHARD_RANGE)
     connection.execute(_NO_UPDATE.format(table="shard_range"))
 
 
-def _split_stat_table(connection: sqlite3.Connection) -> None:
+def _split_stat_table(connection: Connection) -> None:
     """Splits the container_stat table, which predates storage policies, into container_info, policy_stat and a view."""
     present = columns(connection, "container_stat")
     for name, kind in _ADDED_TO_STAT:

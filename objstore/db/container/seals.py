@@ -10,7 +10,6 @@ one of its sources. The functions run inside a transaction.
 
 from __future__ import annotations
 
-import sqlite3
 from collections.abc import Container, Iterable, Sequence
 from typing import NamedTuple
 
@@ -20,6 +19,7 @@ from objstore.core.names import RESERVED
 from objstore.core.timestamp import mark_of, with_mark
 from objstore.db.container import shards
 from objstore.db.merge import ObjectRow
+from objstore.db.sql import Connection
 
 TABLE = "objstore_seal"
 _COLUMNS = "(lower TEXT, upper TEXT, fence INTEGER, seal INTEGER, closed TEXT)"
@@ -42,13 +42,13 @@ class FencedRange(NamedTuple):
         return self.lower < name and (not self.upper or name <= self.upper)
 
 
-def read_ranges(connection: sqlite3.Connection) -> list[FencedRange]:
+def read_ranges(connection: Connection) -> list[FencedRange]:
     if connection.execute("SELECT 1 FROM sqlite_master WHERE name = ?", (TABLE,)).fetchone() is None:
         return []
     return [FencedRange._make(row) for row in connection.execute(f"SELECT * FROM {TABLE} ORDER BY lower")]
 
 
-def add_ranges(connection: sqlite3.Connection, ranges: Sequence[FencedRange]) -> None:
+def add_ranges(connection: Connection, ranges: Sequence[FencedRange]) -> None:
     """Raises the state of some ranges. It writes even if nothing changes."""
     if not ranges:
         return
@@ -63,26 +63,26 @@ def add_ranges(connection: sqlite3.Connection, ranges: Sequence[FencedRange]) ->
     connection.executemany(f"INSERT INTO {TABLE} VALUES (?, ?, ?, ?, ?)", merged.values())
 
 
-def whole_range(connection: sqlite3.Connection) -> FencedRange:
+def whole_range(connection: Connection) -> FencedRange:
     """Returns the bounds of the database, without a fence."""
     own = shards.own_range(connection)
     return FencedRange("", "") if own is None else FencedRange(*stored_bounds(own.name, own.lower, own.upper))
 
 
-def seal_of(connection: sqlite3.Connection) -> int:
+def seal_of(connection: Connection) -> int:
     """Returns the greatest seal that all names of the database have."""
     ranges = read_ranges(connection)
     numbers = sorted({each.seal for each in ranges if each.seal}, reverse=True)
     return next((n for n in numbers if _covers([r for r in ranges if r.seal >= n], whole_range(connection))), 0)
 
 
-def is_closed(connection: sqlite3.Connection) -> bool:
+def is_closed(connection: Connection) -> bool:
     """A root that has lost its shards again has a later generation than the one that closed it."""
     managed = shards.map_state(connection)
     return managed.is_retired or any(each.closed > managed.generation for each in read_ranges(connection))
 
 
-def with_marks(connection: sqlite3.Connection, rows: Sequence[ObjectRow], known: Container[str]) -> list[ObjectRow]:
+def with_marks(connection: Connection, rows: Sequence[ObjectRow], known: Container[str]) -> list[ObjectRow]:
     """Returns the marked forms of those incoming rows that need one. `known` has the names of the stored rows."""
     new = [row for row in rows if RESERVED in row.name and not row.deleted and row.name not in known]
     ranges = read_ranges(connection) if any(entry_id(row.name) for row in new) else []
@@ -94,7 +94,7 @@ def with_marks(connection: sqlite3.Connection, rows: Sequence[ObjectRow], known:
     ]
 
 
-def inherit(source: sqlite3.Connection, shard: sqlite3.Connection) -> None:
+def inherit(source: Connection, shard: Connection) -> None:
     """Gives a new shard, which gets the source's rows within its bounds, the source's state for these."""
     own = whole_range(shard)
     clipped = (
@@ -104,7 +104,7 @@ def inherit(source: sqlite3.Connection, shard: sqlite3.Connection) -> None:
     add_ranges(shard, [each for each in clipped if not each.upper or each.lower < each.upper])
 
 
-def to_take_over(connection: sqlite3.Connection, other: Iterable[FencedRange]) -> list[FencedRange]:
+def to_take_over(connection: Connection, other: Iterable[FencedRange]) -> list[FencedRange]:
     """Returns the ranges that a file may add once it has merged all rows of a replica that has the `other` ones.
 
     A seal is lost where the file already has rows, because these have not passed the fence.

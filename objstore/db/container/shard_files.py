@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import sqlite3
 import uuid
 from collections.abc import Sequence
 from contextlib import closing
@@ -19,13 +18,12 @@ from objstore.db.container import current, origins, seals, shards
 from objstore.db.container.broker import initialize, read_info
 from objstore.db.file_copy import run_program
 from objstore.db.live_copy import is_large
+from objstore.db.sql import Connection
 from objstore.db.sync_points import max_row, sync_points
 from objstore.wire.shard_range import ShardRange, ShardState
 
 
-def initialize_shard(
-    connection: sqlite3.Connection, shard: ShardRange, root: str, policy_index: int, new_id: str
-) -> None:
+def initialize_shard(connection: Connection, shard: ShardRange, root: str, policy_index: int, new_id: str) -> None:
     """Creates an empty shard. Its own range is active from the start, because only the root's map decides its role."""
     stamp = Timestamp.parse(shard.timestamp)
     items = meta.with_timestamp([(shards.QUOTED_ROOT, quoted(root)), ("X-Container-Sysmeta-Sharding", "True")], stamp)

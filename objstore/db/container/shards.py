@@ -7,7 +7,6 @@ generations.py has the further rules for a table that objstore's sharder manages
 from __future__ import annotations
 
 import hashlib
-import sqlite3
 from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 from urllib.parse import unquote
@@ -18,6 +17,7 @@ from objstore.core.timestamp import ZERO, Timestamp
 from objstore.db import metadata as meta
 from objstore.db.container.generations import MARKER, MapState, with_latest_counts
 from objstore.db.container.schema import SHARD_COLUMNS
+from objstore.db.sql import Connection
 from objstore.wire.shard_range import IN_USE, MOVING_OUT, UPDATING, ShardRange, ShardState
 
 STATS = frozenset({ShardState.ACTIVE, ShardState.SHARDING, ShardState.SHRINKING})
@@ -100,9 +100,7 @@ def root_of(info: Any) -> str:
 # Tables
 
 
-def read_ranges(
-    connection: sqlite3.Connection, *, with_deleted: bool = False, with_own: bool = False
-) -> list[ShardRange]:
+def read_ranges(connection: Connection, *, with_deleted: bool = False, with_own: bool = False) -> list[ShardRange]:
     """Returns the ranges in order. The container's own range is included only if `with_own` is true."""
     conditions = [] if with_deleted else ["deleted = 0"]
     if not with_own:
@@ -112,18 +110,18 @@ def read_ranges(
     return sorted(found, key=lambda item: item.order)
 
 
-def own_range(connection: sqlite3.Connection) -> ShardRange | None:
+def own_range(connection: Connection) -> ShardRange | None:
     """Returns the container's own range, or None if it has never been stored."""
     row = connection.execute(f"{_SELECT} WHERE name = {_OWN_NAME}").fetchone()
     return None if row is None else ShardRange._make(row)
 
 
-def range_named(connection: sqlite3.Connection, name: str) -> ShardRange | None:
+def range_named(connection: Connection, name: str) -> ShardRange | None:
     row = connection.execute(f"{_SELECT} WHERE name = ?", (name,)).fetchone()
     return None if row is None else ShardRange._make(row)
 
 
-def map_state(connection: sqlite3.Connection) -> MapState:
+def map_state(connection: Connection) -> MapState:
     """Returns the summary of the table. It is in the last row, unless another program has written since."""
     rows = connection.execute(f"{_SELECT} ORDER BY ROWID DESC LIMIT 1").fetchall()
     if rows and rows[0][0] == MARKER:
@@ -133,17 +131,17 @@ def map_state(connection: sqlite3.Connection) -> MapState:
     return MapState.of_table(_table(connection), _own_name(connection))
 
 
-def is_plain_shard(connection: sqlite3.Connection) -> bool:
+def is_plain_shard(connection: Connection) -> bool:
     """Returns whether the only row is the container's own range, and is active."""
     rows = connection.execute(f"SELECT name = {_OWN_NAME}, deleted, state, epoch FROM shard_range LIMIT 2").fetchall()
     return rows == [(1, 0, ShardState.ACTIVE, None)]
 
 
-def has_ranges(connection: sqlite3.Connection) -> bool:
+def has_ranges(connection: Connection) -> bool:
     return connection.execute("SELECT 1 FROM shard_range LIMIT 1").fetchone() is not None
 
 
-def layout(connection: sqlite3.Connection) -> str:
+def layout(connection: Connection) -> str:
     """Returns a hash of the bounds and states of the shards, or "" if all rows belong in this database.
 
     Replicas do not exchange rows once sharding has begun, so a quorum read compares this hash instead of their rows.
@@ -160,7 +158,7 @@ def layout(connection: sqlite3.Connection) -> str:
     return hashlib.md5(description.encode(), usedforsecurity=False).hexdigest()
 
 
-def is_finished(connection: sqlite3.Connection) -> bool:
+def is_finished(connection: Connection) -> bool:
     """Returns whether some replica has moved all its rows to the shards, whose counts are then the container's."""
     own = own_range(connection)
     # The own range is active again while the last shard is shrunk into its root.
@@ -169,18 +167,18 @@ def is_finished(connection: sqlite3.Connection) -> bool:
     return bool(read_ranges(connection))
 
 
-def any_shard_has_objects(connection: sqlite3.Connection) -> bool:
+def any_shard_has_objects(connection: Connection) -> bool:
     """Returns whether any shard held an object when it last reported."""
     return any(item.object_count > 0 and item.state in IN_USE for item in read_ranges(connection))
 
 
-def awaits_rows(connection: sqlite3.Connection) -> bool:
+def awaits_rows(connection: Connection) -> bool:
     """Returns whether this is a shard that may still receive older rows from the container that is being sharded."""
     own = own_range(connection)
     return own is not None and own.state in (ShardState.CREATED, ShardState.CLEAVED)
 
 
-def range_for_update(connection: sqlite3.Connection, name: str) -> ShardRange | None:
+def range_for_update(connection: Connection, name: str) -> ShardRange | None:
     """Returns the shard that receives the updates of a name, or None."""
     if RESERVED in name:
         name = routing_name(_own_name(connection), name)
@@ -193,7 +191,7 @@ def range_for_update(connection: sqlite3.Connection, name: str) -> ShardRange | 
     return None if row is None else ShardRange._make(row)
 
 
-def usage(connection: sqlite3.Connection) -> tuple[int, int]:
+def usage(connection: Connection) -> tuple[int, int]:
     """Returns the objects and bytes in the shards, as they last reported."""
     row = connection.execute(
         f"SELECT coalesce(sum(object_count), 0), coalesce(sum(bytes_used), 0) FROM shard_range WHERE deleted = 0 "
@@ -202,18 +200,18 @@ def usage(connection: sqlite3.Connection) -> tuple[int, int]:
     return int(row[0]), int(row[1])
 
 
-def unlisted_count(connection: sqlite3.Connection) -> int:
+def unlisted_count(connection: Connection) -> int:
     """Returns how many of the objects in usage() are not listed."""
     return sum(item.unlisted_count for item in read_ranges(connection) if item.state in STATS)
 
 
-def merge_ranges(connection: sqlite3.Connection, incoming: Iterable[ShardRange]) -> None:
+def merge_ranges(connection: Connection, incoming: Iterable[ShardRange]) -> None:
     """Merges reported ranges into the table."""
     _store(connection, range_changes(connection, incoming))
 
 
 def range_changes(
-    connection: sqlite3.Connection, incoming: Iterable[ShardRange], reclaimed_before: Timestamp = ZERO
+    connection: Connection, incoming: Iterable[ShardRange], reclaimed_before: Timestamp = ZERO
 ) -> list[ShardRange]:
     """Returns the rows that merging these ranges would store, in that order.
 
@@ -244,7 +242,7 @@ def range_changes(
     return changes
 
 
-def merge_counts(connection: sqlite3.Connection, incoming: Iterable[ShardRange]) -> CountsResult:
+def merge_counts(connection: Connection, incoming: Iterable[ShardRange]) -> CountsResult:
     """Merges only the counts of these ranges. A range that is not stored is ignored, so a report cannot revive it."""
     state, later, removed = map_state(connection), "", []
     for item in incoming:
@@ -266,22 +264,22 @@ def merge_counts(connection: sqlite3.Connection, incoming: Iterable[ShardRange])
     return CountsResult(state.generation, later, removed)
 
 
-def has_reclaimable(connection: sqlite3.Connection, cutoff: Timestamp) -> bool:
+def has_reclaimable(connection: Connection, cutoff: Timestamp) -> bool:
     """Returns whether reclaim() would remove a range."""
     query = f"SELECT 1 FROM shard_range WHERE {_IS_RECLAIMABLE} LIMIT 1"
     return connection.execute(query, (cutoff.internal,)).fetchone() is not None
 
 
-def reclaim(connection: sqlite3.Connection, cutoff: Timestamp) -> None:
+def reclaim(connection: Connection, cutoff: Timestamp) -> None:
     """Removes the ranges that were deleted before `cutoff`, except the container's own range."""
     connection.execute(f"DELETE FROM shard_range WHERE {_IS_RECLAIMABLE}", (cutoff.internal,))
 
 
-def _own_name(connection: sqlite3.Connection) -> str:
+def _own_name(connection: Connection) -> str:
     return str(connection.execute(f"SELECT {_OWN_NAME}").fetchone()[0])
 
 
-def _table(connection: sqlite3.Connection) -> dict[str, ShardRange]:
+def _table(connection: Connection) -> dict[str, ShardRange]:
     """Returns all rows by name, with any duplicates merged."""
     table: dict[str, ShardRange] = {}
     for item in map(ShardRange._make, connection.execute(_SELECT)):
@@ -289,7 +287,7 @@ def _table(connection: sqlite3.Connection) -> dict[str, ShardRange]:
     return table
 
 
-def _store(connection: sqlite3.Connection, rows: Sequence[ShardRange]) -> None:
+def _store(connection: Connection, rows: Sequence[ShardRange]) -> None:
     """Replaces rows. Names have no index, so the table is scanned once for all of them."""
     names = [item.name for item in rows]
     for start in range(0, len(names), _NAMES_PER_STATEMENT):

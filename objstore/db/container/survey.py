@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import sqlite3
 from functools import partial
 
 from objstore.db.database import Database
+from objstore.db.sql import Connection
 from objstore.wire.sharding import NEWEST_MAX, POINTS_MAX, NameSurvey
 
 READ_ROWS = 10_000
@@ -22,7 +22,7 @@ def survey(database: Database, step: int) -> NameSurvey:
     return NameSurvey(name_count, tombstone_count, points[: min(max(name_count - 1, 0) // step, POINTS_MAX)], newest)
 
 
-def _newest(connection: sqlite3.Connection) -> list[str]:
+def _newest(connection: Connection) -> list[str]:
     rows = connection.execute("SELECT name, deleted FROM object ORDER BY ROWID DESC LIMIT ?", (_NEWEST_ROWS,))
     return [name for name, deleted in rows.fetchall() if not deleted][:NEWEST_MAX]
 
@@ -40,7 +40,7 @@ def _walk(database: Database, deleted: int, step: int) -> tuple[int, list[str]]:
             points.append(after)
 
 
-def _skip(connection: sqlite3.Connection, deleted: int, after: str, count: int) -> tuple[int, str]:
+def _skip(connection: Connection, deleted: int, after: str, count: int) -> tuple[int, str]:
     """Returns the number of names that follow `after`, up to `count`, and the last one if there are that many."""
     if found := connection.execute(f"{_NAMES} OFFSET ?", (deleted, after, 1, count - 1)).fetchall():
         return count, found[0][0]

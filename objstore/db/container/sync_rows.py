@@ -11,7 +11,6 @@ to container synchronization".
 
 from __future__ import annotations
 
-import sqlite3
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -22,6 +21,7 @@ from objstore.db.container.broker import ContainerStat, read_info
 from objstore.db.container.moved import read_spans_policies
 from objstore.db.container.shards import is_root
 from objstore.db.container.sync_links import SYNCED_SHARD
+from objstore.db.sql import Connection
 
 SYNC_TO = "x-container-sync-to"
 SYNC_KEY = "x-container-sync-key"
@@ -70,7 +70,7 @@ def sync_state(info: ContainerStat) -> ContainerSyncState | None:
     return ContainerSyncState(info, target, mark or since, key, tried, min(info.x_container_sync_point2, tried))
 
 
-def rows_after(connection: sqlite3.Connection, after: int, through: int | None, limit: int) -> list[SyncRow]:
+def rows_after(connection: Connection, after: int, through: int | None, limit: int) -> list[SyncRow]:
     """Returns up to `limit` rows of the container's policy with after < ROWID <= through. None means no upper bound.
 
     Rows of other policies are left to the reconciler. An object that it moves gets a new row. In a container that
@@ -85,7 +85,7 @@ def rows_after(connection: sqlite3.Connection, after: int, through: int | None, 
     return [SyncRow(row, name, created_at, bool(deleted), bool(size)) for row, name, created_at, deleted, size in found]
 
 
-def removal_before(connection: sqlite3.Connection, key: str, row_id: int) -> Timestamp:
+def removal_before(connection: Connection, key: str, row_id: int) -> Timestamp:
     """Returns the latest timestamp among the deleted rows of a key's entries that precede a row, or ZERO."""
     (found,) = connection.execute(
         "SELECT max(created_at) FROM object WHERE deleted = 1 AND name >= ? AND name < ? AND +ROWID < ?",
@@ -94,7 +94,7 @@ def removal_before(connection: sqlite3.Connection, key: str, row_id: int) -> Tim
     return ZERO if found is None else decode(found)[0]
 
 
-def raise_points(connection: sqlite3.Connection, state: ContainerSyncState, tried: int, done: int) -> bool:
+def raise_points(connection: Connection, state: ContainerSyncState, tried: int, done: int) -> bool:
     """Records the progress for the target that `state` names.
 
     Returns False and records nothing if the target has changed, or the database has been replaced by another copy.

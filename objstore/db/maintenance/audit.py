@@ -26,6 +26,7 @@ from objstore.db.live_copy import is_large
 from objstore.db.location import ACCOUNTS
 from objstore.db.maintenance.check import problem_in
 from objstore.db.merge import ContainerRow, ObjectRow
+from objstore.db.sql import Connection
 from objstore.runtime.concurrency.background_steps import MachineLoad
 
 Usage = dict[int, tuple[int, ...]]
@@ -119,13 +120,13 @@ def audit_in_place(path: str, datadir: str) -> DatabaseAuditResult:
         raise
 
 
-def _miscount_now(connection: sqlite3.Connection, datadir: str) -> str:
+def _miscount_now(connection: Connection, datadir: str) -> str:
     # Without one transaction, a row that arrives between the queries would look like a miscount.
     with read_transaction(connection):
         return miscount(connection, datadir)
 
 
-def miscount(connection: sqlite3.Connection, datadir: str) -> str:
+def miscount(connection: Connection, datadir: str) -> str:
     """Describes the first count that differs from the rows. Returns "" if all counts are correct."""
     is_account = datadir == ACCOUNTS
     rows, stats, _ = _COUNTED[is_account]
@@ -141,7 +142,7 @@ def miscount(connection: sqlite3.Connection, datadir: str) -> str:
     return current.mismatch(connection) if current.is_derived(connection) else ""
 
 
-def recount(connection: sqlite3.Connection, datadir: str) -> None:
+def recount(connection: Connection, datadir: str) -> None:
     """Recomputes the counts from the rows, inside a transaction. A policy without rows keeps an entry of zeros."""
     is_account = datadir == ACCOUNTS
     rows, stats, insert = _COUNTED[is_account]
@@ -158,7 +159,7 @@ def recount(connection: sqlite3.Connection, datadir: str) -> None:
         current.derive(connection)
 
 
-def reindex(connection: sqlite3.Connection, kind: DatabaseKind) -> str:
+def reindex(connection: Connection, kind: DatabaseKind) -> str:
     """Rebuilds the indexes of a damaged file, inside a transaction. Returns the remaining problem, or ""."""
     if _hash_of_rows(connection, kind) != connection.execute(f"SELECT hash FROM {kind.stat_table}").fetchone()[0]:
         return "rows are missing"
@@ -169,7 +170,7 @@ def reindex(connection: sqlite3.Connection, kind: DatabaseKind) -> str:
     return problem_in(connection)
 
 
-def _hash_of_rows(connection: sqlite3.Connection, kind: DatabaseKind) -> str:
+def _hash_of_rows(connection: Connection, kind: DatabaseKind) -> str:
     """Computes the replication hash that the triggers would have produced for the existing rows."""
     found = NO_HASH
     for name, text in connection.execute(_HASHED[kind.datadir == ACCOUNTS]):
@@ -177,7 +178,7 @@ def _hash_of_rows(connection: sqlite3.Connection, kind: DatabaseKind) -> str:
     return found
 
 
-def _merge_duplicates(connection: sqlite3.Connection, kind: DatabaseKind) -> None:
+def _merge_duplicates(connection: Connection, kind: DatabaseKind) -> None:
     """Merges rows with the same name. A duplicate is inserted when a damaged index hides the older row."""
     table, row_type = ("container", ContainerRow) if kind.datadir == ACCOUNTS else ("object", ObjectRow)
     query = _DUPLICATES.format(table=table, columns=", ".join(row_type._fields))
@@ -186,7 +187,7 @@ def _merge_duplicates(connection: sqlite3.Connection, kind: DatabaseKind) -> Non
     kind.merge_rows(connection, rows)
 
 
-def _counted(connection: sqlite3.Connection, table: str, sums: str) -> Usage:
+def _counted(connection: Connection, table: str, sums: str) -> Usage:
     """Reads the table once for each policy, because GROUP BY would sort all rows in memory."""
     found: Usage = {}
     for (index,) in connection.execute(f"SELECT DISTINCT storage_policy_index FROM {table}").fetchall():
@@ -195,7 +196,7 @@ def _counted(connection: sqlite3.Connection, table: str, sums: str) -> Usage:
     return found
 
 
-def _usage(connection: sqlite3.Connection, query: str) -> Usage:
+def _usage(connection: Connection, query: str) -> Usage:
     return {index: tuple(value or 0 for value in usage) for index, *usage in connection.execute(query)}
 
 

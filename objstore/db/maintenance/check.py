@@ -17,6 +17,7 @@ from objstore.db import copy_check
 from objstore.db.connection import Busy, connect, retry_while_busy
 from objstore.db.file_copy import run_program
 from objstore.db.live_copy import is_large
+from objstore.db.sql import Connection
 
 _SIDE_FILES = ("-journal", "-wal", "-shm")
 """Files that SQLite would apply on top of the database file."""
@@ -93,7 +94,7 @@ def copy_problem(path: str) -> str:
     return "it fails SQLite's integrity check" if is_damaged else ""
 
 
-def problem_in(connection: sqlite3.Connection, *, is_quick: bool = False) -> str:
+def problem_in(connection: Connection, *, is_quick: bool = False) -> str:
     """Runs the integrity check on an open connection. Returns the problem, or "". Raises sqlite3.Error.
 
     The quick check does not compare indexes with their tables, although listings are read from an index.

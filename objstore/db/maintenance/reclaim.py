@@ -12,7 +12,6 @@ doc/formats/databases.md.
 
 from __future__ import annotations
 
-import sqlite3
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, NamedTuple
@@ -23,6 +22,7 @@ from objstore.db.container import shards
 from objstore.db.container.origins import reclaimable_through
 from objstore.db.database import Database
 from objstore.db.location import ACCOUNTS, CONTAINERS
+from objstore.db.sql import Connection
 from objstore.db.sync_points import has_idle_sync_points, oldest_update_s, remove_idle_sync_points
 
 PAGE_ROWS = 5000
@@ -72,7 +72,7 @@ class OldestEntries(NamedTuple):
 
 
 def oldest_entries(
-    connection: sqlite3.Connection, datadir: str, metadata: meta.Metadata, deleted_at: str | None
+    connection: Connection, datadir: str, metadata: meta.Metadata, deleted_at: str | None
 ) -> OldestEntries:
     """Returns the oldest entries, other than shard ranges. `deleted_at` is None unless the database is deleted."""
     table, column = _ROWS[datadir]
@@ -119,7 +119,7 @@ def _keeps_tombstones(database: Database) -> bool:
     return database.read(lambda connection: len(location.files()) > 1 or shards.awaits_rows(connection), fresh=False)
 
 
-def _page(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs, after: str, rows: int) -> _Page:
+def _page(connection: Connection, datadir: str, cutoffs: Cutoffs, after: str, rows: int) -> _Page:
     """Reads the next page of tombstones by name. The rows of one name, one for each policy, belong to the same page."""
     table, is_old = _ROWS[datadir][0], _is_old(connection, datadir)
     found = connection.execute(
@@ -130,7 +130,7 @@ def _page(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs, after:
     return _Page(after, last, any(is_due for _, is_due in found))
 
 
-def _purge(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs, page: _Page) -> int:
+def _purge(connection: Connection, datadir: str, cutoffs: Cutoffs, page: _Page) -> int:
     table, is_old = _ROWS[datadir][0], _is_old(connection, datadir)
     return connection.execute(
         f"DELETE FROM {table} WHERE deleted = 1 AND name > ? AND (? IS NULL OR name <= ?) AND {is_old}",
@@ -138,13 +138,13 @@ def _purge(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs, page:
     ).rowcount
 
 
-def _is_old(connection: sqlite3.Connection, datadir: str) -> str:
+def _is_old(connection: Connection, datadir: str) -> str:
     """Returns the condition for a tombstone that may be removed. Its parameter is the cutoff."""
     is_passed = f" AND ROWID <= {reclaimable_through(connection)}" if datadir == CONTAINERS else ""
     return f"{_ROWS[datadir][1]} < ?{is_passed}"
 
 
-def _has_more(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs) -> bool:
+def _has_more(connection: Connection, datadir: str, cutoffs: Cutoffs) -> bool:
     """Returns whether there is metadata, a sync point or a shard range to reclaim."""
     metadata = _metadata(connection, datadir)
     return (
@@ -154,7 +154,7 @@ def _has_more(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs) ->
     )
 
 
-def _reclaim_more(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs) -> None:
+def _reclaim_more(connection: Connection, datadir: str, cutoffs: Cutoffs) -> None:
     metadata = _metadata(connection, datadir)
     kept = meta.reclaimed(metadata, cutoffs.deleted)
     if len(kept) < len(metadata):
@@ -164,6 +164,6 @@ def _reclaim_more(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs
     remove_idle_sync_points(connection, cutoffs.idle)
 
 
-def _metadata(connection: sqlite3.Connection, datadir: str) -> meta.Metadata:
+def _metadata(connection: Connection, datadir: str) -> meta.Metadata:
     row = connection.execute(f"SELECT metadata FROM {_STAT[datadir]}").fetchone()
     return meta.parse(row[0]) if row is not None else {}

@@ -16,6 +16,7 @@ from urllib.parse import quote
 from objstore.db import metadata as meta
 from objstore.db.container import acknowledged
 from objstore.db.pending import records
+from objstore.db.sql import Connection
 
 READ_TIMEOUT_S = 25.0
 Row = Mapping[str, object]
@@ -76,7 +77,7 @@ def read_snapshot(path: Path) -> Snapshot:
         raise NotADatabase(f"not readable as an account's or container's .db file: {error}") from None
 
 
-def _read(connection: sqlite3.Connection, path: Path) -> Snapshot:
+def _read(connection: Connection, path: Path) -> Snapshot:
     """Reads all tables. Raises NotADatabase, sqlite3.Error, or ValueError for malformed metadata."""
     connection.execute("BEGIN")  # All tables are read from one snapshot.
     tables = {row["name"] for row in connection.execute("SELECT name FROM sqlite_master")}

@@ -7,7 +7,6 @@ database if that has not changed meanwhile. The ROWIDs and the replica's id stay
 from __future__ import annotations
 
 import os
-import sqlite3
 import time
 from contextlib import ExitStack, closing
 
@@ -15,6 +14,7 @@ from objstore.db.connection import connect, identity_of, retry_while_busy
 from objstore.db.database import Database
 from objstore.db.file_copy import has_room_for_copy, snapshot
 from objstore.db.live_copy import is_large
+from objstore.db.sql import Connection
 from objstore.runtime.disk.fs import Fs
 
 _FREE_SHARE = 0.5
@@ -33,7 +33,7 @@ def vacuum(database: Database) -> bool:
     if not database.read(_is_mostly_free, fresh=False) or not database.read_in_thread(has_room_for_copy, path):
         return False
 
-    def prepare() -> tuple[sqlite3.Connection, object, str]:
+    def prepare() -> tuple[Connection, object, str]:
         watcher = held.enter_context(closing(retry_while_busy(lambda: connect(path), time.sleep)))
         version = _version(watcher, path)
         return watcher, version, _compact_copy(shared.fs, path, held)
@@ -51,16 +51,16 @@ def vacuum(database: Database) -> bool:
         shared.threads.release(location.device_path, held.close)
 
 
-def _is_mostly_free(connection: sqlite3.Connection) -> bool:
+def _is_mostly_free(connection: Connection) -> bool:
     return _pragma(connection, "freelist_count") > _FREE_SHARE * _pragma(connection, "page_count")
 
 
-def _version(watcher: sqlite3.Connection, path: str) -> object:
+def _version(watcher: Connection, path: str) -> object:
     """Returns a value that changes when another connection commits, or when the file is replaced."""
     return identity_of(path), retry_while_busy(lambda: _pragma(watcher, "data_version"), time.sleep)
 
 
-def _pragma(connection: sqlite3.Connection, name: str) -> int:
+def _pragma(connection: Connection, name: str) -> int:
     return int(connection.execute(f"PRAGMA {name}").fetchone()[0])
 
 

@@ -28,6 +28,7 @@ from objstore.db.location import ACCOUNTS, CONTAINERS
 from objstore.db.merge import ContainerRow, ObjectRow
 from objstore.db.replication.policy_conflict import PolicyClaim, winner
 from objstore.db.rows import merge_container_rows, merge_object_rows
+from objstore.db.sql import Connection
 from objstore.db.stat_times import raise_time, valid_time
 from objstore.db.sync_points import INCOMING, max_row, note_original, raise_sync_points, sync_point, sync_points
 from objstore.runtime.disk.fs import Fs
@@ -41,7 +42,7 @@ T = TypeVar("T")
 _serials = count()
 
 
-def merge_remote_state(connection: sqlite3.Connection, datadir: str, remote: DatabaseState, now: str) -> None:
+def merge_remote_state(connection: Connection, datadir: str, remote: DatabaseState, now: str) -> None:
     """Merges a remote replica's timestamps, metadata and policy. If its rows equal ours, raises its sync point."""
     before = _info(connection, datadir)
     _merge_timestamps(connection, datadir, remote, now)
@@ -58,7 +59,7 @@ def merge_remote_state(connection: sqlite3.Connection, datadir: str, remote: Dat
         raise_sync_points(connection, [(remote.id, remote.max_row)])
 
 
-def is_behind(connection: sqlite3.Connection, datadir: str, remote: DatabaseState) -> bool:
+def is_behind(connection: Connection, datadir: str, remote: DatabaseState) -> bool:
     """Returns whether merge_remote_state() would change anything. Replicas usually agree, and then nothing is
     written."""
     ours = _info(connection, datadir)
@@ -73,7 +74,7 @@ def is_behind(connection: sqlite3.Connection, datadir: str, remote: DatabaseStat
     )
 
 
-def sync_reply(connection: sqlite3.Connection, datadir: str, remote_id: str, db_state: str) -> dict[str, Any]:
+def sync_reply(connection: Connection, datadir: str, remote_id: str, db_state: str) -> dict[str, Any]:
     """Returns the local state as the response to a `sync` from the replica with the id `remote_id`."""
     reply: dict[str, Any] = {
         **_info(connection, datadir)._asdict(),
@@ -91,7 +92,7 @@ def sync_reply(connection: sqlite3.Connection, datadir: str, remote_id: str, db_
     return reply
 
 
-def assign_new_id(connection: sqlite3.Connection, datadir: str, device: str) -> None:
+def assign_new_id(connection: Connection, datadir: str, device: str) -> None:
     """Turns a copied file into a replica of its own: it gets a new id, and all of the sender's rows count as merged."""
     stat = _STAT[datadir]
     row = connection.execute(f"SELECT id FROM {stat}").fetchone()
@@ -108,9 +109,7 @@ def assign_new_id(connection: sqlite3.Connection, datadir: str, device: str) -> 
         )
 
 
-def merge_database_file(
-    connection: sqlite3.Connection, other: sqlite3.Connection, datadir: str, now: str, after: int
-) -> None:
+def merge_database_file(connection: Connection, other: Connection, datadir: str, now: str, after: int) -> None:
     """Merges another replica's file into this one. `other` is only read, and only its rows above ROWID `after`."""
     theirs = _info(other, datadir)
     points = sync_points(other, INCOMING)
@@ -139,7 +138,7 @@ def merge_database_file(
 
 
 def _absorb_rows(
-    connection: sqlite3.Connection, other: sqlite3.Connection, datadir: str, after: int, through: int = (1 << 63) - 1
+    connection: Connection, other: Connection, datadir: str, after: int, through: int = (1 << 63) - 1
 ) -> int:
     """Merges the rows above `after` and returns the last ROWID. Reads in batches, so that writers never wait long."""
     kind: type[ContainerRow] | type[ObjectRow] = ContainerRow if datadir == ACCOUNTS else ObjectRow
@@ -204,7 +203,7 @@ def install_merged(database: Database, arrived: str, now: str) -> bool:
         if not _take(fs, arrived, own):
             return None
 
-        def change(connection: sqlite3.Connection) -> int:
+        def change(connection: Connection) -> int:
             assign_new_id(connection, location.datadir, location.device)
             absorb = partial(_absorb_rows, connection, other, location.datadir)
             fenced = seals.to_take_over(connection, retry_while_busy(partial(seals.read_ranges, other), time.sleep))
@@ -234,7 +233,7 @@ def install_merged(database: Database, arrived: str, now: str) -> bool:
     return merged is not None and database.locked(lambda: replace(merged))
 
 
-def _known_rows(connection: sqlite3.Connection, other: sqlite3.Connection, datadir: str) -> int:
+def _known_rows(connection: Connection, other: Connection, datadir: str) -> int:
     """Returns the ROWID up to which a received file has the rows of `other`, or -1 if they are few enough to merge."""
     own_id, last = retry_while_busy(lambda: (_info(other, datadir).id, max_row(other, _ROWS[datadir])), time.sleep)
     point = sync_point(connection, own_id)
@@ -259,7 +258,7 @@ def _take(fs: Fs, arrived: str, own: str) -> bool:
     return True
 
 
-def _change_file(fs: Fs, path: str, change: Callable[[sqlite3.Connection], T]) -> T:
+def _change_file(fs: Fs, path: str, change: Callable[[Connection], T]) -> T:
     """Runs one transaction on a file that is not in use yet, and then syncs the file."""
     connection = connect(path)
     try:
@@ -281,11 +280,11 @@ def _change_file(fs: Fs, path: str, change: Callable[[sqlite3.Connection], T]) -
     return value
 
 
-def _info(connection: sqlite3.Connection, datadir: str) -> Any:
+def _info(connection: Connection, datadir: str) -> Any:
     return broker.read_info(connection) if datadir == ACCOUNTS else container.read_info(connection)
 
 
-def _merge_timestamps(connection: sqlite3.Connection, datadir: str, remote: DatabaseState, now: str) -> None:
+def _merge_timestamps(connection: Connection, datadir: str, remote: DatabaseState, now: str) -> None:
     """Keeps the oldest creation and the newest PUT and DELETE, and records the time if the status changes as a
     result."""
     stat = _STAT[datadir]
@@ -304,7 +303,7 @@ def _merge_timestamps(connection: sqlite3.Connection, datadir: str, remote: Data
         )
 
 
-def _resolve_policy(connection: sqlite3.Connection, remote: DatabaseState, now: str) -> None:
+def _resolve_policy(connection: Connection, remote: DatabaseState, now: str) -> None:
     if remote.policy_index is None or remote.status_changed_at is None:
         return
     info = container.read_info(connection)

@@ -6,7 +6,6 @@ doc/formats/databases.md.
 
 from __future__ import annotations
 
-import sqlite3
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -18,6 +17,7 @@ from objstore.db.container import shards
 from objstore.db.container.generations import MapState
 from objstore.db.location import ACCOUNTS
 from objstore.db.merge import ContainerRow, ObjectRow
+from objstore.db.sql import Connection
 from objstore.db.sync_points import OUTGOING, max_row, sync_point, sync_points
 
 _TABLES = {True: ("container", ContainerRow._fields), False: ("object", ObjectRow._fields)}
@@ -81,13 +81,13 @@ class LocalState:
         return [*arguments, self.status_changed_at, self.count, self.policy_index] if with_policy else arguments
 
 
-def local_state(connection: sqlite3.Connection, datadir: str) -> LocalState:
+def local_state(connection: Connection, datadir: str) -> LocalState:
     """Reads the state of a database in one transaction. Raises database.MissingStat."""
     with read_transaction(connection):
         return _state(connection, datadir == ACCOUNTS)
 
 
-def _state(connection: sqlite3.Connection, is_account: bool) -> LocalState:
+def _state(connection: Connection, is_account: bool) -> LocalState:
     info: Any = broker.read_info(connection) if is_account else container.read_totals(connection)
     shard_max_row = -1 if is_account else max_row(connection, "shard_range")
     return LocalState(
@@ -112,7 +112,7 @@ def _state(connection: sqlite3.Connection, is_account: bool) -> LocalState:
     )
 
 
-def rows_after(connection: sqlite3.Connection, datadir: str, row_id: int, count: int) -> list[dict[str, Any]]:
+def rows_after(connection: Connection, datadir: str, row_id: int, count: int) -> list[dict[str, Any]]:
     """Returns up to `count` rows above `row_id` in order of ROWID, in the form that merge_items carries."""
     table, columns = _TABLES[datadir == ACCOUNTS]
     names = ("ROWID", *columns)
@@ -122,7 +122,7 @@ def rows_after(connection: sqlite3.Connection, datadir: str, row_id: int, count:
     return [dict(zip(names, row, strict=True)) for row in found]
 
 
-def row_keys(connection: sqlite3.Connection, first: int, last: int) -> list[tuple[str, str, int]]:
+def row_keys(connection: Connection, first: int, last: int) -> list[tuple[str, str, int]]:
     """Returns the name, timestamps and policy of a container's rows in a range of ROWIDs, in order of ROWID.
 
     Merging a row changes nothing in a replica that has a row with the same three values.
@@ -131,9 +131,7 @@ def row_keys(connection: sqlite3.Connection, first: int, last: int) -> list[tupl
     return connection.execute(query, (first, last)).fetchall()
 
 
-def row_ids_and_keys(
-    connection: sqlite3.Connection, after: int, count: int
-) -> tuple[list[int], list[tuple[str, str, int]]]:
+def row_ids_and_keys(connection: Connection, after: int, count: int) -> tuple[list[int], list[tuple[str, str, int]]]:
     """Returns the ROWIDs and the row_keys() of up to `count` rows above a ROWID."""
     with read_transaction(connection):
         found = connection.execute("SELECT ROWID FROM object WHERE ROWID > ? ORDER BY ROWID LIMIT ?", (after, count))
@@ -141,7 +139,7 @@ def row_ids_and_keys(
         return row_ids, row_keys(connection, row_ids[0], row_ids[-1]) if row_ids else []
 
 
-def rows_among(connection: sqlite3.Connection, row_ids: Sequence[int]) -> list[dict[str, Any]]:
+def rows_among(connection: Connection, row_ids: Sequence[int]) -> list[dict[str, Any]]:
     """Works like rows_after(), for those of a container's rows with these ROWIDs that still exist."""
     names = ("ROWID", *ObjectRow._fields)
     listed = ",".join(f"{row_id:d}" for row_id in row_ids)
@@ -149,12 +147,12 @@ def rows_among(connection: sqlite3.Connection, row_ids: Sequence[int]) -> list[d
     return [dict(zip(names, row, strict=True)) for row in found]
 
 
-def has_rows(connection: sqlite3.Connection, datadir: str) -> bool:
+def has_rows(connection: Connection, datadir: str) -> bool:
     """Returns whether the database has any row, including tombstones."""
     table, _ = _TABLES[datadir == ACCOUNTS]
     return connection.execute(f"SELECT 1 FROM {table} LIMIT 1").fetchone() is not None
 
 
-def last_pushed_row_id(connection: sqlite3.Connection, remote_id: str) -> int:
+def last_pushed_row_id(connection: Connection, remote_id: str) -> int:
     """Returns the highest ROWID that is known to have been pushed to a replica, or -1."""
     return sync_point(connection, remote_id, OUTGOING)

@@ -13,7 +13,6 @@ The functions block, and run in native threads.
 from __future__ import annotations
 
 import os
-import sqlite3
 import time
 import zlib
 from contextlib import suppress
@@ -34,6 +33,7 @@ from objstore.db.maintenance.reclaim import OldestEntries, oldest_entries
 from objstore.db.pending import records
 from objstore.db.replication.outbound import local_state
 from objstore.db.scanner import UnreadableDatabase, read_file
+from objstore.db.sql import Connection
 from objstore.runtime.disk.change_tokens import STABLE_AFTER_S, boot_id
 from objstore.wire.replication.database_summaries import DatabaseSummary
 
@@ -107,11 +107,11 @@ def merge_pending(database: Database) -> Overview | None:
     """
     location = database.location
 
-    def identify(connection: sqlite3.Connection) -> tuple[list[str], int]:
+    def identify(connection: Connection) -> tuple[list[str], int]:
         files = location.files()
         return files, os.stat(files[-1]).st_ino if files else 0
 
-    def read(connection: sqlite3.Connection) -> Overview | None:
+    def read(connection: Connection) -> Overview | None:
         with read_transaction(connection):  # Its lock keeps writers out until the overview is stored.
             found = read_overview(connection, location.datadir)
             if found is not None:
@@ -140,7 +140,7 @@ def store(path: str, inode: int, overview: Overview) -> None:
                 attributes.write(path, _ATTRIBUTE, _key(status), overview)
 
 
-def read_overview(connection: sqlite3.Connection, datadir: str) -> Overview | None:
+def read_overview(connection: Connection, datadir: str) -> Overview | None:
     """Reads the overview in the caller's transaction. Returns None if the database has shard ranges."""
     summary = _read(connection, datadir)
     return summary and Overview(summary, read_info(connection) if datadir == CONTAINERS else None)
@@ -171,7 +171,7 @@ def _decoded(value: Any) -> Overview | None:
         return None
 
 
-def _read(connection: sqlite3.Connection, datadir: str) -> LocalSummary | None:
+def _read(connection: Connection, datadir: str) -> LocalSummary | None:
     state = local_state(connection, datadir)
     if state.shard_max_row >= 0 and not shards.is_plain_shard(connection):
         return None

@@ -44,6 +44,7 @@ from objstore.db.location import Location
 from objstore.db.maintenance.reclaim import Cutoffs, reclaim
 from objstore.db.replication import outbound
 from objstore.db.replication.outbound import LocalState
+from objstore.db.sql import Connection
 from objstore.peers.database_replication import DatabaseLocation
 from objstore.replication.backfill import Backfill, StalePartitions
 from objstore.replication.databases.comparison import PartitionProgress, SummaryComparison
@@ -165,7 +166,7 @@ class ReplicationHooks(Protocol):
         immediately."""
         ...
 
-    def may_go(self, connection: sqlite3.Connection) -> bool:
+    def may_go(self, connection: Connection) -> bool:
         """Returns whether a database that was deleted long ago has no outstanding work, and so may be removed."""
         ...
 

@@ -13,7 +13,6 @@ interrupted, because a sync point is raised only after its rows are durable on t
 from __future__ import annotations
 
 import os
-import sqlite3
 from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -34,6 +33,7 @@ from objstore.db.live_copy import is_large
 from objstore.db.location import CONTAINERS
 from objstore.db.replication import inbound, outbound
 from objstore.db.replication.outbound import LocalState
+from objstore.db.sql import Connection
 from objstore.db.sync_points import OUTGOING, original_of, raise_sync_points
 from objstore.peers.database_replication import (
     CallSucceeded,
@@ -178,7 +178,7 @@ class DatabaseSender:
         A row that changes gets a new ROWID, so send() may have missed it in both its forms.
         """
 
-        def read(connection: sqlite3.Connection, after: int) -> list[dict[str, Any]] | None:
+        def read(connection: Connection, after: int) -> list[dict[str, Any]] | None:
             with read_transaction(connection):
                 is_same = outbound.local_state(connection, datadir).id == state.id
                 return outbound.rows_after(connection, datadir, after, self.limits.per_diff) if is_same else None
@@ -344,7 +344,7 @@ class _Exchange:
         return self.database.read(lambda connection: outbound.has_rows(connection, CONTAINERS), fresh=False)
 
     def _has_rows_for_replicas(self) -> bool:
-        def read(connection: sqlite3.Connection) -> bool:
+        def read(connection: Connection) -> bool:
             if (managed := shards.map_state(connection)).generation:
                 return not managed.is_retired
             return may_send_rows(shards.own_range(connection), bool(shards.read_ranges(connection)))

@@ -5,7 +5,6 @@ A root's table has the counts of its shards, so the shards themselves are not ex
 
 from __future__ import annotations
 
-import sqlite3
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -25,6 +24,7 @@ from objstore.db.container.broker import read_totals
 from objstore.db.location import CONTAINERS, Location
 from objstore.db.replication.summary import committed_stat_of
 from objstore.db.scanner import RESULTS_MAX, DatabaseScanner, UnreadableDatabase, read_file
+from objstore.db.sql import Connection
 from objstore.ring.local import local_devices
 from objstore.ring.model import Ring
 from objstore.runtime.clock import Clock
@@ -93,7 +93,7 @@ class RootDiscovery:
             return None
         return read_file(path, partial(self._read, location.hash))
 
-    def _read(self, hash_hex: str, connection: sqlite3.Connection) -> LocalRoot | None:
+    def _read(self, hash_hex: str, connection: Connection) -> LocalRoot | None:
         info = read_totals(connection)
         # The other system accounts have shards, registers, and queues whose rows do not come from object writes.
         if info.account.startswith(SYSTEM_ACCOUNT) and info.account != BODIES_ACCOUNT:
