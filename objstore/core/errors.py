@@ -15,6 +15,7 @@ __all__ = [
     "ClientTooSlow",
     "Conflict",
     "Corrupt",
+    "Damaged",
     "DeviceUnavailable",
     "DomainError",
     "DriveFull",
@@ -159,6 +160,16 @@ class Corrupt(DomainError):
         super().__init__(f"{path}: {reason}")
         self.path = path
         self.reason = reason
+
+
+class Damaged(DomainError):
+    """A request needs stored data that is lost or damaged, and has found no intact copy.
+
+    subject: What is damaged, in words that a client may see, such as "The object".
+    """
+
+    def __init__(self, subject: str) -> None:
+        super().__init__(f"{subject} is damaged, and no intact copy is available. An operator can run objstore check.")
 
 
 class RetryNeeded(DomainError):

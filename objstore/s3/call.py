@@ -20,7 +20,7 @@ from objstore.authz.reasons import PolicyRefusal
 from objstore.authz.removal import RemovalRefused
 from objstore.authz.s3_acl import owner_of
 from objstore.core.encryption import EncryptionRefused
-from objstore.core.errors import BadRequest, BodyTooLarge, DomainError, RetryNeeded
+from objstore.core.errors import BadRequest, BodyTooLarge, Damaged, DomainError, RetryNeeded
 from objstore.core.http.headers import environ_key
 from objstore.core.http.ranges import unsatisfied
 from objstore.core.info import ContainerInfo
@@ -403,7 +403,7 @@ def _message_of(cause: DomainError | None) -> str:
         return quota_message(
             replace(each, name="bucket's quota") if each.name == CONTAINER_QUOTA else each for each in cause.breaches
         )
-    if isinstance(cause, RemovalRefused | EventQueueError | PolicyRefusal | RetryNeeded):
+    if isinstance(cause, RemovalRefused | EventQueueError | PolicyRefusal | RetryNeeded | Damaged):
         return str(cause)
     if isinstance(cause, BadRequest):
         reason = cause.reason.encode("utf-8", "replace")  # It may quote a value that is long or is not UTF-8.

@@ -11,7 +11,8 @@
 Every server returns 400 for an invalid path or timestamp, 412 for a path that is not UTF-8, and 405 for an unknown
 method. It returns 507 if the drive is unmounted, full or failing, and the sender then skips that drive for a while. A
 full drive adds `X-Backend-Objstore-Full: yes`, and is not skipped, because it serves reads and deletions. For an
-unknown policy, an object server returns 503 and a container server 400.
+unknown policy, an object server returns 503 and a container server 400. A 503 with
+`X-Backend-Objstore-Damaged: yes` says that the drive has lost the requested data, and is no fault of the server.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ TRANSACTION = "x-trans-id"
 ALLOW_RESERVED = "x-backend-allow-reserved-names"
 USES_RESERVE = "x-backend-objstore-uses-reserve"
 DRIVE_FULL = "x-backend-objstore-full"
+DAMAGED = "x-backend-objstore-damaged"
 MAY_END_EARLY = "x-backend-objstore-may-end-early"
 """With this header, a filter accepts a short page of a listing from the proxy (NEXT_MARKER in core/undo.py)."""
 _POLICY_INDEX = title(POLICY_INDEX)

@@ -9,9 +9,9 @@ from objstore.core.errors import DomainError
 from objstore.core.listing import OverLimit
 from objstore.http.status import CLIENT_CLOSED_REQUEST, HTTPStatus
 from objstore.http.wsgi.listing import NotAcceptable
-from objstore.http.wsgi.response import Response, plain
+from objstore.http.wsgi.response import TEXT, Response, plain, response_for_error
 from objstore.wire.object_read import CHANGED
-from objstore.wire.request import DRIVE_FULL
+from objstore.wire.request import DAMAGED, DRIVE_FULL
 
 _STATUS: tuple[tuple[type[Exception], int], ...] = (
     (errors.InvalidName, HTTPStatus.PRECONDITION_FAILED),
@@ -28,6 +28,7 @@ _STATUS: tuple[tuple[type[Exception], int], ...] = (
     (errors.NotFound, HTTPStatus.NOT_FOUND),
     (errors.NameCollision, HTTPStatus.FORBIDDEN),
     (errors.Corrupt, HTTPStatus.NOT_FOUND),
+    (errors.Damaged, HTTPStatus.SERVICE_UNAVAILABLE),
     (errors.UnknownPolicy, HTTPStatus.SERVICE_UNAVAILABLE),
     (errors.LockTimeout, HTTPStatus.SERVICE_UNAVAILABLE),
     (errors.PowerMismatch, HTTPStatus.SERVICE_UNAVAILABLE),
@@ -49,11 +50,20 @@ def error_response(error: Exception) -> Response | None:
     status = status_of(error)
     if status is None:
         return None
+    if isinstance(error, errors.Damaged):
+        return damaged(error)
     headers = {DRIVE_FULL: "yes"} if isinstance(error, errors.DriveFull) else {}
     timestamp = getattr(error, "timestamp", None)
     if timestamp is not None:
         headers[CHANGED] = timestamp.internal
     return plain(status, str(error), headers)
+
+
+def damaged(error: errors.Damaged) -> Response:
+    """Returns a 503 whose cause reaches S3 clients, and whose header tells other servers that it comes from damage."""
+    response = response_for_error(HTTPStatus.SERVICE_UNAVAILABLE, error, TEXT)
+    response.headers[DAMAGED] = "yes"
+    return response
 
 
 def refused(error: DomainError, headers: Mapping[str, str]) -> Response:
