@@ -48,6 +48,7 @@ from objstore.core.policy import (
     Policies,
     Policy,
 )
+from objstore.core.stored_formats import LATEST_FORMAT
 from objstore.core.traffic import HostNetwork, TrafficMode
 
 FILE_NAME = "swift.conf"
@@ -137,7 +138,7 @@ class OwnSettings(Settings):
     )
     stored_format: int = setting(
         "4",
-        number(4, 5),
+        number(4, LATEST_FORMAT),
         "The newest format in which servers store data. With 5, buckets on packed policies keep their versions in the "
         "native format, which Swift and release 0.4 cannot read. A new cluster with a packed policy has 5. Change it "
         "with `objstore config set`, which checks all nodes and buckets.",

@@ -14,8 +14,8 @@ import re
 
 import pytest
 
-STORED_FORMAT = int(os.environ.get("OBJSTORE_TEST_FORMAT", "5"))
-_FORMATS_OF_MARKERS = {"swift_format": [4], "native_format": [5], "both_formats": [4, 5]}
+STORED_FORMAT = int(os.environ.get("OBJSTORE_TEST_FORMAT", "6"))
+_FORMATS_OF_MARKERS = {"swift_format": [4], "native_format": [6], "both_formats": [4, 6]}
 
 
 @pytest.fixture(scope="module")

@@ -26,8 +26,8 @@ from objstore.cluster.state.membership import Membership
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.trust.token_store import TokenRefused, TokenStore
 from objstore.config.cluster import load_cluster
-from objstore.core.entries import ENTRIES_FORMAT
 from objstore.core.errors import DomainError
+from objstore.core.stored_formats import LATEST_FORMAT
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import is_safe_name
@@ -68,7 +68,7 @@ class Applicant:
     ports: dict[str, int]
     drives: dict[str, int]
     replaces: str = ""
-    readable_format: int = ENTRIES_FORMAT
+    readable_format: int = LATEST_FORMAT
 
     def to_json(self) -> bytes:
         fields: dict[str, Any] = {name: getattr(self, name) for name in self.__dataclass_fields__}
@@ -121,7 +121,7 @@ class NodeAdmission:
         self._expected: dict[str, float] = {}
 
     def secrets(
-        self, token_id: str, secret: str, address: str, readable_format: int = ENTRIES_FORMAT
+        self, token_id: str, secret: str, address: str, readable_format: int = LATEST_FORMAT
     ) -> tuple[SharedSecrets, Members]:
         """Redeems a join token and returns the cluster's secrets and members. `address` is the caller's.
 

@@ -46,7 +46,7 @@ from objstore.cluster.trust.cluster_key import parse as parse_key
 from objstore.cluster.trust.join_token import Token
 from objstore.config.cluster import load_cluster
 from objstore.consistency.sync_state import mark_stale
-from objstore.core.entries import ENTRIES_FORMAT
+from objstore.core.stored_formats import LATEST_FORMAT
 from objstore.http.status import HTTPStatus, is_success
 from objstore.ring.formats.ring_file import read as read_ring
 from objstore.ring.identity.drive_label import DriveLabel, remove_labels
@@ -184,7 +184,7 @@ def _require_local(ip: str, plan: JoinPlan) -> None:
 
 
 def _redeem_token(peer: AgentPeer, token: Token, node_id: str) -> tuple[SharedSecrets, Members]:
-    fields = {"id": token.id, "secret": token.secret, "node": node_id, "readable_format": ENTRIES_FORMAT}
+    fields = {"id": token.id, "secret": token.secret, "node": node_id, "readable_format": LATEST_FORMAT}
     body = json.dumps(fields).encode()
     response = exchange(peer, "POST", "/v1/join", {}, body, timeout_s=_JOIN_S, answer_max=_RESPONSE_BYTES_MAX)
     if not is_success(response.status):

@@ -16,6 +16,7 @@ from objstore.config.factories import DAEMON_GROUP, installed
 from objstore.config.filters import default_pipeline, filters_of
 from objstore.core.entries import ENTRIES_FORMAT
 from objstore.core.policy import PACKED_ENGINE, ErasureScheme
+from objstore.core.stored_formats import LATEST_FORMAT
 
 _WIDTH = 96
 
@@ -121,10 +122,10 @@ consistency = strong
 cluster_traffic = {traffic}
 """
 
-_STORED_FORMAT = f"""\
+_STORED_FORMAT = """\
 # Buckets keep their versions in the native format, which needs strong consistency. Do not edit either line: run
 # objstore config set DIR NAME=VALUE, which first checks that no bucket depends on it.
-stored_format = {ENTRIES_FORMAT}
+stored_format = {}
 """
 
 
@@ -148,7 +149,7 @@ def swift_conf(
     encrypts_traffic: bool = False,
     engines: Sequence[str] = (),
     schemes: Sequence[ErasureScheme | None] = (),
-    readable_format: int = ENTRIES_FORMAT,
+    readable_format: int = LATEST_FORMAT,
 ) -> str:
     """Returns the text of swift.conf.
 
@@ -164,7 +165,9 @@ def swift_conf(
         text += EngineStage(engines[index]).lines() if engines else ""
     text += _OWN.format(traffic="encrypted" if encrypts_traffic else "authenticated")
     # A cluster without a packed policy would gain nothing from the line, which excludes the nodes of release 0.4.
-    return text + (_STORED_FORMAT if PACKED_ENGINE in engines and readable_format >= ENTRIES_FORMAT else "")
+    if PACKED_ENGINE in engines and readable_format >= ENTRIES_FORMAT:
+        text += _STORED_FORMAT.format(min(readable_format, LATEST_FORMAT))
+    return text
 
 
 def proxy_conf(

@@ -28,8 +28,8 @@ from objstore.config.errors import ConfigError, ConfigProblem, with_location
 from objstore.config.inifile import DEFAULT, read_ini
 from objstore.config.server import ServerSettings
 from objstore.consistency.fault_tolerance import database_replicas_for
-from objstore.core.entries import ENTRIES_FORMAT
 from objstore.core.policy import PACKED_ENGINE, ErasureScheme
+from objstore.core.stored_formats import LATEST_FORMAT
 from objstore.erasure.library import unavailable_reason
 from objstore.ring.identity.drive_label import read_labels
 from objstore.runtime.disk.devices import LINKED_DATA
@@ -224,7 +224,7 @@ def _make_drives(devices: Path, plan: InitPlan, fs: Fs) -> None:
         fs.sync_directory(str(devices))
 
 
-def write_shared(etc: Path, plan: InitPlan, admin: Admin, readable_format: int = ENTRIES_FORMAT) -> None:
+def write_shared(etc: Path, plan: InitPlan, admin: Admin, readable_format: int = LATEST_FORMAT) -> None:
     """Writes swift.conf and the proxy's file, with new secrets.
 
     `admin` owns an ordinary account. A second user administers the cluster, so that the keys which applications use for

@@ -322,7 +322,7 @@ def limits_of(table, column):
 
 @pytest.mark.parametrize("column", COLUMNS, ids=" ".join)
 def test_no_operation_needs_more_messages_than_the_table_allows(messages, stored_format, column):
-    limits, received = limits_of(NATIVE_LIMITS if stored_format == 5 else LIMITS, column), messages[column]
+    limits, received = limits_of(NATIVE_LIMITS if stored_format >= 5 else LIMITS, column), messages[column]
     assert {operation for operation in received if received[operation]} == limits.keys()
     excesses = [
         "\n    ".join([f"{operation}: {len(received[operation])} messages instead of {limit}", *received[operation]])

@@ -23,7 +23,7 @@ def test_a_swift_put_replaces_the_null_version_while_versioning_is_suspended(nod
 
     assert world.s3.swift.put(f"/v1/AUTH_a/{bucket}/k", body=b"new").status == 201
     listed = world.s3("GET", bucket, query={"versions": ""}).texts("VersionId")
-    if nodes.stored_format == 5 and not null_is_marker:  # The native format keeps a noncurrent one under its timestamp.
+    if nodes.stored_format >= 5 and not null_is_marker:  # The native format keeps a noncurrent one under its timestamp.
         assert world.s3("GET", bucket, "k", query={"versionId": listed.pop()}).body == b"from before versioning"
     assert listed == ["null", kept]
 

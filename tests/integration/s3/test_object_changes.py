@@ -153,7 +153,7 @@ def test_the_response_names_the_version_that_has_got_the_tags(s3, stored_format,
     named = s3("PUT", bucket, "k", query={"tagging": ""}, body=TAGS).headers["x-amz-version-id"]
     tags = {each: s3("GET", bucket, "k", query={"tagging": "", "versionId": each}).body for each in versions}
     # In the native format, the POST itself finds the current version, as there is no link to read first.
-    expected = versions[is_early or stored_format == 5]
+    expected = versions[is_early or stored_format >= 5]
     assert [each for each in versions if b"scanned" in tags[each]] == [named] == [expected]
 
 

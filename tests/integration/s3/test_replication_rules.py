@@ -220,4 +220,4 @@ def test_swifts_restore_adds_a_version_only_where_it_has_to_travel(stored_format
     first, _ = (site.s3(OWNER, "PUT", f"/{bucket}/k", body).headers["x-amz-version-id"] for body in (b"1", b"2"))
     assert site.swift(OWNER, "PUT", f"/{bucket}/k", query=f"version-id={first}").status == 201
     current = site.s3(OWNER, "GET", f"/{bucket}/k")
-    assert (current.body, current.headers["x-amz-version-id"] != first) == (b"1", is_replicated or stored_format == 5)
+    assert (current.body, current.headers["x-amz-version-id"] != first) == (b"1", is_replicated or stored_format >= 5)

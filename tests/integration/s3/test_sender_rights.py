@@ -136,7 +136,7 @@ def test_a_newer_replica_does_not_destroy_the_targets_own_object(stored_format, 
     permit(target, "PutObject", "DeleteObject", "DeleteObjectVersion")
     assert target.take(source, source.put(b"newest"), who=SENDER) == ["applied"]
     # The native format has kept the object by giving it an id, so it is no longer the null version that is replaced.
-    assert [row[5] for row in target.history()[0]] == (["6", "3"] if mode and stored_format == 5 else ["6"])
+    assert [row[5] for row in target.history()[0]] == (["6", "3"] if mode and stored_format >= 5 else ["6"])
 
 
 @pytest.mark.long

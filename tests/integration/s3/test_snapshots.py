@@ -442,7 +442,7 @@ def test_expiry_removes_objects_from_the_bucket_but_not_from_a_snapshot(tmp_path
         bucket.snapshot()
         expiry.wait_for_queue(2)
         nodes.let_days_pass(1)
-        if stored_format == 5:
+        if stored_format >= 5:
             assert bucket.contents() == {"null": b"", "versioned": b""}
         expiry.run()
         # In Swift's format, it stays until it has been copied to a version.

@@ -241,7 +241,7 @@ def test_a_bucket_with_versions_is_kept_although_its_root_still_counts_a_deleted
     nodes.refuses = lambda kind, node, environ: environ.get("HTTP_USER_AGENT", "").startswith("container-server")
     assert [swift.delete(f"{PATH}/{name}").status for name in "az"] == [204, 204]
     assert swift.delete(PATH).status == 409
-    container = "c" if nodes.stored_format == 5 else versions_container("c")
+    container = "c" if nodes.stored_format >= 5 else versions_container("c")
     assert len(mover.stored("c")) == 4 and {name for name, _ in mover.stored("c")} == {container}
 
 

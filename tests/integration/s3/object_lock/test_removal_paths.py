@@ -48,7 +48,7 @@ RESERVED = {"x-backend-allow-reserved-names": "true"}
 
 
 def stored_names(nodes, locked, version):
-    if nodes.stored_format == 5:
+    if nodes.stored_format >= 5:
         return "AUTH_a", locked.name, entry_name("k", Timestamp.parse(version))
     return "AUTH_a", versions_container(locked.name), version_name("k", Timestamp.parse(version))
 

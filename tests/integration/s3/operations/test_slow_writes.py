@@ -43,7 +43,7 @@ def slowly(nodes, s3, monkeypatch):
 
     def send(method, path, query, headers, body, stalls_at, meanwhile=lambda: None):
         stalled, resumed = green.Future(), green.Future()
-        if stalls_at == VERSION_PUT and nodes.stored_format == 5:
+        if stalls_at == VERSION_PUT and nodes.stored_format >= 5:
             stalls_at = "PUT", path
 
         def stall(environ):
