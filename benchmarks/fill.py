@@ -13,7 +13,6 @@ from __future__ import annotations
 import hashlib
 import multiprocessing
 import os
-import sqlite3
 import time
 import uuid
 from collections.abc import Callable, Iterator, Sequence
@@ -33,6 +32,7 @@ from objstore.db.kind import DatabaseKind
 from objstore.db.location import Location
 from objstore.db.merge import ContainerRow, ObjectRow
 from objstore.db.rows import merge_container_rows, merge_object_rows
+from objstore.db.sql import Connection
 from objstore.db.sync_points import INCOMING, max_row, raise_sync_points
 from objstore.replication.in_sync_cache import InSyncCache
 from objstore.ring.formats.ring_file import load
@@ -129,7 +129,7 @@ def add_listing(directory: ClusterDirectory, name: str, names: Sequence[str]) ->
     disks = _Disks(directory)
     etag = hashlib.md5(BODY, usedforsecurity=False).hexdigest()
 
-    def initialize(connection: sqlite3.Connection, new_id: str) -> None:
+    def initialize(connection: Connection, new_id: str) -> None:
         container.initialize(connection, ACCOUNT, name, now, now, 0, new_id, {})
         for start in range(0, len(names), _ROWS_AT_ONCE):
             rows = [
@@ -240,7 +240,7 @@ class _Disks:
             rows.append(ObjectRow(each, now.internal, size, _CONTENT_TYPE, etag, int(is_deleted), 0))
         live = sum(not row.deleted for row in rows)
 
-        def initialize(connection: sqlite3.Connection, new_id: str) -> None:
+        def initialize(connection: Connection, new_id: str) -> None:
             container.initialize(connection, ACCOUNT, name, now, now, 0, new_id, {})
             merge_object_rows(connection, rows)
             connection.execute(
@@ -260,7 +260,7 @@ class _Disks:
                 ContainerRow(container_name(number), now.internal, "0", live, live * contents.object_bytes, 0, 0)
             )
 
-        def initialize(connection: sqlite3.Connection, new_id: str) -> None:
+        def initialize(connection: Connection, new_id: str) -> None:
             broker.initialize(connection, ACCOUNT, now, now, new_id, {})
             merge_container_rows(connection, rows)
 
@@ -307,7 +307,7 @@ class _Disks:
             os.link(f"{self._device('object', first)}/{below}/{file}", f"{target}/{file}")
 
     def add_database(
-        self, kind: DatabaseKind, names: tuple[str, ...], initialize: Callable[[sqlite3.Connection, str], None]
+        self, kind: DatabaseKind, names: tuple[str, ...], initialize: Callable[[Connection, str], None]
     ) -> None:
         """Builds a database once, in memory, and writes it to each primary. The replicas differ only in their
         fixed-length id and their sync points."""

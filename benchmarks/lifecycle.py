@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import argparse
 import os
-import sqlite3
 import subprocess
 import sys
 import tempfile
@@ -27,6 +26,7 @@ from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import follow_up_timestamp, version_name, versions_container
 from objstore.daemon import recon
+from objstore.db.sql import Connection
 from tests.s3.client import Client
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster
@@ -86,7 +86,8 @@ def _fill(cluster: Cluster, count: int, *, is_versioned: bool) -> None:
             hidden: ((version_name(name, at), at.internal, _SIZE_BYTES, _MD5) for name, at in objects),
         }
     for path in cluster.device_path(cluster.nodes[0]).glob("containers/*/*/*/*.db"):
-        with closing(sqlite3.connect(path, timeout=60)) as connection, connection:
+        with closing(Connection(path, timeout_s=60)) as connection, connection:
+            connection.execute("BEGIN IMMEDIATE")
             connection.create_function("chexor", 3, lambda old, name, timestamp: old)
             container = connection.execute("SELECT container FROM container_info").fetchone()[0]
             connection.executemany(_INSERT, rows.pop(container, ()))

@@ -1035,6 +1035,7 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "objstore.container.report_state": {"Facts": "ReportState", "facts": "current_state"},
     "objstore.container.reporter": {"Reports": "CountReporter"},
+    "objstore.container.template": {"CAN_COPY": "objstore.compatibility.retired:CAN_COPY"},
     "objstore.core.change_tokens": {"STAMP_BYTES": "TOKEN_BYTES", "UNSETTLED": "UNSTABLE"},
     "objstore.core.errors": {"WrongBody": "EtagMismatch"},
     "objstore.core.events.rules": {"matching_rule": "objstore.compatibility.retired_calls:matching_rule"},

@@ -38,6 +38,7 @@ Run = tuple[str | None, ...]
 COMMIT_S = 0.5
 SLOW_S = 1.0
 WARY_S = 10.0
+CAN_COPY = True
 
 
 def verified_into(

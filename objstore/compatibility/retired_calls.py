@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import sqlite3
 from collections.abc import Callable, Collection, Container, Mapping
 from inspect import signature
 from typing import Any
@@ -15,6 +14,7 @@ from objstore.core.events.rules import NotificationRule, matching_rules
 from objstore.core.part_power import HASH_BITS
 from objstore.db.account.broker import AccountPolicyUsage
 from objstore.db.container.moved import move_in
+from objstore.db.sql import Connection
 from objstore.proxy.services import RingLocation, Services
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.storage.address import ObjectAddress
@@ -100,7 +100,7 @@ def matching_rule(sysmeta: Mapping[str, str], event: str, key: str) -> Notificat
     return next(iter(matching_rules(sysmeta, event, key)), None)
 
 
-def read_move(connection: sqlite3.Connection) -> BucketMove | None:
+def read_move(connection: Connection) -> BucketMove | None:
     row = connection.execute("SELECT metadata FROM container_info").fetchone()
     return None if row is None else move_in(row[0])
 

@@ -20,9 +20,6 @@ from objstore.db.location import CONTAINERS
 from objstore.db.replication.summary import read_overview, store
 from objstore.db.sql import Connection
 
-CAN_COPY = hasattr(Connection, "serialize")
-"""SQLite before 3.36 is usually built without serialize()."""
-
 
 class ContainerTemplate:
     """The template of one process. Only the event loop may use it."""
@@ -41,9 +38,6 @@ class ContainerTemplate:
         timestamp: The time of the PUT, which is also the creation time. With the time of each server's own clock, the
         replicas of every new container would differ.
         """
-        if not CAN_COPY:
-            is_created = broker.create(account, container, timestamp, timestamp, policy_index, items)
-            return broker.info() if is_created else None
         connection, new_id = self._connection, new_replica_id(broker.database)
         connection.execute("BEGIN")
         try:

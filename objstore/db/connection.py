@@ -25,7 +25,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TypeVar
-from urllib.parse import quote
 
 from objstore.db import listing_row
 from objstore.db.sql import Connection
@@ -95,10 +94,7 @@ def connect(path: str, *, create: bool = False) -> Connection:
 
     A missing file is created only if `create` is true. Raises sqlite3.Error.
     """
-    mode = "rwc" if create else "rw"
-    connection = sqlite3.connect(
-        f"file:{quote(path)}?mode={mode}", uri=True, timeout=0, isolation_level=None, check_same_thread=False
-    )
+    connection = Connection(path, "rwc" if create else "rw")
     try:
         connection.execute("PRAGMA synchronous = EXTRA")
         connection.execute("PRAGMA temp_store = MEMORY")
@@ -152,14 +148,15 @@ def keep_changes_in_memory(connection: Connection) -> None:
 
 @functools.cache
 def leaves_directory_unsynced() -> bool:
-    """Returns whether SQLite was built with SQLITE_DISABLE_DIRSYNC, as it is on RHEL, Rocky and Fedora.
+    """Returns whether SQLite was built with SQLITE_DISABLE_DIRSYNC.
 
-    In that case the caller has to sync the database's directory after a commit, or the journal may reappear.
+    The wheels of APSW are not, but RHEL and Fedora build their own packages so. In that case the caller has to sync
+    the database's directory after a commit, or the journal may reappear.
 
     Such a build also omits the directory sync when it creates the journal. That is harmless: SQLite syncs the journal
     itself, and ext4, XFS and Btrfs make the name of a new file durable together with the file.
     """
-    connection = sqlite3.connect(":memory:")
+    connection = Connection(":memory:")
     try:
         return ("DISABLE_DIRSYNC",) in connection.execute("PRAGMA compile_options").fetchall()
     finally:

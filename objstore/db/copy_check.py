@@ -1,7 +1,7 @@
 """Runs SQLite's integrity check on a private copy of a large database, with a low priority.
 
-SQLite 3.40 reads all pages without calling the progress handler, so the check cannot be paced. This module is therefore
-the program of a child process, and imports only the standard library.
+SQLite reads all pages without calling the progress handler, so the check cannot be paced. This module is therefore
+the program of a child process, and imports little else.
 """
 
 from __future__ import annotations
@@ -12,6 +12,8 @@ import sys
 import threading
 import time
 from contextlib import closing
+
+from objstore.db.sql import Connection
 
 DAMAGED = 3
 """The exit code if the file fails the check. Any other failure says nothing about the file."""
@@ -29,7 +31,7 @@ if __name__ == "__main__":
     os.nice(_NICENESS)
     threading.Thread(target=_end_with, args=(os.getppid(),), daemon=True).start()
     try:
-        with closing(sqlite3.connect(sys.argv[1])) as connection:
+        with closing(Connection(sys.argv[1])) as connection:
             (found,) = connection.execute("PRAGMA integrity_check(1)").fetchone()
     except sqlite3.Error as error:
         is_damaged = error.sqlite_errorcode & 0xFF in (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB)

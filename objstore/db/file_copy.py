@@ -8,14 +8,20 @@ import subprocess
 import sys
 import tempfile
 import time
+from pathlib import Path
 
-from objstore.db import live_copy
+from objstore.db import live_copy, sql
 from objstore.db.connection import connect, retry_while_busy
 
 PACED_BYTES = 128 << 20
 """The size from which a copy is synced in pieces. A smaller one is removed before the kernel writes it to the drive."""
 _FREE_FACTOR = 3
 """The multiple of a database's size that must be free for an optional copy, so that it does not fill the drive."""
+_LAUNCHER = (
+    f"import runpy, sys; sys.path += {[str(Path(__file__).parents[2]), sql.LIBRARY_PARENT]!a}; del sys.argv[0]; "
+    "runpy.run_path(sys.argv[0], run_name='__main__')"
+)
+"""A child process imports the same objstore and APSW as its parent, wherever they are installed."""
 
 
 def has_room_for_copy(path: str) -> bool:
@@ -25,7 +31,7 @@ def has_room_for_copy(path: str) -> bool:
 
 def run_program(program: str, source: str, target: str, *options: str, expected: int = 0) -> int:
     """Runs a module in a child process, and returns 0 or the expected exit code. Raises OSError."""
-    command = [sys.executable, "-I", "-S", program, source, target, *options]
+    command = [sys.executable, "-I", "-S", "-c", _LAUNCHER, program, source, target, *options]
     # A pipe would need select(), which is green in this process and unusable in a native thread.
     with tempfile.TemporaryFile(dir=os.path.dirname(target)) as errors:
         code = subprocess.call(command, stdin=subprocess.DEVNULL, stdout=errors, stderr=errors)

@@ -6,7 +6,7 @@ the copy, which returns it to the state at which the copying began. SQLite's cha
 kept no journal, such as a server of Swift.
 
 The copier is a child process, because closing a descriptor of a database releases all of a process's locks on it. This
-module is that program, and therefore imports only the standard library.
+module is that program, and therefore imports little else.
 """
 
 from __future__ import annotations
@@ -73,13 +73,12 @@ def copy(source: Path, target: Path, is_paced: bool = False) -> None:
     is_paced: Syncs the copy in pieces, and leaves the drive to others for half of the time. The kernel would write a
     long-lived copy at once, and delay every other sync.
     """
-    uri = f"{source.absolute().as_uri()}?mode=rw"
     with (
         _announced(source.with_name(_MARKER)),
         open(source, "rb") as original,
         # After O_TRUNC, ext4 would write the whole copy to the drive when it is closed, and delay every sync.
         open(os.open(target, os.O_WRONLY | os.O_CREAT, 0o600), "wb") as copied,
-        closing(sqlite3.connect(uri, timeout=_LOCK_TIMEOUT_S, isolation_level=None, uri=True)) as connection,
+        closing(Connection(source, timeout_s=_LOCK_TIMEOUT_S)) as connection,
     ):
 
         def state() -> tuple[int, int, set[Path]]:

@@ -2,7 +2,7 @@
 
 The rows keep their ROWIDs, so both files are passed in order, and the index is sorted once at the end. Hashing each row
 would occupy a server's interpreter, so a large copy runs in a child process. This module is that program, and therefore
-imports only the standard library.
+imports little else.
 """
 
 from __future__ import annotations
@@ -15,6 +15,8 @@ import sys
 from collections.abc import Sequence
 from contextlib import closing
 
+from objstore.db.sql import Connection
+
 _COLUMNS = "ROWID, name, created_at, size, content_type, etag, deleted, storage_policy_index"
 _NICENESS = 5
 """As for the daemons, so that the requests of clients take precedence."""
@@ -26,7 +28,7 @@ def fill(snapshot: str, shard: str, bounds: Sequence[str] = ()) -> None:
 
     bounds: The lower and the upper bound of the stored names, if they differ from those of the range.
     """
-    with closing(sqlite3.connect(shard, isolation_level=None)) as connection:
+    with closing(Connection(shard)) as connection:
         run = connection.execute
         run("PRAGMA journal_mode = OFF")
         run("PRAGMA synchronous = OFF")

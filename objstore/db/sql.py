@@ -1,7 +1,250 @@
-"""The SQLite library for the databases of accounts and containers."""
+"""The SQLite library for the databases of accounts and containers: APSW, behind the interface of sqlite3.
+
+APSW has its own copy of SQLite, with the extension for page checksums. Two copies in one process break each other's
+locks, so no other code may open these files with sqlite3. All errors are those of sqlite3, with their codes.
+"""
 
 from __future__ import annotations
 
+import os
 import sqlite3
+import traceback
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing
+from itertools import islice
+from typing import Any, NoReturn, Self
 
-Connection = sqlite3.Connection
+import apsw
+
+Parameters = Sequence[Any] | Mapping[str, Any]
+
+LIBRARY_PARENT = os.path.dirname(os.path.dirname(apsw.__file__))
+"""The directory from which APSW was imported."""
+
+_MODES = {
+    "ro": apsw.SQLITE_OPEN_READONLY,
+    "rw": apsw.SQLITE_OPEN_READWRITE,
+    "rwc": apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE,
+}
+_CLASSES: dict[int, type[sqlite3.Error]] = {
+    sqlite3.SQLITE_CORRUPT: sqlite3.DatabaseError,
+    sqlite3.SQLITE_NOTADB: sqlite3.DatabaseError,
+    sqlite3.SQLITE_CONSTRAINT: sqlite3.IntegrityError,
+    sqlite3.SQLITE_MISMATCH: sqlite3.IntegrityError,
+    sqlite3.SQLITE_TOOBIG: sqlite3.DataError,
+    sqlite3.SQLITE_MISUSE: sqlite3.ProgrammingError,
+}
+"""The class for each primary result code, if it is not OperationalError."""
+
+
+class Connection:
+    """A connection in autocommit mode, which any thread may use, one at a time.
+
+    mode: "ro", "rw", or "rwc" to create a missing file.
+    timeout_s: How long a statement waits for a lock.
+    """
+
+    __slots__ = ("_native", "__weakref__")
+
+    def __init__(self, path: str | os.PathLike[str], mode: str = "rw", timeout_s: float = 0.0) -> None:
+        try:
+            self._native = apsw.Connection(os.fspath(path), _MODES[mode])
+        except apsw.Error as error:
+            raise _translated(error) from None
+        if timeout_s:
+            self._native.set_busy_timeout(int(timeout_s * 1000))
+
+    def execute(self, statement: str, parameters: Parameters = (), /) -> Cursor:
+        try:
+            return Cursor(self, self._native.execute(statement, parameters))
+        except Exception as error:
+            self._fail(error)
+
+    def executemany(self, statement: str, rows: Iterable[Parameters], /) -> Cursor:
+        try:
+            return Cursor(self, self._native.executemany(statement, rows))
+        except Exception as error:
+            self._fail(error)
+
+    def executescript(self, script: str, /) -> Cursor:
+        self.commit()
+        cursor = self.execute(script)
+        cursor.fetchall()  # APSW pauses at each statement that returns a row.
+        return cursor
+
+    def cursor(self) -> Cursor:
+        return Cursor(self, self._call(self._native.cursor))
+
+    @property
+    def in_transaction(self) -> bool:
+        try:
+            return self._native.in_transaction
+        except apsw.Error as error:
+            self._fail(error)
+
+    @property
+    def total_changes(self) -> int:
+        return int(self._call(self._native.total_changes))
+
+    @property
+    def row_factory(self) -> Callable[[Any, tuple[Any, ...]], Any] | None:
+        return self._native.row_trace
+
+    @row_factory.setter
+    def row_factory(self, factory: Callable[[Any, tuple[Any, ...]], Any] | None) -> None:
+        self._native.row_trace = _named_row if factory is sqlite3.Row else factory
+
+    def commit(self) -> None:
+        if self.in_transaction:
+            self.execute("COMMIT")
+
+    def rollback(self) -> None:
+        if self.in_transaction:
+            self.execute("ROLLBACK")
+
+    def close(self) -> None:
+        self._call(self._native.close, True)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is None:
+            self.commit()
+        else:
+            self.rollback()
+
+    def create_function(
+        self, name: str, argument_count: int, function: Callable[..., Any], *, deterministic: bool = False
+    ) -> None:
+        self._native.create_scalar_function(name, function, argument_count, deterministic=deterministic)
+
+    def set_progress_handler(self, handler: Callable[[], Any] | None, step_count: int) -> None:
+        self._native.set_progress_handler(handler and (lambda: bool(handler())), step_count)
+
+    def set_trace_callback(self, callback: Callable[[str], object] | None) -> None:
+        def trace(cursor: apsw.Cursor, statement: str, parameters: object) -> bool:
+            assert callback is not None
+            callback(cursor.expanded_sql)
+            return True
+
+        self._native.exec_trace = None if callback is None else trace
+
+    def serialize(self) -> bytes:
+        return bytes(self._call(self._native.serialize, "main"))
+
+    def iterdump(self) -> Iterator[str]:
+        with closing(sqlite3.connect(":memory:")) as copy:
+            copy.deserialize(self.serialize())
+            yield from copy.iterdump()
+
+    def backup(self, target: Connection) -> None:
+        """Copies all pages to another database. Unlike sqlite3, it does not wait for a lock."""
+        try:
+            with target._native.backup("main", self._native, "main") as backup:
+                backup.step()
+        except apsw.Error as error:
+            self._fail(error)
+
+    def _call(self, method: Callable[..., Any], *arguments: object) -> Any:
+        try:
+            return method(*arguments)
+        except apsw.Error as error:
+            self._fail(error)
+
+    def _fail(self, error: Exception) -> NoReturn:
+        translated = _translated(error)
+        if translated is error:
+            raise error
+        raise translated from error
+
+
+class Cursor:
+    """The rows of a statement. The statement keeps its lock until the cursor is exhausted, closed or discarded."""
+
+    __slots__ = ("connection", "_native")
+
+    def __init__(self, connection: Connection, native: apsw.Cursor) -> None:
+        self.connection = connection
+        self._native = native
+
+    def fetchone(self) -> Any:
+        try:
+            return self._native.fetchone()
+        except Exception as error:
+            self.connection._fail(error)
+
+    def fetchall(self) -> list[Any]:
+        try:
+            return self._native.fetchall()
+        except Exception as error:
+            self.connection._fail(error)
+
+    def fetchmany(self, size: int = 1) -> list[Any]:
+        return list(islice(self, size))
+
+    def __iter__(self) -> Iterator[Any]:
+        try:
+            yield from islice(self._native, None)  # Without islice(), a loop that ends early would close the cursor.
+        except Exception as error:
+            self.connection._fail(error)
+
+    def __next__(self) -> Any:
+        return next(iter(self))
+
+    def execute(self, statement: str, parameters: Parameters = (), /) -> Self:
+        self.close()
+        self._native = self.connection.execute(statement, parameters)._native
+        return self
+
+    def executemany(self, statement: str, rows: Iterable[Parameters], /) -> Self:
+        self.close()
+        self._native = self.connection.executemany(statement, rows)._native
+        return self
+
+    @property
+    def rowcount(self) -> int:
+        """The number of rows that the connection's latest statement has changed."""
+        return self.connection._native.changes()
+
+    @property
+    def lastrowid(self) -> int:
+        return self.connection._native.last_insert_rowid()
+
+    @property
+    def description(self) -> tuple[tuple[Any, ...], ...] | None:
+        try:
+            return self._native.description or None
+        except apsw.ExecutionCompleteError:
+            return None
+
+    def close(self) -> None:
+        self._native.close(True)
+
+
+def error_with(code: int, message: str) -> sqlite3.Error:
+    """Returns the error that sqlite3 would raise for an extended result code."""
+    error = _CLASSES.get(code & 0xFF, sqlite3.OperationalError)(message)
+    error.sqlite_errorcode = code
+    error.sqlite_errorname = str(apsw.mapping_extended_result_codes.get(code) or apsw.mapping_result_codes.get(code))
+    return error
+
+
+def _translated(error: Exception) -> Exception:
+    """Returns the error of sqlite3 for one that a call of APSW has raised, or the same if it is the caller's own."""
+    if isinstance(error, apsw.Error):
+        code = getattr(error, "extendedresult", 0)
+        code = code if code > 0 else getattr(error, "result", 0)
+        return error_with(code if code > 0 else sqlite3.SQLITE_MISUSE, str(error))
+    if isinstance(error, UnicodeDecodeError):
+        return error_with(sqlite3.SQLITE_CORRUPT, "the database contains text that is not UTF-8")
+    if any(frame.f_code.co_name.startswith("user-defined") for frame, _ in traceback.walk_tb(error.__traceback__)):
+        return error_with(sqlite3.SQLITE_ERROR, f"user-defined function raised exception: {error!r}")
+    return error
+
+
+def _named_row(cursor: apsw.Cursor, values: tuple[Any, ...]) -> sqlite3.Row:
+    """A Row takes its names only from a cursor of sqlite3."""
+    names = ", ".join('0 AS "{}"'.format(name.replace('"', '""')) for name, _ in cursor.get_description())
+    with closing(sqlite3.connect(":memory:")) as connection:
+        return sqlite3.Row(connection.execute(f"SELECT {names}"), values)

@@ -19,6 +19,7 @@ from pathlib import Path
 
 from objstore.core.usage import DAYS_KEPT, OTHER, UsageCounts
 from objstore.db.connection import connect, is_corrupt, retry_while_busy
+from objstore.db.sql import Connection
 
 _BUSY_S = 2.0
 _COUNTERS = ", ".join(UsageCounts._fields)
@@ -92,7 +93,7 @@ class UsageLedger:
 
 
 def _places(
-    connection: sqlite3.Connection,
+    connection: Connection,
     day: int,
     kind: str,
     names: Collection[str],

@@ -7,13 +7,12 @@ and not on those that it hides. See doc/formats/servers.md and doc/formats/datab
 
 from __future__ import annotations
 
-import sqlite3
 from dataclasses import dataclass
 from typing import Any
 
 from objstore.core.listing import Selection, after_prefix
 from objstore.db.connection import read_transaction
-from objstore.db.sql import Connection
+from objstore.db.sql import Connection, Cursor
 
 _STEPS_MAX = 8
 """The largest number of a subdirectory's rows to skip one by one. A new query costs as much as this many rows."""
@@ -100,7 +99,7 @@ class _Query:
     values: tuple[Any, ...]
     reverse: bool
 
-    def rows(self, bounds: _Bounds, limit: int) -> sqlite3.Cursor:
+    def rows(self, bounds: _Bounds, limit: int) -> Cursor:
         where, values = bounds.where()
         order = " ORDER BY name DESC LIMIT ?" if self.reverse else " ORDER BY name LIMIT ?"
         return self.connection.execute(self.text + where + order, (*self.values, *values, limit))

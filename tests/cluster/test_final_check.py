@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import shutil
-import sqlite3
 from pathlib import Path
 
 import pytest
 
+from objstore.db.sql import Connection
 from tests.support.final_check import ABSENT
 from tests.support.healing import started
 
@@ -79,7 +79,7 @@ def with_a_missing_database(scene):
 
 
 def with_a_missing_row(scene):
-    connection = sqlite3.connect(database(scene))
+    connection = Connection(database(scene))
     connection.create_function("chexor", 3, lambda old, name, at: old)
     connection.execute("DELETE FROM object WHERE name = 'b'")
     connection.commit()

@@ -13,6 +13,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import apsw
+
 from tests.sim.host import current_process
 
 _pread, _open = os.pread, io.open
@@ -101,3 +103,9 @@ def _install() -> None:
     vfs = library.sqlite3_vfs_find(None)
     results = [vfs.contents.set_system_call(vfs, name, _sqlite_pread) for name in (b"pread", b"pread64")]
     assert 0 in results, "this SQLite does not let a test replace its reads"
+    # The databases of accounts and containers use the copy of SQLite in APSW.
+    shim = apsw.VFS("read errors", "unix")
+    address = ctypes.cast(_sqlite_pread, ctypes.c_void_p).value
+    replaced = [shim.xSetSystemCall(name, address) for name in ("pread", "pread64")]
+    shim.unregister()
+    assert any(replaced), "APSW does not let a test replace its reads"

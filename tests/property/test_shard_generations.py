@@ -1,7 +1,6 @@
 """However publications, reports and exchanges are ordered, a replica's table is exactly one generation."""
 
 import random
-import sqlite3
 from contextlib import ExitStack, closing
 from itertools import permutations
 
@@ -10,6 +9,7 @@ import pytest
 from objstore.core.timestamp import Timestamp
 from objstore.db.container import generations, shards
 from objstore.db.container.broker import initialize
+from objstore.db.sql import Connection
 from objstore.wire.shard_range import ShardState
 
 ROOT = "a/c"
@@ -42,7 +42,7 @@ def test_each_table_is_one_generation_and_replicas_converge(seed):
     rng = random.Random(seed)
     maps = random_maps(rng)
     with ExitStack() as stack:
-        replicas = [stack.enter_context(closing(sqlite3.connect(":memory:"))) for _ in range(3)]
+        replicas = [stack.enter_context(closing(Connection(":memory:"))) for _ in range(3)]
         for replica in replicas:
             initialize(replica, "a", "c", Timestamp(1), Timestamp(1), 0, "id", {})
         for _ in range(40):

@@ -2,7 +2,6 @@
 
 import json
 import random
-import sqlite3
 from contextlib import closing
 from dataclasses import replace
 from itertools import pairwise
@@ -16,6 +15,7 @@ from objstore.core.undo import NEXT_MARKER
 from objstore.db import listing_row
 from objstore.db.container import schema
 from objstore.db.container.broker import read_listing
+from objstore.db.sql import Connection
 from objstore.http.wsgi.response import Response
 from objstore.proxy.shards import listing
 from objstore.proxy.shards.listing import ShardedListing
@@ -32,7 +32,7 @@ class Shards:
     root, add_to = "a/c", ShardReads.add_to
 
     def __init__(self, names, bounds, *, may_end_early=False):
-        self.connection = sqlite3.connect(":memory:")
+        self.connection = Connection(":memory:")
         self.connection.create_function("chexor", 3, lambda *_: "")
         listing_row.add_functions(self.connection)
         schema.create_tables(self.connection)

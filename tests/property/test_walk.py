@@ -1,7 +1,6 @@
 """Listing pages from the index equal a naive listing of the sorted names."""
 
 import json
-import sqlite3
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -11,6 +10,7 @@ from objstore.db import listing_row
 from objstore.db.connection import chexor
 from objstore.db.container.broker import read_listing
 from objstore.db.container.schema import create_tables
+from objstore.db.sql import Connection
 
 NAME = st.text(alphabet="a/b-\0\ud7ff\U0010ffff", min_size=1, max_size=6)
 MARK = st.text(alphabet="a/b-\U0010ffff", max_size=3)
@@ -44,7 +44,7 @@ def naive(names, chosen):
 
 def container(rows):
     """The tables of a container with rows (name, policy, deleted)."""
-    connection = sqlite3.connect(":memory:", isolation_level=None)
+    connection = Connection(":memory:")
     connection.create_function("chexor", 3, chexor)
     listing_row.add_functions(connection)
     create_tables(connection)

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import json
-import sqlite3
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 
 from objstore.core.policy import policy_directory
+from objstore.db.sql import Connection
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from objstore.storage.address import ObjectAddress
@@ -204,7 +204,7 @@ class Checks:
             partitions: dict[str, str] = {}
             for node, disk, directory in self._hash_directories(f"{kind}s"):
                 for file in directory.glob("*.db"):
-                    with closing(sqlite3.connect(file)) as connection:
+                    with closing(Connection(file)) as connection:
                         rows[directory.name][node.name, disk] = connection.execute(
                             f"SELECT {columns} FROM {table} WHERE deleted = 0 ORDER BY name"
                         ).fetchall()

@@ -14,7 +14,6 @@ from __future__ import annotations
 
 import json
 import random
-import sqlite3
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import closing
@@ -23,6 +22,7 @@ from typing import Any
 import eventlet
 
 from objstore.core.names import SHARDS_PREFIX
+from objstore.db.sql import Connection
 from objstore.peers.shards import ShardPeers
 from objstore.proxy.shards.write_rule import WriteRule
 from objstore.runtime.shared_memory import generations
@@ -218,12 +218,12 @@ class Sharding:
         for node in self._world.nodes:
             yield from (f"{node.name}/{disk}: a row still waits" for disk in node.disks if node.has_waiting_rows(disk))
 
-    def _databases(self) -> Iterator[tuple[str, str, sqlite3.Connection]]:
+    def _databases(self) -> Iterator[tuple[str, str, Connection]]:
         """Yields the drive, the account/container and a connection for each container database."""
         for node in self._world.nodes:
             for disk in node.disks:
                 for file in sorted((node.root / disk / "containers").glob("*/*/*/*.db")):
-                    with closing(sqlite3.connect(file)) as db:
+                    with closing(Connection(file)) as db:
                         (name,) = db.execute("SELECT account || '/' || container FROM container_info").fetchone()
                         yield f"{node.name}/{disk}", name, db
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-import sqlite3
 from collections.abc import Callable
 from pathlib import Path
+
+from objstore.db.sql import Connection
 
 _CHILDREN_OF = {2: 12, 5: 12}
 """The header length of the interior pages of indexes and tables, by page type."""
@@ -13,7 +14,7 @@ _TYPE, _CELL_COUNT, _CONTENT, _LAST_CHILD = 0, slice(3, 5), slice(5, 7), slice(8
 
 def leaves_of(path: str, name: str) -> list[int]:
     """Returns the offsets of the leaf pages of a table or an index, in order."""
-    connection = sqlite3.connect(path)
+    connection = Connection(path)
     (size,) = connection.execute("PRAGMA page_size").fetchone()
     (root,) = connection.execute("SELECT rootpage FROM sqlite_master WHERE name = ?", (name,)).fetchone()
     connection.close()

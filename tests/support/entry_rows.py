@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import sqlite3
 
 from objstore.core.entries import HIDDEN_PARAMETER, entry_id, entry_name, is_shown, key_of, null_position
 from objstore.core.listing import Selection
@@ -16,6 +15,7 @@ from objstore.db.container.broker import initialize
 from objstore.db.container.listing import read_listing
 from objstore.db.merge import merge_objects
 from objstore.db.rows import merge_object_rows
+from objstore.db.sql import Connection
 from tests.support.databases import NOW, row, time_of
 
 MARKER_TYPE = DELETED_TYPE + DELETED_PARAMETER
@@ -41,7 +41,7 @@ def hidden(entry, at=50.0):
 
 def database(*rows, account="AUTH_a", container="c"):
     """Returns a connection to a container's database in memory."""
-    connection = sqlite3.connect(":memory:", isolation_level=None)
+    connection = Connection(":memory:")
     connection.create_function("chexor", 3, chexor)
     listing_row.add_functions(connection)
     initialize(connection, account, container, NOW, NOW, 0, "id", {})

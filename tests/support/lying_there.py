@@ -16,6 +16,7 @@ from objstore.cluster.local.servers import ServerFile
 from objstore.config.cluster import Cluster, load_cluster
 from objstore.core.policy import ErasureScheme
 from objstore.db.merge import split_bytes
+from objstore.db.sql import Connection
 from objstore.erasure.header import BadFragment
 from objstore.middleware.objects.slo.headers import OVERRIDE_ETAG, SLO_ETAG
 from objstore.replication.fragments.rebuild import decoder_for
@@ -264,7 +265,7 @@ def _names_in(path: str, kind: str) -> tuple[str, ...]:
     """Returns the names that are stored in a database, or none if it cannot be read."""
     columns = "account" if kind == "account" else "account, container"
     try:
-        connection = sqlite3.connect(f"file:{path}?mode=ro", uri=True, timeout=10)
+        connection = Connection(path, "ro", 10)
         try:
             row = connection.execute(f"SELECT {columns} FROM {kind}_stat").fetchone()
         finally:

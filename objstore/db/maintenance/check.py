@@ -21,6 +21,8 @@ from objstore.db.sql import Connection
 
 _SIDE_FILES = ("-journal", "-wal", "-shm")
 """Files that SQLite would apply on top of the database file."""
+_COLUMNS_OF_VIEWS = "SELECT 1 FROM sqlite_master AS kept, pragma_table_info(kept.name) WHERE kept.type = 'view'"
+"""This fails if a view has lost a table, which the integrity check does not notice."""
 
 
 def path_matches(db_path: Path | str, secrets: HashSecrets) -> bool:
@@ -99,5 +101,6 @@ def problem_in(connection: Connection, *, is_quick: bool = False) -> str:
 
     The quick check does not compare indexes with their tables, although listings are read from an index.
     """
+    connection.execute(_COLUMNS_OF_VIEWS).fetchall()
     (found,) = connection.execute(f"PRAGMA {'quick' if is_quick else 'integrity'}_check(1)").fetchone()
     return "" if found == "ok" else str(found)

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Mapping
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
-from urllib.parse import quote
 
 from objstore.db import metadata as meta
 from objstore.db.container import acknowledged
@@ -64,15 +64,8 @@ def read_snapshot(path: Path) -> Snapshot:
     with open(path, "rb"):
         pass  # SQLite would report that it cannot open the file, but not why.
     try:
-        connection = sqlite3.connect(f"file:{quote(str(path))}?mode=ro", uri=True, timeout=READ_TIMEOUT_S)
-        try:
-            connection.text_factory = lambda raw: raw.decode("utf-8", "surrogateescape")
-            connection.row_factory = lambda cursor, row: {
-                column[0]: value for column, value in zip(cursor.description, row, strict=True)
-            }
+        with closing(Connection(path, "ro", READ_TIMEOUT_S)) as connection:
             return _read(connection, path)
-        finally:
-            connection.close()
     except (sqlite3.Error, ValueError) as error:
         raise NotADatabase(f"not readable as an account's or container's .db file: {error}") from None
 
@@ -80,13 +73,13 @@ def read_snapshot(path: Path) -> Snapshot:
 def _read(connection: Connection, path: Path) -> Snapshot:
     """Reads all tables. Raises NotADatabase, sqlite3.Error, or ValueError for malformed metadata."""
     connection.execute("BEGIN")  # All tables are read from one snapshot.
-    tables = {row["name"] for row in connection.execute("SELECT name FROM sqlite_master")}
+    tables = {row["name"] for row in _rows(connection, "sqlite_master")}
     kind = next((kind for kind, table in _STAT.items() if table in tables), None)
     if kind is None:
         raise NotADatabase("it has neither a table of containers nor one of objects")
 
     def rows(table: str) -> tuple[Row, ...]:
-        return tuple(connection.execute(f"SELECT * FROM {table}")) if table in tables else ()
+        return _rows(connection, table) if table in tables else ()
 
     stat = rows(_STAT[kind])
     if not stat:
@@ -102,6 +95,19 @@ def _read(connection: Connection, path: Path) -> Snapshot:
         rows("outgoing_sync"),
         _pending_count(path, kind),
         next((int(str(row["shown_count"])) for row in rows("objstore_entries")), None),
+    )
+
+
+def _rows(connection: Connection, table: str) -> tuple[Row, ...]:
+    """Reads text as bytes, so that an operator also sees what is not UTF-8."""
+    names = [name for (name,) in connection.execute("SELECT name FROM pragma_table_info(?)", (table,))]
+    values = ", ".join(f"""iif(typeof("{name}") = 'text', CAST("{name}" AS BLOB), "{name}")""" for name in names)
+    return tuple(
+        {
+            name: value.decode("utf-8", "surrogateescape") if isinstance(value, bytes) else value
+            for name, value in zip(names, row, strict=True)
+        }
+        for row in connection.execute(f"SELECT {values} FROM {table}")
     )
 
 

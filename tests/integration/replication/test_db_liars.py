@@ -3,11 +3,11 @@
 import json
 import os
 import shutil
-import sqlite3
 
 import pytest
 
 from objstore.db.replication.outbound import local_state
+from objstore.db.sql import Connection
 from objstore.peers import database_replication
 from objstore.replication.databases.file_transfer import DatabaseFileSender
 from objstore.replication.databases.plan import PeerStatus
@@ -239,7 +239,7 @@ def test_a_file_in_wal_mode_rests_in_our_mode(app, tmp_path):
     folder = tmp_path / "sdb2" / "tmp"
     folder.mkdir()
     shutil.copy(next((tmp_path / "sdb1").rglob(f"{HASH}.db")), folder / "sender-id")
-    connection = sqlite3.connect(folder / "sender-id")
+    connection = Connection(folder / "sender-id")
     connection.execute("PRAGMA journal_mode = WAL")
     connection.close()
     assert rpc(app, "complete_rsync", "sender-id").status == 204

@@ -1,7 +1,6 @@
 """Replication of sharding containers: ranges are replicated, rows for shards are not, and nothing is lost."""
 
 import contextlib
-import sqlite3
 from pathlib import Path
 
 import pytest
@@ -9,6 +8,7 @@ import pytest
 from objstore.db.connection import chexor
 from objstore.db.container.shards import merge_ranges, read_ranges
 from objstore.db.file_copy import snapshot
+from objstore.db.sql import Connection
 from objstore.wire.shard_range import ShardRange, ShardState
 from tests.support.database_replicas import ACCOUNT, Replicas, at, rows
 from tests.support.storage_nodes import StorageNodes
@@ -48,7 +48,7 @@ def make_fresh(broker):
     old = location.current()
     fresh = f"{location.directory}/{location.hash}_{EPOCH}.db"
     snapshot(old, fresh)
-    with contextlib.closing(sqlite3.connect(fresh)) as connection:
+    with contextlib.closing(Connection(fresh)) as connection:
         connection.create_function("chexor", 3, chexor)
         connection.execute("DELETE FROM object")
         connection.execute("UPDATE container_info SET id = 'fresh-id'")

@@ -1,14 +1,13 @@
 """A copy of the template is the same database as one that is built from its schema."""
 
 import os
-import sqlite3
 from contextlib import closing
 from pathlib import Path
 
 import pytest
 
-from objstore.container import template
 from objstore.container.template import ContainerTemplate
+from objstore.db.connection import connect
 from objstore.db.maintenance.check import integrity_problem
 from tests.support.databases import NOW, make_container, row
 
@@ -18,14 +17,12 @@ LARGE = {f"X-Container-Sysmeta-{number}": ["secret" * 200, NOW.internal] for num
 
 def statements(broker):
     replica_id = broker.info().id
-    with closing(sqlite3.connect(broker.database.location.new_path)) as connection:
+    with closing(connect(broker.database.location.new_path)) as connection:
         return [line.replace(replica_id, "") for line in connection.iterdump()]
 
 
-@pytest.mark.parametrize("can_copy", [True, False])
 @pytest.mark.parametrize("items", [{}, SMALL, LARGE], ids=["plain", "small", "large"])
-def test_a_copy_equals_a_built_database_and_accepts_rows(tmp_path, monkeypatch, items, can_copy):
-    monkeypatch.setattr(template, "CAN_COPY", can_copy and template.CAN_COPY)
+def test_a_copy_equals_a_built_database_and_accepts_rows(tmp_path, items):
     (tmp_path / "other").mkdir()
     copy, built = make_container(tmp_path, create=False), make_container(tmp_path / "other", create=False)
     assert ContainerTemplate().create(copy, "AUTH_v", "c", NOW, 2, items) == copy.info()

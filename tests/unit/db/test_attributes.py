@@ -2,7 +2,6 @@
 
 import errno
 import os
-import sqlite3
 import time
 from contextlib import closing
 from pathlib import Path
@@ -19,6 +18,7 @@ from objstore.db.maintenance.snapshot import read_snapshot
 from objstore.db.replication import summary
 from objstore.db.replication.inbound import assign_new_id
 from objstore.db.replication.summary import container_stat_of, summary_of
+from objstore.db.sql import Connection
 from tests.support.databases import NOW, make_account, make_container, row, time_of
 
 
@@ -69,7 +69,7 @@ def test_a_database_is_opened_once_for_each_change(tmp_path, opened, make):
 
 
 def test_a_change_by_another_program_is_seen_at_once(broker):
-    with closing(sqlite3.connect(path_of(broker))) as connection, connection:
+    with closing(Connection(path_of(broker))) as connection, connection:
         connection.execute("UPDATE container_info SET put_timestamp = ?", (time_of(9).internal,))
     assert container_stat_of(broker.database.location).put_timestamp == time_of(9).internal
 

@@ -20,6 +20,7 @@ from objstore.db.account.broker import AccountBroker
 from objstore.db.connection import Handle, connect, identity_of
 from objstore.db.database import Database
 from objstore.db.pending import records
+from objstore.db.sql import Connection
 from objstore.runtime import green
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process.idle import IDLE_RESOURCES
@@ -265,7 +266,7 @@ def test_who_takes_the_two_locks_the_other_way_round_is_given_way(tmp_path, chan
     def other():
         with Fs(time.sleep).lock(location.lock_path, 10):
             has_lock.set()
-            connection = sqlite3.connect(location.current(), timeout=25, isolation_level=None)
+            connection = Connection(location.current(), timeout_s=25)
             while not is_held(location.current()):
                 time.sleep(0.01)
             connection.execute("BEGIN IMMEDIATE")
@@ -282,7 +283,7 @@ def test_who_takes_the_two_locks_the_other_way_round_is_given_way(tmp_path, chan
 
 def is_held(path):
     """Returns whether any connection holds SQLite's write lock."""
-    connection = sqlite3.connect(path, timeout=0, isolation_level=None)
+    connection = Connection(path)
     try:
         connection.execute("BEGIN IMMEDIATE")
     except sqlite3.OperationalError:
@@ -381,7 +382,7 @@ def test_replaced_file_is_noticed(tmp_path):
     path = broker.database.location.new_path
     copy = f"{path}.copy"
     Path(copy).write_bytes(Path(path).read_bytes())
-    connection = sqlite3.connect(copy)
+    connection = Connection(copy)
     with connection:
         connection.execute("UPDATE container_info SET id = 'another'")
     connection.close()

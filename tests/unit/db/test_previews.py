@@ -2,7 +2,6 @@
 
 import os
 import random
-import sqlite3
 from contextlib import closing
 from pathlib import Path
 
@@ -13,6 +12,7 @@ from objstore.core.listing import Selection
 from objstore.db import database as database_module
 from objstore.db.container.broker import ContainerBroker, closed_at, page_of, read_info
 from objstore.db.pending import records
+from objstore.db.sql import Connection
 from objstore.runtime import green
 from objstore.wire.container_change import confirmed
 from tests.support.databases import container_databases, make_container, row, time_of
@@ -89,7 +89,7 @@ def test_a_complete_view_waits_for_another_writer(tmp_path, monkeypatch):
     monkeypatch.setattr(database_module, "STALE_READ_WAIT_S", 0.0)
     broker = make_container(tmp_path)
     broker.add(row("o"))
-    with closing(sqlite3.connect(broker.database.location.new_path, isolation_level=None)) as other:
+    with closing(Connection(broker.database.location.new_path)) as other:
         other.execute("BEGIN IMMEDIATE")
         complete = green.spawn(viewed, broker)
         assert broker.view(lambda *_: None, is_complete=False)[0].info.object_count == 0

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 import random
-import sqlite3
 from pathlib import Path
 
 import pytest
@@ -19,6 +18,7 @@ from objstore.db.database import Databases
 from objstore.db.maintenance.reclaim import reclaim
 from objstore.db.merge import ContainerRow
 from objstore.db.rows import merge_container_rows
+from objstore.db.sql import Connection
 
 NOW = Timestamp.from_seconds(1_700_000_000)
 
@@ -92,7 +92,7 @@ def test_a_request_does_not_read_all_hidden_containers(broker, changed):
         merge(broker, live(changed, 2))
     steps = []
 
-    def watch(connection: sqlite3.Connection) -> None:
+    def watch(connection: Connection) -> None:
         connection.set_progress_handler(lambda: steps.append(1), 100)
 
     broker.database.read(watch)

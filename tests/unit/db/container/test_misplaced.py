@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sqlite3
 from contextlib import closing
 
 from objstore.core.timestamp import Timestamp
@@ -10,9 +9,10 @@ from objstore.db.connection import connect
 from objstore.db.container import broker, misplaced
 from objstore.db.merge import ObjectRow
 from objstore.db.rows import merge_object_rows
+from objstore.db.sql import Connection
 
 
-def put(connection: sqlite3.Connection, name: str, policy: int = 0, at: int = 1) -> None:
+def put(connection: Connection, name: str, policy: int = 0, at: int = 1) -> None:
     merge_object_rows(connection, [ObjectRow(name, Timestamp(at).internal, 0, "a/b", "etag", 0, policy)])
 
 

@@ -2,7 +2,6 @@
 
 import itertools
 import json
-import sqlite3
 from contextlib import closing
 from pathlib import Path
 from types import SimpleNamespace
@@ -18,6 +17,7 @@ from objstore.db import connection, file_copy, live_copy
 from objstore.db.container.broker import ContainerBroker
 from objstore.db.maintenance.audit import audit
 from objstore.db.merge import ContainerRow
+from objstore.db.sql import Connection
 from objstore.runtime import green
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.drive_health import DRIVES
@@ -187,7 +187,7 @@ def test_a_paced_statement_pauses_in_proportion_to_its_work(monkeypatch, share, 
     clock = SimpleNamespace(thread_time=lambda: next(readings), sleep=pauses.append)
     readings = itertools.count()
     monkeypatch.setattr(connection, "time", clock)
-    with closing(sqlite3.connect(":memory:")) as paced:
+    with closing(Connection(":memory:")) as paced:
         connection.pace(paced, lambda: share)
         paced.execute("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 9999) SELECT max(i) FROM n")
     assert set(pauses) == {pause_s}

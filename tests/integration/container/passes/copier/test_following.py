@@ -3,7 +3,6 @@
 import logging
 import random
 import shutil
-import sqlite3
 import time
 from contextlib import closing
 from dataclasses import replace
@@ -18,6 +17,7 @@ from objstore.core.timestamp import ZERO, Timestamp
 from objstore.db.container.broker import KIND
 from objstore.db.database import Databases
 from objstore.db.maintenance.reclaim import reclaim
+from objstore.db.sql import Connection
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import call
 from objstore.object_access.store import InDoubt
@@ -173,7 +173,7 @@ def test_a_replica_with_a_new_id_causes_no_second_copy(world):
     world.write("a", "b")
     world.copy()
     for path in database_files(world):
-        with closing(sqlite3.connect(path)) as connection, connection:
+        with closing(Connection(path)) as connection, connection:
             connection.execute("UPDATE container_info SET id = id || 'x'")
         assert world.copy() == []
 
