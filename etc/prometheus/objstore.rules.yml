@@ -140,6 +140,14 @@ groups:
           summary: "Changes of replicated buckets do not reach the target {{ $labels.target }}"
           description: The command `objstore status` names the buckets.
           page: doc/operations/health.md
+      - alert: ObjstoreDamageNotRepaired
+        expr: objstore_damaged_items > 0
+        for: 1h
+        labels: {severity: critical}
+        annotations:
+          summary: "The drive {{ $labels.device }} of {{ $labels.instance }} has lost data that is not restored yet"
+          description: The command `objstore check --repair` restores what it can, and names what is lost.
+          page: doc/operations/damage.md
       - alert: ObjstoreQuarantine
         expr: delta(objstore_quarantined_items[1d]) > 0
         labels: {severity: warning}

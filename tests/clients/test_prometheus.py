@@ -68,6 +68,7 @@ FAULTS = {
     "ObjstoreEventsWait": ("objstore_event_backlog_age_seconds", "", "0+60x9000", 60),
     "ObjstoreBucketReplicationLags": ("objstore_bucket_replication_behind_seconds", "", "0+60x9000", 60),
     "ObjstoreVerificationOverdue": ("objstore_verification_remaining_seconds", "", "600-60x9000", 140),
+    "ObjstoreDamageNotRepaired": ("objstore_damaged_items", "", "1x9000", 70),
     "ObjstoreQuarantine": ("objstore_quarantined_items", "", "3x60 4x8900", 120),
     "ObjstoreDaemonFails": ("objstore_daemon_pass_failures", "", "1x9000", 400),
     "ObjstoreRingsDiffer": ("objstore_ring_version", "10.0.0.2", "8x9000", 30),

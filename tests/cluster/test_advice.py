@@ -30,6 +30,7 @@ from tests.cluster.test_recovery import peers, port, stack  # noqa: F401
 from tests.support.cluster import PATIENCE_S, Cluster, objstore, until
 from tests.support.mounts import Mount
 from tests.support.packages import programs
+from tests.support.planting import Drives
 
 COMMAND = re.compile(r"\b(objstore|chmod|cp|ss|rm|mv|mkdir|apt|ulimit|ip|iostat) .*")
 OF_THE_MACHINE = ("apt install rsync", "ulimit -Hn", "ip addr", "iostat -x")
@@ -90,6 +91,11 @@ def new_drive_at_the_old_place(patient):
     patient.start("abc")
     (patient.root / "b").rename(patient.root / "failed")
     (patient.root / "b").mkdir()
+
+
+def damaged_copy(patient):
+    drives = Drives(patient.start("", "--no-daemons", nodes=3))
+    drives.lose_with_markers("box/object", 1)
 
 
 def lost_link(patient):
@@ -211,6 +217,7 @@ REPAIRS = {
     "new drive": ("status", "objstore drive replace", new_drive_at_the_old_place),
     "lost link": ("status", "objstore drive replace", lost_link),
     "swapped drives": ("status", "restart the node with their paths", swapped_drives),
+    "damaged copy": ("status", "objstore check", damaged_copy),
     "wrong engine": ("status", "objstore engine", packed_objects_under_the_file_engine),
     "nearly full": ("status", "Add a drive", filled_to(0.92)),
     "full": ("status", "or add a drive", filled_to(0.992)),

@@ -47,10 +47,6 @@ OPEN_FAULTS = (
         False, " in drive label:", {Broken.FALSE_404},
     ),
     OpenFault(
-        "The status does not know that a drive's servers cannot read this file.",
-        False, "read error in layout state:", {Broken.STATUS_OK},
-    ),
-    OpenFault(
         "Damage to DIR/etc passes for an operator's edit, and replaces the copy on every drive.",
         False, " in (ring builder|cluster settings|key):", {Broken.SPREAD},
     ),

@@ -13,11 +13,13 @@ from urllib.parse import quote
 
 from objstore.cluster.local.servers import read_servers
 from objstore.core.entries import entry_name
+from objstore.core.policy import policy_directory
 from objstore.core.stubs import BODIES_ACCOUNT
 from objstore.core.timestamp import Timestamp
 from objstore.db.connection import connect
 from objstore.ring.part_powers import part_powers
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
@@ -145,6 +147,16 @@ class Drives:
             handle = self._engine(place, index).partition(place.device, index, str(partition))
             stored = [each for each in handle.inventory(hash_hex[-3:]) if each.hash_hex == hash_hex]
             assert handle.remove_confirmed(hash_hex[-3:], stored, None) == 1
+
+    def lose_with_markers(self, path, count=None):
+        """Works like lose(), but the drives remember what they had."""
+        for index, partition, hash_hex, place in self.copies(path)[:count]:
+            names = self._engine(place, index).live(_address(place, index, partition, hash_hex)).names
+            self.lose(path, 1)
+            DamageMarkers(Fs(), str(place.path), policy_directory("objects", index)).add(hash_hex, names)
+
+    def markers(self):
+        return sorted(file for place in self.places() for file in Path(place.path).glob("damaged/*/*/*"))
 
     def corrupt(self, path, count=None):
         """Flips a bit in the body of all copies, or of the first ones."""

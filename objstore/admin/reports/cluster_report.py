@@ -44,7 +44,7 @@ RESPONSE_TIMEOUT_S = 4.0
 """The deadline for all other nodes together. A report takes up to three seconds if a drive stalls."""
 _LIST_MAX = 10_000
 _TEXT_MAX = 4096
-_BACKFILL = "votes"
+_BACKFILL, _DAMAGED = "votes", "damaged"
 _RECOUNTED = ("copies", "fragments", "lost-objects")
 """The kinds of reason that are derived anew from the reports of all nodes."""
 _CLUSTER_WIDE = (*_RECOUNTED, "ring", "reclaim", "reclaim-node", "config", "unconfirmed", "site")
@@ -160,7 +160,7 @@ def _is_outdated(reason: HealthProblem, silent: Collection[str], others: NodeRes
     if reason.what == _BACKFILL:
         return reason.node in others.good or reason.node in others.problems
     if reason.what != "unknown":
-        return False
+        return reason.what == _DAMAGED and reason.node in others.good
     if reason.node in others.good:
         return reason.node in silent
     return reason.node in others.problems and reason.text.startswith(STATE_UNKNOWN)
@@ -223,7 +223,7 @@ def _reasons(report: Fields, machine: str = "") -> Iterator[_Finding]:
 def _is_its_own(reason: HealthProblem, report: Fields) -> bool:
     """Returns whether a reason concerns the reporting node itself, as opposed to second-hand information about
     others."""
-    if reason.what in ("unknown", _BACKFILL):
+    if reason.what in ("unknown", _BACKFILL) or (reason.what == _DAMAGED and reason.node):
         return reason.node in {node.text("name") for node in report.objects("nodes", NODES_MAX)}
     return reason.what not in _CLUSTER_WIDE
 

@@ -158,6 +158,7 @@ def _drives(
             "free_bytes": disk.avail,
             "partitions": disk.partitions,
             "quarantined": disk.quarantined,
+            "damaged": len(disk.damaged),
             "errors": errors.get((node, disk.device), 0),
             "leaving": leaving.get((node, disk.device), 0),
             "is_drained": disk.is_drained,

@@ -168,6 +168,16 @@ def quarantined(given: HostResponses, wish: ReconOptions) -> ReconResult:
     return _numbers(given, wish, readers)
 
 
+def damaged(given: HostResponses, wish: ReconOptions) -> ReconResult:
+    def total(value: object) -> int | None:
+        if not isinstance(value, Mapping):
+            return None
+        counts = (count for drive in value.values() if isinstance(drive, Mapping) for count in drive.values())
+        return sum(each for each in counts if isinstance(each, int))
+
+    return _numbers(given, wish, {"damaged_items": total})
+
+
 def _rows(value: object) -> list[Mapping[str, object]]:
     return [row for row in value if isinstance(row, Mapping)] if isinstance(value, list) else []
 
@@ -334,6 +344,7 @@ CHECKS = (
     ReconCheck("diskusage", "disk usage", "/recon/diskusage", diskusage),
     ReconCheck("load", "load averages", "/recon/load", load),
     ReconCheck("quarantined", "quarantine", "/recon/quarantined", quarantined),
+    ReconCheck("damaged", "damaged items", "/recon/damaged", damaged),
     ReconCheck("md5", "ring md5sums", "/recon/ringmd5", digests),
     ReconCheck("md5", "swift.conf md5sum", "/recon/swiftconfmd5", digests),
     ReconCheck("validate-servers", "server type", "/", servers, method="OPTIONS"),

@@ -45,6 +45,7 @@ _OPTIONS: Mapping[str, tuple[tuple[str, ...], str]] = {
     "diskusage": (("-d", "--diskusage"), "show drive usage"),
     "load": (("-l", "--loadstats"), "show load averages"),
     "quarantined": (("-q", "--quarantined"), "show quarantine counts"),
+    "damaged": (("--damaged",), "show how many objects and databases are damaged and not repaired yet"),
     "md5": (("--md5",), "compare the rings and swift.conf with the local copies"),
     "validate-servers": (("--validate-servers",), "check that the right type of server listens at each address"),
     "sockstat": (("--sockstat",), "show socket statistics"),

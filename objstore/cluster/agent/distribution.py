@@ -112,6 +112,7 @@ class Distribution:
         unavailable: Callable[[], tuple[str, ...]] = tuple,
         config: Callable[[], ConfigSummary] = ConfigSummary,
         layout: Callable[[], LayoutReport] = LayoutReport,
+        damaged: Callable[[], int] = lambda: 0,
     ) -> None:
         """Stores the dependencies.
 
@@ -122,7 +123,9 @@ class Distribution:
         unavailable: Returns the names of this node's drives that cannot be used.
         config: Returns the summary of this node's configuration.
         layout: Returns this node's progress in raising a partition power.
+        damaged: Returns the number of this node's damage markers and known losses.
         """
+        self._damaged = damaged
         self._layout = layout
         self._config = config
         self._summary = ConfigSummary()
@@ -202,7 +205,15 @@ class Distribution:
         if node.id == self._membership.node_id:
             of_drives = self._converged(), self._stale_partitions(), self._unavailable()
             return ObservedNode(
-                node.name, node.ip, 0.0, self._installed.state(), "", *of_drives, self._summary, layout=self._layout()
+                node.name,
+                node.ip,
+                0.0,
+                self._installed.state(),
+                "",
+                *of_drives,
+                self._summary,
+                layout=self._layout(),
+                damaged=self._damaged(),
             )
         reply = self._replies.get(node.id, _NodeReply())
         state = reply.state or NodeState((0, 0), "", RingState(0, {}))
@@ -219,6 +230,7 @@ class Distribution:
             state.config,
             reply.is_silent,
             layout=state.layout,
+            damaged=state.damaged,
         )
 
     def _visit_all(self, nodes: list[ClusterMember], sent: _RoundData) -> dict[str, _NodeReply]:

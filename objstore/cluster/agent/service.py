@@ -11,6 +11,7 @@ import json
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import TypeVar
 
@@ -174,6 +175,7 @@ class Agent:
             self._unavailable,
             lambda: local_summary(directory),
             layout=self._layout,
+            damaged=self._damaged,
         )
         self._succession = Succession(directory.etc, membership, self._coordinator, self._installed, calls, fs)
         self._changing = threading.Lock()
@@ -373,7 +375,7 @@ class Agent:
         rings, settled, stale_partitions = self._installed.state(), self._converged(), self._stale_partitions()
         rest = stale_partitions, self._unavailable(), local_summary(self._directory)
         state = NodeState(members.term_and_version, members.holder, rings, settled, stamp, *rest, layout=self._layout())
-        return json.dumps(state.to_json()).encode()
+        return json.dumps(replace(state, damaged=self._damaged()).to_json()).encode()
 
     def facts(self, _: bytes) -> bytes:
         """Returns the state of all nodes: the current view on the coordinator, and the last one received elsewhere."""
@@ -482,6 +484,9 @@ class Agent:
     def _stale_partitions(self) -> int:
         """Returns the number of partitions for which this node's drives are not in sync."""
         return self._read_drives(self._drive_monitor.count, 0)
+
+    def _damaged(self) -> int:
+        return self._read_drives(self._drive_monitor.damaged, 0)
 
     def _unavailable(self) -> tuple[str, ...]:
         return self._read_drives(self._drive_monitor.unavailable, ())

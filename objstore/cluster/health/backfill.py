@@ -8,10 +8,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.health.drive_state import layout_problem
+from objstore.cluster.health.known_losses import read_losses
 from objstore.cluster.local.identity import drive_problem, inspecting_guards
 from objstore.cluster.local.servers import ServerFile, recon_directories, scan_servers
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
@@ -23,6 +26,7 @@ from objstore.ring.model import Device, Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk import failed_drives
+from objstore.runtime.disk.damage_census import marked_hashes
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.drive_layout import is_record_due
 
@@ -194,6 +198,17 @@ class NodeDriveMonitor:
         failed = failed_drives.read(recon_directories(self._directory)[node])
         return tuple(sorted({name for server in servers for name in self._unavailable_to(server, failed)}))
 
+    def damaged(self, node: str) -> int:
+        """Returns the number of the node's damage markers and known losses. Raises the same errors as count()."""
+        _, servers, rings = self._inputs(node)
+        failed = failed_drives.read(recon_directories(self._directory)[node])
+        drives = {each.devices / device.device for each in servers for *_, device in _server_drives(each, rings)}
+        count = sum(read_losses(self._directory).values())
+        for drive in (each for each in drives if each.name not in failed):
+            with suppress(OSError):  # One failing drive must not hide the markers of the others.
+                count += len(marked_hashes(drive))
+        return count
+
     def _unavailable_to(self, server: ServerFile, failed: Container[str]) -> Iterator[str]:
         devices, guards = Devices(server.devices, server.settings.mount_check), inspecting_guards([server])
         for ring in self._rings_in(server.swift_dir).values():
@@ -206,7 +221,7 @@ class NodeDriveMonitor:
                 except DeviceUnavailable:
                     yield device.device
                     continue
-                if drive_problem(guards, device.device):
+                if drive_problem(guards, device.device) or layout_problem(server.devices / device.device):
                     yield device.device
 
     def _rings_in(self, swift_dir: Path) -> Mapping[str, Ring]:

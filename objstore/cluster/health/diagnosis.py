@@ -33,7 +33,9 @@ STEPS = {
     "votes": "Keep the other nodes running until the backfill has finished.",
     "near-full": "Add a drive: objstore drive add --cluster {directory} {node} NEW_DRIVE",
     "full": "Free space on its file system, or add a drive: objstore drive add --cluster {directory} {node} NEW_DRIVE",
-    "quarantined": "Replication replaces the items. To clear this, move the drive's quarantined directory elsewhere.",
+    "damaged": "Replication restores what has another copy. To repair the rest, and to name what is lost: "
+    "objstore check --cluster {directory} --repair",
+    "quarantined": "Once no damage is reported, move the drive's quarantined directory elsewhere to clear this.",
     "unverified": "The verification catches up by itself, unless a limit of yours or a read error prevents it. "
     f"Look for data that was not verified: {_DAEMON_LOG}",
     "async-pending": "Check that all nodes are running and that their drives are not overloaded.",
@@ -88,7 +90,12 @@ _FAILURES = ("wrong-server", "disk", "node", "process", "unreachable", "full", "
 _CONSEQUENCES = frozenset({"copies", "fragments", "pass-failed", "handoffs", "async-pending", "votes"})
 _OF_BACKFILL = frozenset({"fragments", "pass-failed", "handoffs", "async-pending"})
 """The consequences that outlast a failure while its drive is being filled."""
-_EXPLAINED_BY = {"unknown": ("unreachable",), "unreachable": ("node", "process"), "unusable": ("disk", "full")}
+_EXPLAINED_BY = {
+    "unknown": ("unreachable",),
+    "unreachable": ("node", "process"),
+    "unusable": ("disk", "full"),
+    "quarantined": ("damaged",),
+}
 """The kinds of problem that only repeat one of some other kinds, if that concerns the same node."""
 
 
@@ -168,6 +175,8 @@ def request_impact(
         return RequestImpact("failing", f"Requests to {', '.join(fenced)} are failing (503).")
     if "ring" in kinds or _has_unknown_replicas(problems):
         return RequestImpact("uncertain", "Requests may be failing: the state of some replicas is not known.")
+    if any(each.what == "damaged" and each.severity is ClusterHealth.DATA_AT_RISK for each in problems):
+        return RequestImpact("uncertain", "Requests for the damaged data may be failing (503). Others are served.")
     if "full" in kinds and writable is None:
         return RequestImpact("uncertain", "Uploads that need the full drives may be failing. Downloads are served.")
     if "votes" in kinds and any(fact.is_strong for fact in (*known, *(writable or ()))):

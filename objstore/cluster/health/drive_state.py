@@ -1,4 +1,4 @@
-"""Inspection of one drive: whether it is usable, how full it is, and its async pendings and quarantined items.
+"""Inspection of one drive: whether it is usable, how full it is, and its async pendings and damaged items.
 
 The functions only read, and the count of async pendings is bounded. Any call blocks for as long as the drive stalls.
 """
@@ -19,7 +19,9 @@ from objstore.core.policy import FILE_ENGINE
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.daemon.audit_record import verification_of
 from objstore.ring.identity.drive_label import DIRECTORY as LABELS
+from objstore.runtime.disk.damage_census import marked_hashes
 from objstore.runtime.disk.devices import is_mounted, lacks_inodes
+from objstore.runtime.disk.drive_layout import DIRECTORY as LAYOUT
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.quarantine import quarantined
 
@@ -41,7 +43,9 @@ def inspect_drive(node: str, path: Path, mount_check: bool, *, may_estimate: boo
         status, file_system = os.statvfs(path), os.stat(path).st_dev
         pending, is_bound_reached, oldest_s = count_async_pendings(path)
         quarantined_count, partitions = sum(quarantined(path).values()), _partitions(path, may_estimate)
-        verification = verification_of(path, time.time())
+        verification, damaged = verification_of(path, time.time()), tuple(marked_hashes(path))
+        if problem := layout_problem(path):
+            return DriveSnapshot(node, path.name, f"unreadable: {problem}")
     except OSError as error:
         return DriveSnapshot(node, path.name, f"unreadable: {error.strerror}")
     return DriveSnapshot(
@@ -58,7 +62,19 @@ def inspect_drive(node: str, path: Path, mount_check: bool, *, may_estimate: boo
         lacks_inodes=lacks_inodes(status),
         labelled_s=_labelled_s(path),
         verification=verification,
+        damaged=damaged,
     )
+
+
+def layout_problem(drive: Path) -> str:
+    """Returns why the servers cannot read how a drive is laid out, or "". They then refuse its data."""
+    for path in sorted((drive / LAYOUT).glob("[!.]*")):
+        try:
+            with suppress(FileNotFoundError), open(path, "rb") as file:
+                file.read(1)
+        except OSError as error:
+            return f"{LAYOUT}/{path.name}: {error.strerror}"
+    return ""
 
 
 def _labelled_s(path: Path) -> float | None:

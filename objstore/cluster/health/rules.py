@@ -138,6 +138,7 @@ class DriveSnapshot:
     labelled_s: The time at which its servers last labelled it, as they do when they take it into use, or None.
     verification: The oldest verification of its data, or None if it has no data.
     hardware: Its mount point and disks when it was last usable, or None if it has never been.
+    damaged: The data directory and the hash of the objects and databases with damage markers, up to a bound.
     """
 
     node: str
@@ -160,6 +161,7 @@ class DriveSnapshot:
     labelled_s: float | None = None
     verification: Verification | None = None
     hardware: DriveHardware | None = None
+    damaged: tuple[tuple[str, str], ...] = ()
 
     @property
     def is_full(self) -> bool:
@@ -222,6 +224,7 @@ class OtherNodes:
     lost: Those drives and the unresponsive nodes, in the form of ClusterSnapshot.lost, or None if they are unknown.
     silent: The nodes that did not respond to the coordinator.
     configs: The summary of each responding node's configuration.
+    damaged: The number of damage markers and known losses, for each node that has any.
     """
 
     digests: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
@@ -232,6 +235,7 @@ class OtherNodes:
     lost: frozenset[tuple[Address, str]] | None = frozenset()
     configs: Mapping[str, ConfigSummary] = field(default_factory=dict)
     silent: tuple[str, ...] = ()
+    damaged: Mapping[str, int] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -253,6 +257,7 @@ class ClusterSnapshot:
     lost_elsewhere: Like `lost`, for the drives of other machines that have failed their probes.
     read_only: The drives that are full or otherwise refuse writes, on all machines.
     uninspected: The nodes and drives of this machine that lack an entry in `disks`, because they did not respond.
+    spare_copies: For each data directory, the replicas or fragments beyond those that a read needs.
     """
 
     processes: tuple[ProcessSnapshot, ...] = ()
@@ -273,6 +278,7 @@ class ClusterSnapshot:
     lost_elsewhere: frozenset[DrivePlace] = frozenset()
     read_only: frozenset[DrivePlace] = frozenset()
     uninspected: tuple[str, ...] = ()
+    spare_copies: Mapping[str, int] = field(default_factory=dict)
 
     @property
     def unreachable(self) -> set[str]:

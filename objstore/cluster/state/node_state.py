@@ -45,6 +45,7 @@ class NodeState:
     stale_partitions: The number of partitions for which its drives are not in sync yet (cluster/health/backfill.py).
     unavailable: The names of its drives that cannot be used.
     fetches_view: Whether it fetches the view from the coordinator if it has received only a summary.
+    damaged: The number of its damage markers and known losses.
     """
 
     members: MembersVersion
@@ -57,6 +58,7 @@ class NodeState:
     config: ConfigSummary = field(default_factory=ConfigSummary)
     layout: LayoutReport | None = None
     fetches_view: bool = True
+    damaged: int = 0
 
     def to_json(self) -> dict[str, Any]:
         """Returns the state as JSON values."""
@@ -67,6 +69,7 @@ class NodeState:
             "settled": self.settled,
             "key": list(self.key),
             "fetches_view": self.fetches_view,
+            "damaged": self.damaged,
             _STALE_PARTITIONS: self.stale_partitions,
             "unavailable": list(self.unavailable),
             "config": self.config.to_json(),
@@ -80,7 +83,7 @@ class ObservedNode:
 
     age_s: The time since its last response, or None if it has never responded.
     problem: Why the node is not up to date, or "" if it is.
-    settled, stale_partitions, unavailable, config: The values from its last NodeState.
+    settled, stale_partitions, unavailable, config, damaged: The values from its last NodeState.
     is_silent: Whether it did not respond in the last round. Its other fields are then older than `problem`.
     layout: From its last NodeState. Only the coordinator uses it, so it is not sent on.
     """
@@ -96,6 +99,7 @@ class ObservedNode:
     config: ConfigSummary = field(default_factory=ConfigSummary)
     is_silent: bool = False
     layout: LayoutReport | None = None
+    damaged: int = 0
 
     def to_json(self) -> dict[str, Any]:
         """Returns the node as JSON values."""
@@ -106,6 +110,7 @@ class ObservedNode:
             "rings": self.rings.to_json(),
             "problem": self.problem,
             "is_silent": self.is_silent,
+            "damaged": self.damaged,
             "settled": self.settled,
             _STALE_PARTITIONS: self.stale_partitions,
             "unavailable": list(self.unavailable),
@@ -194,9 +199,8 @@ def node_state_of(fields: Fields) -> NodeState:
             )
             rest = _key_stamp(fields), stale_partitions, _unavailable(fields), summary_in(fields)
             fetches_view = "fetches_view" in fields and fields.truth("fetches_view")
-            return NodeState(
-                (term, version), holder, rings, settled, *rest, layout=_layout(fields), fetches_view=fetches_view
-            )
+            latest = _layout(fields), fetches_view, _optional_number(fields, "damaged")
+            return NodeState((term, version), holder, rings, settled, *rest, *latest)
     raise BadFields("state: members: expected a term and a version")
 
 
@@ -254,6 +258,7 @@ def _node_fact(fields: Fields) -> ObservedNode:
         _unavailable(fields),
         summary_in(fields),
         _is_silent(fields),
+        damaged=_optional_number(fields, "damaged"),
     )
 
 

@@ -36,6 +36,7 @@ from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.local.identity import drive_problem, identity_of, inspecting_guards
 from objstore.cluster.local.servers import ServerFile, recon_directories, scan_servers
 from objstore.cluster.state.members import read as read_members
+from objstore.cluster.status.damage import spare_copies
 from objstore.cluster.status.drive_probes import probe_drives
 from objstore.cluster.status.hardware import recorded_hardware
 from objstore.cluster.status.policies import configured_policies, fewest_serving, unavailable_ids
@@ -132,11 +133,12 @@ def gather(
     full |= {place for place, each in results.items() if each.access is DriveAccess.READ_ONLY}
     lost |= {place for place, each in results.items() if each.is_lost and place[0] in node_at}
     lost_elsewhere = _lost_elsewhere(results, elsewhere, node_at) if probed == "all" else frozenset()
+    policies = configured_policies(directory)
     count_replicas = partial(
         available_replica_counts,
         own_rings,
         strong=strong_rings(directory),
-        policies=configured_policies(directory),
+        policies=policies,
         stale=[each for disk in disks for each in disk.stale],
     )
     running = {process.node for process in process_facts if process.state == "ready"}
@@ -163,6 +165,7 @@ def gather(
         lost_elsewhere,
         full,
         (*unresponsive, *(name for each in found.values() for name in each.uninspected)),
+        spare_copies(own_rings, policies),
     )
 
 

@@ -68,6 +68,7 @@ def remote_node_states(directory: ClusterDirectory, local: Collection[str]) -> O
         lost_places(client.members, {node.name: ("",) for node in silent} | unavailable),
         {node.name: node.config for node in responsive},
         tuple(node.name for node in silent),
+        {node.name: node.damaged for node in others if node.damaged},
     )
 
 

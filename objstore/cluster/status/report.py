@@ -15,6 +15,7 @@ from typing import Any, TypeVar
 from objstore.cluster.configuration.agreement import config_problems, local_summary
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.diagnosis import RequestImpact, cause_indexes, health_fields, request_impact
+from objstore.cluster.health.known_losses import read_losses
 from objstore.cluster.health.rules import (
     ClusterHealth,
     ClusterSnapshot,
@@ -29,6 +30,7 @@ from objstore.cluster.health.rules import (
 from objstore.cluster.local.servers import recon_directories
 from objstore.cluster.status.collect import ProbedDrives, gather, load_rings_in
 from objstore.cluster.status.consistency import consistency
+from objstore.cluster.status.damage import damage_problems
 from objstore.cluster.status.engines import engine_rows
 from objstore.cluster.status.hardware import failed_drive_rows
 from objstore.cluster.status.policies import configured_policies, fragment_problems, hides_stale_replicas, policy_status
@@ -158,6 +160,7 @@ def cluster_status(
     reasons = [
         *health_problems(facts, now_s),
         *fragment_problems(configured_policies(directory), facts.reconstruction),
+        *damage_problems(facts, read_losses(directory)),
         *late,
         *site_problems(site_summary(directory)),
         *filter(None, (lag_problem(node, lag) for node, lag in lags)),

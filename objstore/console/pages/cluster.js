@@ -14,7 +14,7 @@ import { toleranceSection } from "./tolerance.js";
  *
  * @typedef {{name: string, problem: string, size_bytes: number, free_bytes: number, partitions: number,
  *     quarantined: number, errors: number, leaving: number, is_drained: boolean, sharing?: number,
- *     stale_partitions?: number, progress?: Transfer | null, assigned?: Record<string, number>, hardware?: Hardware | null}} Drive
+ *     damaged?: number, stale_partitions?: number, progress?: Transfer | null, assigned?: Record<string, number>, hardware?: Hardware | null}} Drive
  * @typedef {{mount_point: string, disks: {device: string, model: string, serial: string}[]}} Hardware
  * @typedef {{kind: string, done_bytes: number, total_bytes: number | null, bytes_per_s: number | null,
  *     left_s: number | null}} Transfer The progress of a "rebuild" or a "rebalance". Unknown figures are null.

@@ -26,11 +26,11 @@ const UNRECORDED = "The hardware is not known, because the node has not recorded
  * @param {() => void} changed
  */
 export function openDrive(administration, node, drive, changed) {
-    const { name, problem, size_bytes: size, free_bytes: free, partitions, assigned = {}, quarantined, errors, leaving, is_drained: isDrained } = drive;
+    const { name, problem, size_bytes: size, free_bytes: free, partitions, assigned = {}, quarantined, damaged, errors, leaving, is_drained: isDrained } = drive;
     const shares = Object.entries(assigned).map(([ring, count]) => `${numberText(count)} in the ${ring} ring`);
     const state = problem
         ? { Problem: problem }
-        : { Size: sizeText(size), Free: sizeText(free), Quarantine: quarantined ? countText(quarantined, "item") : "empty", "Drive errors": errors ? String(errors) : "none known" };
+        : { Size: sizeText(size), Free: sizeText(free), "Damaged or lost": damaged ? countText(damaged, "item") : "nothing known", Quarantine: quarantined ? countText(quarantined, "item") : "empty", "Drive errors": errors ? String(errors) : "none known" };
     const placement = { "Assigned partitions": shares.join(", ") || "none", "Partitions with data": numberText(partitions), "Left to move": leaving ? countText(leaving, "partition") : "none" };
     const facts = factList([...Object.entries(state), ...hardwareFacts(drive)]);
     const note = problem ? element("p", { class: "faint" }, drive.hardware ? RECORDED : UNRECORDED) : element("details", {}, element("summary", {}, "Placement in the rings"), factList(Object.entries(placement)));

@@ -78,6 +78,12 @@ QUARANTINED = MetricDefinition(
     "Number of quarantined items, by kind (account, container or object).",
     ("kind",),
 )
+DAMAGED = MetricDefinition(
+    "objstore_damaged_items",
+    "gauge",
+    "Number of objects or databases whose copy a drive has lost and not got back. Counting stops at 1,000.",
+    ("device", "kind"),
+)
 PENDINGS = MetricDefinition(
     "objstore_async_pendings", "gauge", "Number of container updates that an object server has yet to deliver."
 )
@@ -155,6 +161,7 @@ STORAGE_METRICS = (
     SHARDING_STALLED,
     VERIFICATION_AGE,
     VERIFICATION_LEFT,
+    DAMAGED,
 )  # fmt: skip
 DEFINITIONS = (*COMMON_METRICS, *STORAGE_METRICS)
 
@@ -253,6 +260,7 @@ def _certificate_expiry(path: Path) -> float | None:
 def _storage_families(storage: StorageMetricSources) -> Iterator[MetricFamily]:
     yield from _drive_families(storage.disks, _recon(storage, "drive"))
     yield from _verification_families(storage)
+    yield _damage_family(storage)
     known = _recon(storage, storage.kind)
     for definition, value in (
         (QUARANTINED, known.get(recon.QUARANTINED_ITEMS)),
@@ -319,6 +327,14 @@ def _verification_families(storage: StorageMetricSources) -> Iterator[MetricFami
             if found.left_s is not None:
                 left.add(found.left_s, device, storage.kind)
     yield from (age, left)
+
+
+def _damage_family(storage: StorageMetricSources) -> MetricFamily:
+    family = MetricFamily(DAMAGED)
+    with suppress(OSError):
+        for device, counts in storage.disks.damaged().items():
+            family.add(counts.get(storage.kind, 0), device, storage.kind)
+    return family
 
 
 def _daemon_families(kind: str, known: Mapping[str, Any]) -> Iterator[MetricFamily]:

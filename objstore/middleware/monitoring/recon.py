@@ -68,6 +68,7 @@ class ReconReports:
             "unmounted": self._drives.unmounted,
             "diskusage": self._drives.usage,
             "quarantined": self._drives.quarantined,
+            "damaged": self._drives.damaged,
             "ringmd5": lambda: _digests(sorted(self._swift_dir.glob("*.ring.gz"))),
             "swiftconfmd5": lambda: _digests([self._swift_dir / "swift.conf"]),
         }

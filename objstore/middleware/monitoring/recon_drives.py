@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+from collections import Counter
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
@@ -12,6 +13,7 @@ from typing import TypeVar
 from objstore.daemon.audit_record import Verification, verification_of
 from objstore.runtime.concurrency.timed_calls import call_on_drives
 from objstore.runtime.disk import failed_drives
+from objstore.runtime.disk.damage_census import kind_of_datadir, marked_hashes
 from objstore.runtime.disk.devices import is_mounted
 from objstore.runtime.disk.drive_guards import guard_of
 from objstore.runtime.disk.drive_health import DRIVES
@@ -84,6 +86,11 @@ class ReconDrives:
                 used = size - status.f_bfree * status.f_frsize
                 return {"device": name, "mounted": True, "size": size, "used": used, "avail": avail}
         return _unknown_usage(name)
+
+    def damaged(self) -> dict[str, dict[str, int]]:
+        """Returns the number of objects and databases with damage markers, by drive and kind. Raises OSError."""
+        found = self._each(lambda name: Counter(kind_of_datadir(each) for each, _ in marked_hashes(self._root / name)))
+        return {name: dict(counts) for name, counts in found.items() if counts is not None}
 
     def quarantined(self) -> dict[str, object]:
         """Returns the number of quarantined items by kind. Objects are counted both in total and by policy index."""

@@ -13,6 +13,8 @@ from objstore.daemon.sharding_reports import ShardingReport
 from objstore.middleware.monitoring.node_metrics import DEFINITIONS, NodeMetrics, StorageMetricSources
 from objstore.middleware.monitoring.recon_drives import ReconDrives
 from objstore.ring.formats.ring_file import save
+from objstore.runtime.disk.damage_markers import DamageMarkers
+from objstore.runtime.disk.fs import Fs
 from tests.support.certificates import make_authority
 from tests.support.rings import make_ring
 
@@ -115,6 +117,13 @@ def test_queues(node):
     assert found["objstore_replication_timestamp_seconds"] == {("object",): 9.5}
     found = storage(node, "container")
     assert (found["objstore_quarantined_items"], "objstore_async_pendings" in found) == ({("container",): 1}, False)
+
+
+def test_damage_markers_are_counted_by_drive_and_kind(node):
+    for datadir in ("objects", "objects-1", "containers"):
+        DamageMarkers(Fs(), str(node / "devices" / "sdb1"), datadir).add("a" * 32, ["one", "two"])
+    assert storage(node)["objstore_damaged_items"] == {("sdb1", "object"): 2, ("sdb2", "object"): 0}
+    assert storage(node, "container")["objstore_damaged_items"][("sdb1", "container")] == 1
 
 
 def test_daemons_of_the_servers_kind(node):

@@ -100,6 +100,12 @@ def test_a_directory_is_no_mount_point_where_that_is_checked(node):
     assert [each["device"] for each in found] == ["sdb1", "sdb2"]
 
 
+def test_damage_markers_are_counted_but_empty_directories_are_not(node):
+    for path in ("sdb1/damaged/objects-2/a/1.data", "sdb1/damaged/accounts/b/b.db", "sdb2/damaged/objects/c"):
+        (node / "devices" / path).mkdir(parents=True)
+    assert ask(node, "damaged") == {"sdb1": {"account": 1, "object": 1}, "sdb2": {}}
+
+
 def test_quarantine_is_counted(node):
     for path in ("sdb1/quarantined/objects/a", "sdb1/quarantined/objects-2/b", "sdb2/quarantined/objects-2/c",
                  "sdb2/quarantined/containers/d", "sdb2/quarantined/strange/e"):  # fmt: skip
