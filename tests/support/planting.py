@@ -156,7 +156,7 @@ class Drives:
             DamageMarkers(Fs(), str(place.path), policy_directory("objects", index)).add(hash_hex, names)
 
     def markers(self):
-        return sorted(file for place in self.places() for file in Path(place.path).glob("damaged/*/*/*"))
+        return sorted(file for place in self.places() for file in Path(place.path).glob("damaged/*/*/*/*"))
 
     def corrupt(self, path, count=None):
         """Flips a bit in the body of all copies, or of the first ones."""

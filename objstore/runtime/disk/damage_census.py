@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
-from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 
-from objstore.runtime.disk.damage_markers import DIRECTORY, marked_datadirs
+from objstore.runtime.disk.damage_markers import DamageMarkers, marked_datadirs
+from objstore.runtime.disk.fs import Fs
 
 MARKED_COUNTED = 1000
 """The maximum number of hashes that are listed for each data directory of a drive."""
@@ -19,7 +18,7 @@ def marked_hashes(drive: Path | str) -> list[tuple[str, str]]:
     return [
         (datadir, hash_hex)
         for datadir in marked_datadirs(str(drive))
-        for hash_hex in islice(_hashes(f"{drive}/{DIRECTORY}/{datadir}"), MARKED_COUNTED)
+        for hash_hex in islice(_hashes(DamageMarkers(Fs(), str(drive), datadir)), MARKED_COUNTED)
     ]
 
 
@@ -28,10 +27,6 @@ def kind_of_datadir(datadir: str) -> str:
     return datadir.partition("-")[0].removesuffix("s")
 
 
-def _hashes(top: str) -> Iterator[str]:
+def _hashes(markers: DamageMarkers) -> Iterator[str]:
     """A crash can leave an empty directory, which is no marker."""
-    with suppress(FileNotFoundError, NotADirectoryError), os.scandir(top) as entries:
-        for entry in entries:
-            with suppress(FileNotFoundError, NotADirectoryError):
-                if os.listdir(entry.path):
-                    yield entry.name
+    return filter(markers.of, markers.hashes_after(""))

@@ -1,21 +1,23 @@
 """Damage markers, by which a drive remembers what it has stored and can no longer read.
 
-    <drive>/damaged/<datadir>/<hash>/<name>       an empty file
+    <drive>/damaged/<datadir>/<prefix>/<hash>/<name>       an empty file
 
-The name is that of the lost file or record. A drive with a marker never reports the data as absent. A marker does not
-expire: it ends with an intact copy, with a later write of the same name, or when an operator accepts the loss. Empty
-directories are removed, so a healthy drive pays for one failed lookup. Earlier releases and Swift ignore the directory.
+The prefix is the first half of the hash, which the entries of a key share (core/hashing.py). The name is that of the
+lost file or record. A drive with a marker never reports the data as absent. A marker ends with an intact copy, with a
+later write of the same name, or when an operator accepts the loss. Empty directories are removed, so a healthy drive
+pays for one failed lookup. Earlier releases and Swift ignore the directory.
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
 from objstore.runtime.disk.fs import Fs
 
 DIRECTORY = "damaged"
+_PREFIX_DIGITS = 16
 _ADD_ATTEMPTS = 5
 
 
@@ -32,18 +34,29 @@ class DamageMarkers:
 
     def hashes(self) -> list[str]:
         """Returns the sorted hashes that may have markers."""
-        return _names(self._top)
+        return list(self.hashes_after(""))
+
+    def hashes_after(self, start: str) -> Iterator[str]:
+        """Lazily yields those of hashes() that are greater than `start`."""
+        prefixes = (each for each in _names(self._top) if each >= start[:_PREFIX_DIGITS])
+        return (each for prefix in prefixes for each in _names(f"{self._top}/{prefix}") if each > start)
 
     def of(self, hash_hex: str) -> list[str]:
         """Returns the sorted names of the markers of one hash."""
-        return _names(f"{self._top}/{hash_hex}") if self.exist() else []
+        return _names(self._directory(hash_hex)) if self.exist() else []
+
+    def with_prefix_of(self, hash_hex: str) -> dict[str, list[str]]:
+        """Returns the names of the markers of each hash that has the same prefix."""
+        if not self.exist():
+            return {}
+        return {each: _names(self._directory(each)) for each in _names(os.path.dirname(self._directory(hash_hex)))}
 
     def add(self, hash_hex: str, names: Iterable[str]) -> None:
         """Creates markers durably. The caller must leave the damaged data in place if this fails."""
         for name in names:
             for attempts_left in reversed(range(_ADD_ATTEMPTS)):
                 try:
-                    self._add(f"{self._top}/{hash_hex}", name)
+                    self._add(self._directory(hash_hex), name)
                     break
                 except FileNotFoundError:  # Another process has just removed an empty directory.
                     if not attempts_left:
@@ -58,15 +71,18 @@ class DamageMarkers:
 
     def remove(self, hash_hex: str, names: Iterable[str]) -> None:
         """Ends markers durably. Whatever replaces them must already be durable."""
-        directory = f"{self._top}/{hash_hex}"
+        directory = self._directory(hash_hex)
         for name in names:
             self._fs.unlink(f"{directory}/{name}")
-        for _ in range(3):  # The directories of the hash, of the data directory, and of all markers.
+        for _ in range(4):  # The directories of the hash, the prefix, the data directory, and all markers.
             if not self._fs.remove_directory(directory):
                 break
             directory = os.path.dirname(directory)
         with suppress(FileNotFoundError):
             self._fs.sync_directory(directory)
+
+    def _directory(self, hash_hex: str) -> str:
+        return f"{self._top}/{hash_hex[:_PREFIX_DIGITS]}/{hash_hex}"
 
 
 def marked_datadirs(drive: str) -> list[str]:

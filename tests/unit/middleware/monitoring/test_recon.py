@@ -101,7 +101,7 @@ def test_a_directory_is_no_mount_point_where_that_is_checked(node):
 
 
 def test_damage_markers_are_counted_but_empty_directories_are_not(node):
-    for path in ("sdb1/damaged/objects-2/a/1.data", "sdb1/damaged/accounts/b/b.db", "sdb2/damaged/objects/c"):
+    for path in ("sdb1/damaged/objects-2/a/a/1.data", "sdb1/damaged/accounts/b/b/b.db", "sdb2/damaged/objects/c/c"):
         (node / "devices" / path).mkdir(parents=True)
     assert ask(node, "damaged") == {"sdb1": {"account": 1, "object": 1}, "sdb2": {}}
 
