@@ -9,10 +9,11 @@ from __future__ import annotations
 
 import os
 import weakref
-from functools import cached_property
 
+from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
+from objstore.db import page_checksums
 from objstore.db.connection import connect
 from objstore.db.container import schema
 from objstore.db.container.broker import ContainerBroker, ContainerStat, insert_stat, new_replica_id
@@ -23,6 +24,9 @@ from objstore.db.sql import Connection
 
 class ContainerTemplate:
     """The template of one process. Only the event loop may use it."""
+
+    def __init__(self) -> None:
+        self._connections: dict[bool, Connection] = {}
 
     def create(
         self,
@@ -38,7 +42,8 @@ class ContainerTemplate:
         timestamp: The time of the PUT, which is also the creation time. With the time of each server's own clock, the
         replicas of every new container would differ.
         """
-        connection, new_id = self._connection, new_replica_id(broker.database)
+        has_checksums = broker.database.shared.stored_format >= CHECKSUMS_FORMAT
+        connection, new_id = self._connection(has_checksums), new_replica_id(broker.database)
         connection.execute("BEGIN")
         try:
             insert_stat(connection, account, container, timestamp, timestamp, policy_index, new_id, items)
@@ -49,13 +54,17 @@ class ContainerTemplate:
 
         def fill(fd: int, path: str) -> None:
             broker.database.shared.fs.write(fd, image)
+            if has_checksums:
+                page_checksums.stamp(path, image)
             store(path, os.fstat(fd).st_ino, overview)
 
         return overview.stat if broker.database.create_file(fill) else None
 
-    @cached_property
-    def _connection(self) -> Connection:
-        connection = connect(":memory:", create=True)
-        weakref.finalize(self, connection.close)
-        schema.create_tables(connection)
+    def _connection(self, has_checksums: bool) -> Connection:
+        if (connection := self._connections.get(has_checksums)) is None:
+            connection = self._connections[has_checksums] = connect(":memory:", create=True)
+            weakref.finalize(self, connection.close)
+            if has_checksums:
+                connection.enable_checksums()
+            schema.create_tables(connection)
         return connection

@@ -27,7 +27,7 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from objstore.db import listing_row
-from objstore.db.sql import Connection
+from objstore.db.sql import WRONG_CHECKSUM, Connection
 from objstore.runtime.host.thread_speed import thread_speed
 
 T = TypeVar("T")
@@ -56,10 +56,9 @@ _PACED_STEPS = 50_000
 _PAUSES_S = (0.001, 0.002, 0.005, 0.01, 0.025, 0.05)
 _BUSY = frozenset({sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED})
 _BROKEN = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB})
-_BROKEN_IO = frozenset(
-    {sqlite3.SQLITE_IOERR, sqlite3.SQLITE_IOERR_READ, sqlite3.SQLITE_IOERR_SHORT_READ, sqlite3.SQLITE_IOERR_CORRUPTFS}
-)
-"""Read errors. Errors about locks, memory and missing journals do not indicate that the file is damaged."""
+_BROKEN_IO = frozenset({WRONG_CHECKSUM, sqlite3.SQLITE_IOERR_SHORT_READ})
+"""Other I/O errors do not indicate that the file is damaged."""
+_READ_FAILURES = frozenset({sqlite3.SQLITE_IOERR, sqlite3.SQLITE_IOERR_READ, sqlite3.SQLITE_IOERR_CORRUPTFS})
 
 _WRITE_FAILURES = frozenset(
     {
@@ -188,6 +187,11 @@ def is_write_failure(error: sqlite3.Error) -> bool:
     return _code(error) in _WRITE_FAILURES
 
 
+def is_read_failure(error: sqlite3.Error) -> bool:
+    """Returns whether the drive has failed a read. The next attempt may succeed."""
+    return _code(error) in _READ_FAILURES
+
+
 def is_full(error: sqlite3.Error) -> bool:
     return _code(error) == sqlite3.SQLITE_FULL
 
@@ -202,7 +206,7 @@ def is_missing(error: sqlite3.Error) -> bool:
 
 
 def is_corrupt(error: sqlite3.Error) -> bool:
-    """Returns whether the file is malformed, is not a database, is unreadable, or lacks its tables."""
+    """Returns whether the file is malformed, is not a database, has a wrong checksum, or lacks its tables."""
     code = _code(error)
     if code & 0xFF in _BROKEN or code in _BROKEN_IO:
         return True
@@ -250,6 +254,8 @@ class Handle:
             assert mode == "delete"
             self.is_volatile = False
         connection.execute("BEGIN IMMEDIATE")
+        if isinstance(connection, Connection):  # A program for an earlier release may have passed one of sqlite3.
+            connection.check_reserved_bytes()
 
     def is_current(self) -> bool:
         """Returns whether the path still refers to the file that was opened."""

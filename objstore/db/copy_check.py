@@ -13,7 +13,7 @@ import threading
 import time
 from contextlib import closing
 
-from objstore.db.sql import Connection
+from objstore.db.sql import WRONG_CHECKSUM, Connection
 
 DAMAGED = 3
 """The exit code if the file fails the check. Any other failure says nothing about the file."""
@@ -33,7 +33,9 @@ if __name__ == "__main__":
     try:
         with closing(Connection(sys.argv[1])) as connection:
             (found,) = connection.execute("PRAGMA integrity_check(1)").fetchone()
+            connection.raise_read_error()
     except sqlite3.Error as error:
-        is_damaged = error.sqlite_errorcode & 0xFF in (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB)
+        code = error.sqlite_errorcode
+        is_damaged = code == WRONG_CHECKSUM or code & 0xFF in (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB)
         sys.exit(DAMAGED if is_damaged else str(error))
     sys.exit(0 if found == "ok" else DAMAGED)

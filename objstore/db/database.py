@@ -35,6 +35,7 @@ from typing import Any, ParamSpec, TypeVar
 
 from objstore.core.errors import (
     Corrupt,
+    Damaged,
     DeviceUnavailable,
     DomainError,
     DriveFull,
@@ -42,6 +43,7 @@ from objstore.core.errors import (
     LockTimeout,
     NotFound,
 )
+from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.db.connection import (
     BUSY_TIMEOUT_S,
     CACHE_KIB,
@@ -55,6 +57,7 @@ from objstore.db.connection import (
     is_corrupt,
     is_full,
     is_missing,
+    is_read_failure,
     is_write_failure,
     leaves_directory_unsynced,
     retry_while_busy,
@@ -108,6 +111,14 @@ class MissingStat(Exception):
     """The database has no stat row. Read functions raise this, and Database converts it to Corrupt."""
 
 
+class ReadFailed(Damaged):
+    """The drive has failed a read of a database. Only the auditor decides that this is permanent."""
+
+    def __init__(self, path: str, reason: str) -> None:
+        super().__init__("A listing")
+        self.path, self.reason = path, reason
+
+
 class _NeedsWrite(Exception):
     """A read or a preview has found pending rows that it must leave to a merge, or an older schema (is_old)."""
 
@@ -126,9 +137,11 @@ class Databases:
         *,
         idle_connections: int = IDLE_CONNECTIONS,
         prefers_repair: bool = False,
+        stored_format: int = 4,
     ) -> None:
         """`fs` performs file changes, from the event loop and from native threads. Tests pass one that fails."""
         self.kind = kind
+        self.stored_format = stored_format
         self.logger = logger
         self.fs = fs or GreenFs()
         self._evicted: deque[Handle] = deque()
@@ -398,7 +411,7 @@ class Database:
 
         Raises InsufficientStorage or OSError.
         """
-        return self.create_file(lambda fd, path: _fill(path, initialize))
+        return self.create_file(lambda fd, path: _fill(path, initialize, self.shared.stored_format))
 
     def create_file(self, fill: Callable[[int, str], None]) -> bool:
         """Works like create(). fill() gets the descriptor and the path of an empty file, in a native thread."""
@@ -501,6 +514,9 @@ class Database:
         if isinstance(error, sqlite3.Error):
             if is_corrupt(error):
                 return self.quarantine(path, str(error))
+            if is_read_failure(error):
+                self.shared.logger.error("path=%r problem=%s: the database cannot be read", path, error)
+                return ReadFailed(path, str(error))
             if is_missing(error) and not self.read_in_thread(_exists, path):
                 return NotFound(self.location.hash)
             # Without a free inode, SQLite reports only that it cannot open its journal.
@@ -743,12 +759,14 @@ def _exists(path: str) -> bool:
     return True
 
 
-def _fill(path: str, initialize: Callable[[Connection], None]) -> None:
+def _fill(path: str, initialize: Callable[[Connection], None], stored_format: int) -> None:
     """Initializes a new file without a journal. The file still has a temporary name, so no reader can find it."""
     connection = connect(path)
     try:
         connection.execute("PRAGMA synchronous = OFF")
         connection.execute("PRAGMA journal_mode = MEMORY")
+        if stored_format >= CHECKSUMS_FORMAT:
+            connection.enable_checksums()
         connection.execute("BEGIN IMMEDIATE")
         initialize(connection)
         connection.execute("COMMIT")

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import os
 import shutil
+import sqlite3
 import subprocess
 import sys
 import tempfile
 import time
+from contextlib import closing
 from pathlib import Path
 
-from objstore.db import live_copy, sql
+from objstore.db import live_copy, page_checksums, sql
 from objstore.db.connection import connect, retry_while_busy
 
 PACED_BYTES = 128 << 20
@@ -57,11 +59,14 @@ def snapshot(source: str, target: str, is_urgent: bool = False) -> None:
     # SQLite makes this copy, because closing any other descriptor of the file would release the process's locks on it.
     reader = retry_while_busy(lambda: connect(source), time.sleep)
     try:
-        writer = connect(target, create=True)
-        try:
+        with closing(connect(target, create=True)) as writer:
             writer.execute("PRAGMA synchronous = OFF")  # The copy is not used after a crash.
             retry_while_busy(lambda: reader.backup(writer), time.sleep)
-        finally:
-            writer.close()
+    except sqlite3.Error as error:
+        if error.sqlite_errorcode != sql.WRONG_CHECKSUM:
+            raise
+        # That page may be free. It has no contents then, and even a power failure may have torn it.
+        os.truncate(target, 0)
+        retry_while_busy(lambda: page_checksums.rewrite(reader, target, with_checksums=True), time.sleep)
     finally:
         reader.close()

@@ -2,22 +2,32 @@
 
 APSW has its own copy of SQLite, with the extension for page checksums. Two copies in one process break each other's
 locks, so no other code may open these files with sqlite3. All errors are those of sqlite3, with their codes.
+
+A page with a wrong checksum raises SQLITE_IOERR_DATA. Any SQLite can write to such a file, but leaves the checksums as
+they were. The header then names another writer, and the file is marked as having no checksums instead of being damaged.
 """
 
 from __future__ import annotations
 
+import errno
 import os
 import sqlite3
 import traceback
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from itertools import islice
 from typing import Any, NoReturn, Self
 
 import apsw
+import apsw.sqlite_extra
+
+from objstore.db import file_header
+from objstore.db.file_header import FileHeader, PageFormat
 
 Parameters = Sequence[Any] | Mapping[str, Any]
 
+VERSION = apsw.SQLITE_VERSION_NUMBER
+WRONG_CHECKSUM = apsw.SQLITE_IOERR_DATA
 LIBRARY_PARENT = os.path.dirname(os.path.dirname(apsw.__file__))
 """The directory from which APSW was imported."""
 
@@ -35,6 +45,13 @@ _CLASSES: dict[int, type[sqlite3.Error]] = {
     sqlite3.SQLITE_MISUSE: sqlite3.ProgrammingError,
 }
 """The class for each primary result code, if it is not OperationalError."""
+_VFS = "cksmvfs"
+_INCONSISTENT = "the header has a wrong count of reserved bytes"
+_READ_ERRNOS = frozenset({errno.EIO, errno.ENXIO, errno.ERANGE})
+"""The errors of a read that SQLite reports as a malformed database."""
+
+with closing(apsw.Connection(":memory:")) as _loader:
+    apsw.sqlite_extra.load(_loader, "cksumvfs")
 
 
 class Connection:
@@ -44,15 +61,22 @@ class Connection:
     timeout_s: How long a statement waits for a lock.
     """
 
-    __slots__ = ("_native", "__weakref__")
+    __slots__ = ("_native", "_reserved_bytes", "__weakref__")
 
     def __init__(self, path: str | os.PathLike[str], mode: str = "rw", timeout_s: float = 0.0) -> None:
+        name = os.fspath(path)
+        name = f"./{name}" if name.startswith("file:") else name  # URIs are allowed only for VACUUM INTO.
         try:
-            self._native = apsw.Connection(os.fspath(path), _MODES[mode])
+            self._native = apsw.Connection(name, _MODES[mode] | apsw.SQLITE_OPEN_URI, _VFS)
         except apsw.Error as error:
             raise _translated(error) from None
-        if timeout_s:
-            self._native.set_busy_timeout(int(timeout_s * 1000))
+        try:
+            if timeout_s:
+                self._native.set_busy_timeout(int(timeout_s * 1000))
+            self._check_file(name)
+        except BaseException:
+            self.close()
+            raise
 
     def execute(self, statement: str, parameters: Parameters = (), /) -> Cursor:
         try:
@@ -146,6 +170,91 @@ class Connection:
         except apsw.Error as error:
             self._fail(error)
 
+    def page_format(self) -> PageFormat:
+        header = self._header()
+        return PageFormat.PLAIN if header is None else header.page_format
+
+    def enable_checksums(self) -> None:
+        """Makes an empty database one with checksums. This writes page 1, without which no page would get one."""
+        self._native.reserve_bytes("main", file_header.CHECKSUM_BYTES)
+        self._reserved_bytes = file_header.CHECKSUM_BYTES
+        self.execute(f"PRAGMA application_id = {file_header.checksums_id(VERSION)}")
+
+    def suspend_checksums(self) -> None:
+        """Marks a file with checksums as one that any SQLite may write. This changes only page 1."""
+        self.execute(f"PRAGMA application_id = {file_header.SUSPENDED_ID}")
+
+    def check_reserved_bytes(self) -> None:
+        """Raises if SQLite has read another count of reserved bytes since the file was opened."""
+        if self._reserved_bytes not in (None, self._native.reserve_bytes()):
+            raise error_with(sqlite3.SQLITE_CORRUPT, _INCONSISTENT)
+
+    def raise_read_error(self) -> None:
+        """Raises SQLITE_IOERR_READ if the drive has failed a read. SQLite would blame the file's contents."""
+        from ctypes import addressof, c_int  # Only a failure needs this module.
+
+        number = c_int()
+        self._native.file_control("main", apsw.SQLITE_FCNTL_LAST_ERRNO, addressof(number))
+        if number.value in _READ_ERRNOS:
+            raise error_with(sqlite3.SQLITE_IOERR_READ, f"disk I/O error: {os.strerror(number.value)}")
+
+    def _header(self) -> FileHeader | None:
+        """Needs no lock, because SQLite changes the fields of a FileHeader by one small write."""
+        if not self._native.filename:
+            return None
+        return file_header.parse(self._call(self._native.read, "main", 0, 0, file_header.HEADER_BYTES)[1])
+
+    def _check_file(self, path: str) -> None:
+        """Finds the damage that the extension overlooks, and stops the verification of checksums that are not kept."""
+        header = self._header()
+        self._reserved_bytes = None if header is None else header.reserved_bytes
+        if header is None:
+            return
+        if not header.is_consistent:
+            raise error_with(sqlite3.SQLITE_CORRUPT, _INCONSISTENT)
+        self._stops_verifying(header)
+        with suppress(FileNotFoundError):
+            if header.page_bytes and os.stat(path).st_size % header.page_bytes:
+                self._check_length(header)
+
+    def _check_length(self, header: FileHeader) -> None:
+        """SQLite would fill a short last page with zeros. The lock excludes a writer that is extending the file."""
+        self.execute("BEGIN")
+        (page_count,) = self.execute("PRAGMA page_count").fetchone()
+        is_complete, _ = self._call(self._native.read, "main", 0, page_count * header.page_bytes - 1, 1)
+        self.execute("COMMIT")
+        if not is_complete:
+            raise error_with(sqlite3.SQLITE_CORRUPT, "the file ends within a page")
+
+    def _stops_verifying(self, header: FileHeader) -> bool:
+        """Switches the verification off if the checksums are suspended, or must be. Returns whether it has."""
+        is_suspended = header.page_format is PageFormat.SUSPENDED
+        if not is_suspended and not (header.page_format is PageFormat.CHECKSUMS and header.has_other_writer(VERSION)):
+            return False
+        native = self._native
+        if not is_suspended:
+            with suppress(apsw.Error):
+                native.read("main", 0, 0, header.page_bytes)
+                return False  # That writer had the extension too.
+        native.execute("PRAGMA checksum_verification = OFF")
+        if is_suspended:
+            return True
+        try:
+            # The statement stays open, so that its lock excludes writers until page 1 has been read.
+            with closing(native.execute("PRAGMA page_count")):
+                first = native.read("main", 0, 0, header.page_bytes)[1]
+            is_stale = not native.execute("SELECT verify_checksum(?)", (first,)).get
+            if is_stale and not native.readonly("main"):
+                if native.in_transaction:
+                    native.execute("ROLLBACK")
+                native.execute(f"PRAGMA application_id = {file_header.SUSPENDED_ID}")
+        except (apsw.Error, UnicodeDecodeError) as error:
+            native.execute("PRAGMA checksum_verification = ON")
+            raise _translated(error) from error
+        if not is_stale:
+            native.execute("PRAGMA checksum_verification = ON")
+        return is_stale
+
     def _call(self, method: Callable[..., Any], *arguments: object) -> Any:
         try:
             return method(*arguments)
@@ -156,6 +265,12 @@ class Connection:
         translated = _translated(error)
         if translated is error:
             raise error
+        code = getattr(translated, "sqlite_errorcode", None)
+        if code == sqlite3.SQLITE_CORRUPT:
+            self.raise_read_error()
+        elif code == WRONG_CHECKSUM and (header := self._header()) and self._stops_verifying(header):
+            # Callers already repeat a transaction that has met a lock.
+            raise error_with(sqlite3.SQLITE_BUSY, "another program has changed the database") from error
         raise translated from error
 
 
@@ -222,6 +337,22 @@ class Cursor:
         self._native.close(True)
 
 
+def write_pages(path: str, pages: Iterable[tuple[int, bytes]]) -> None:
+    """Overwrites pages of a file that no connection has opened, given by offset. Raises sqlite3.Error.
+
+    Page 1 must come first. If it has room for a checksum, the extension computes one for every page.
+    """
+    try:
+        file = apsw.VFSFile(_VFS, os.path.abspath(path), [apsw.SQLITE_OPEN_MAIN_DB | apsw.SQLITE_OPEN_READWRITE, 0])
+        try:
+            for offset, page in pages:
+                file.xWrite(bytearray(page), offset)  # The extension puts the checksum into this buffer.
+        finally:
+            file.xClose()
+    except apsw.Error as error:
+        raise _translated(error) from error
+
+
 def error_with(code: int, message: str) -> sqlite3.Error:
     """Returns the error that sqlite3 would raise for an extended result code."""
     error = _CLASSES.get(code & 0xFF, sqlite3.OperationalError)(message)
@@ -235,7 +366,8 @@ def _translated(error: Exception) -> Exception:
     if isinstance(error, apsw.Error):
         code = getattr(error, "extendedresult", 0)
         code = code if code > 0 else getattr(error, "result", 0)
-        return error_with(code if code > 0 else sqlite3.SQLITE_MISUSE, str(error))
+        message = "a page has a wrong checksum" if code == WRONG_CHECKSUM else str(error)
+        return error_with(code if code > 0 else sqlite3.SQLITE_MISUSE, message)
     if isinstance(error, UnicodeDecodeError):
         return error_with(sqlite3.SQLITE_CORRUPT, "the database contains text that is not UTF-8")
     if any(frame.f_code.co_name.startswith("user-defined") for frame, _ in traceback.walk_tb(error.__traceback__)):

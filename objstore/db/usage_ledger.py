@@ -18,7 +18,7 @@ from contextlib import closing
 from pathlib import Path
 
 from objstore.core.usage import DAYS_KEPT, OTHER, UsageCounts
-from objstore.db.connection import connect, is_corrupt, retry_while_busy
+from objstore.db.connection import connect, is_corrupt, is_read_failure, retry_while_busy
 from objstore.db.sql import Connection
 
 _BUSY_S = 2.0
@@ -67,7 +67,7 @@ class UsageLedger:
         try:
             retry_while_busy(attempt, time.sleep, _BUSY_S)
         except sqlite3.Error as error:
-            if is_corrupt(error):
+            if is_corrupt(error) or is_read_failure(error):
                 with contextlib.suppress(FileNotFoundError):
                     os.replace(self._path, self._path.with_suffix(".damaged"))
             raise

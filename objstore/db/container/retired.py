@@ -10,6 +10,7 @@ import os
 import time
 from contextlib import closing
 
+from objstore.db import page_checksums
 from objstore.db.account.schema import NO_HASH, columns
 from objstore.db.connection import connect, read_transaction, retry_while_busy
 from objstore.db.container import current, schema, seals, shards
@@ -89,6 +90,7 @@ def _write_successor(fs: Fs, old: Connection, target: str) -> None:
         with closing(connect(temporary)) as new:
             new.execute("PRAGMA synchronous = OFF")
             new.execute("PRAGMA journal_mode = MEMORY")
+            page_checksums.inherit(old, new)
             new.execute("BEGIN")
             _copy_tables(old, new)
             new.execute("COMMIT")

@@ -12,7 +12,7 @@ from objstore.core.entry_bounds import stored_bounds
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
-from objstore.db import range_copy
+from objstore.db import page_checksums, range_copy
 from objstore.db.connection import connect
 from objstore.db.container import current, origins, seals, shards
 from objstore.db.container.broker import initialize, read_info
@@ -39,6 +39,7 @@ def build_shard(snapshot: str, path: str, shard: ShardRange) -> str:
     with closing(connect(snapshot)) as source, closing(connect(path, create=True)) as connection:
         info = read_info(source)
         connection.execute("PRAGMA synchronous = OFF")
+        page_checksums.inherit(source, connection)
         connection.execute("BEGIN")
         initialize_shard(connection, shard, shards.root_of(info), info.storage_policy_index, new_id)
         origins.inherit(source, connection)

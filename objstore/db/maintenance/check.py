@@ -103,4 +103,6 @@ def problem_in(connection: Connection, *, is_quick: bool = False) -> str:
     """
     connection.execute(_COLUMNS_OF_VIEWS).fetchall()
     (found,) = connection.execute(f"PRAGMA {'quick' if is_quick else 'integrity'}_check(1)").fetchone()
+    if found != "ok" and isinstance(connection, Connection):  # Earlier releases took a connection of sqlite3.
+        connection.raise_read_error()
     return "" if found == "ok" else str(found)

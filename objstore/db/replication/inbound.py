@@ -16,6 +16,7 @@ from functools import partial
 from itertools import count
 from typing import Any, TypeVar
 
+from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.db import metadata as meta
 from objstore.db.account import broker
 from objstore.db.connection import connect, identity_of, retry_while_busy
@@ -24,6 +25,7 @@ from objstore.db.container import seals, shards
 from objstore.db.container.moved import move_in
 from objstore.db.container.origins import merge_copied_rows, read_origins
 from objstore.db.database import Database, MissingStat
+from objstore.db.file_header import PageFormat
 from objstore.db.location import ACCOUNTS, CONTAINERS
 from objstore.db.merge import ContainerRow, ObjectRow
 from objstore.db.replication.policy_conflict import PolicyClaim, winner
@@ -167,7 +169,7 @@ def install(database: Database, arrived: str, final_name: str | None) -> bool:
         if not _take(fs, arrived, own):
             return False
         try:
-            _change_file(fs, own, lambda connection: assign_new_id(connection, location.datadir, location.device))
+            _change_file(fs, own, partial(_adopt, database))
         except sqlite3.OperationalError:
             if os.path.isdir(os.path.dirname(own)):
                 raise
@@ -204,7 +206,7 @@ def install_merged(database: Database, arrived: str, now: str) -> bool:
             return None
 
         def change(connection: Connection) -> int:
-            assign_new_id(connection, location.datadir, location.device)
+            _adopt(database, connection)
             absorb = partial(_absorb_rows, connection, other, location.datadir)
             fenced = seals.to_take_over(connection, retry_while_busy(partial(seals.read_ranges, other), time.sleep))
             known = _known_rows(connection, other, location.datadir)
@@ -231,6 +233,13 @@ def install_merged(database: Database, arrived: str, now: str) -> bool:
 
     merged = database.shared.threads.run(location.device_path, prepare)
     return merged is not None and database.locked(lambda: replace(merged))
+
+
+def _adopt(database: Database, received: Connection) -> None:
+    """A file from a peer that still has a higher format must not bring checksums back after they have been removed."""
+    assign_new_id(received, database.location.datadir, database.location.device)
+    if database.shared.stored_format < CHECKSUMS_FORMAT and received.page_format() is PageFormat.CHECKSUMS:
+        received.suspend_checksums()
 
 
 def _known_rows(connection: Connection, other: Connection, datadir: str) -> int:

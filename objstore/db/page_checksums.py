@@ -1,0 +1,55 @@
+"""Writes database files with or without page checksums. See doc/decisions/0083-page-checksums.md.
+
+A checksum certifies whatever a page holds. A file therefore gets checksums only if it is new, if it is derived from one
+that has them, or if it has been verified. The functions block.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from contextlib import closing
+from urllib.parse import quote
+
+from objstore.db import file_header
+from objstore.db.connection import connect, retry_while_busy
+from objstore.db.file_header import CHECKSUM_BYTES, PageFormat
+from objstore.db.sql import VERSION, Connection, write_pages
+
+
+def has_checksums(path: str) -> bool:
+    """Raises sqlite3.Error or Busy."""
+    with closing(retry_while_busy(lambda: connect(path), time.sleep)) as connection:
+        return connection.page_format() is PageFormat.CHECKSUMS
+
+
+def inherit(source: Connection, new: Connection) -> None:
+    """Gives an empty database checksums if the source of its contents has them."""
+    if source.page_format() is PageFormat.CHECKSUMS:
+        new.enable_checksums()
+
+
+def rewrite(source: Connection, target: str, *, with_checksums: bool) -> None:
+    """Copies a database to an empty file, without its free pages, and does not sync it. Raises sqlite3.Error or OSError.
+
+    The ROWIDs that replication uses stay, because they are declared as INTEGER PRIMARY KEY. Other tables may get new
+    ones, in the same order.
+    """
+    reserved_bytes = CHECKSUM_BYTES if with_checksums else 0
+    source.execute("VACUUM INTO ?", (f"file:{quote(target)}?reserve={reserved_bytes}",))
+    # VACUUM leaves the pages without checksums that it writes before page 1, which are most of a large file.
+    with open(target, "rb", buffering=0) as file:
+        header = file_header.parse(file.read(file_header.HEADER_BYTES))
+        assert header is not None and header.reserved_bytes == reserved_bytes
+        size = header.page_bytes
+        application_id = file_header.checksums_id(VERSION) if with_checksums else 0
+        first = file_header.with_application_id(os.pread(file.fileno(), size, 0), application_id)
+        offsets = range(0, os.fstat(file.fileno()).st_size if with_checksums else size, size)
+        write_pages(target, ((at, os.pread(file.fileno(), size, at) if at else first) for at in offsets))
+
+
+def stamp(path: str, image: bytes) -> None:
+    """Adds the checksums to a private file that holds `image`, because a database in memory has only room for them."""
+    header = file_header.parse(image)
+    assert header is not None
+    write_pages(path, ((at, image[at : at + header.page_bytes]) for at in range(0, len(image), header.page_bytes)))
