@@ -30,7 +30,7 @@ def inherit(source: Connection, new: Connection) -> None:
 
 
 def rewrite(source: Connection, target: str, *, with_checksums: bool) -> None:
-    """Copies a database to an empty file, without its free pages, and does not sync it. Raises sqlite3.Error or OSError.
+    """Copies a database to an empty file, without free pages and without a sync. Raises sqlite3.Error or OSError.
 
     The ROWIDs that replication uses stay, because they are declared as INTEGER PRIMARY KEY. Other tables may get new
     ones, in the same order.

@@ -64,6 +64,7 @@ class Connection:
     __slots__ = ("_native", "_reserved_bytes", "__weakref__")
 
     def __init__(self, path: str | os.PathLike[str], mode: str = "rw", timeout_s: float = 0.0) -> None:
+        self._reserved_bytes: int | None = None
         name = os.fspath(path)
         name = f"./{name}" if name.startswith("file:") else name  # URIs are allowed only for VACUUM INTO.
         try:
@@ -206,10 +207,9 @@ class Connection:
 
     def _check_file(self, path: str) -> None:
         """Finds the damage that the extension overlooks, and stops the verification of checksums that are not kept."""
-        header = self._header()
-        self._reserved_bytes = None if header is None else header.reserved_bytes
-        if header is None:
+        if (header := self._header()) is None:
             return
+        self._reserved_bytes = header.reserved_bytes
         if not header.is_consistent:
             raise error_with(sqlite3.SQLITE_CORRUPT, _INCONSISTENT)
         self._stops_verifying(header)

@@ -81,11 +81,9 @@ def _rewrite_if_idle(
         return watcher, version, _rewritten(shared.fs, copy, held, adds_checksums=adds_checksums)
 
     def replace() -> bool:
-        if (
-            location.files() != [path]
-            or _version(watcher, path) != version
-            or identity not in (None, identity_of(path))
-        ):
+        if location.files() != [path] or _version(watcher, path) != version:
+            return False
+        if identity not in (None, identity_of(path)):
             return False
         shared.fs.rename_durable(compact, path)
         return True
