@@ -22,15 +22,17 @@ from objstore.config.settings import decimal, setting
 from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NotFound
 from objstore.daemon.audit_cycle import AuditCycle, AuditCycles, ScanCursor, by_due_time
 from objstore.daemon.audit_record import DAY_S, VERIFY_DAYS
+from objstore.daemon.database_formats import FormatUpkeep
 from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.daemon.recon import QUARANTINED_ITEMS
 from objstore.daemon.settings import AuditorSettings, Rate
 from objstore.db import attributes, on_disk
-from objstore.db.connection import Busy, identity_of
-from objstore.db.database import Database, Databases, MissingStat
+from objstore.db.connection import Busy, identity_of, is_read_failure
+from objstore.db.database import Database, Databases, MissingStat, ReadFailed
 from objstore.db.live_copy import is_large
 from objstore.db.location import Location
+from objstore.db.maintenance import unreadable
 from objstore.db.maintenance.audit import (
     READING_SHARE,
     DatabaseAuditResult,
@@ -92,6 +94,7 @@ class DatabaseAuditor:
     pace: Pacer = field(default_factory=lambda: Pacer(READING_SHARE))
     verify_s: float = VERIFY_DAYS * DAY_S
     clock: Clock = field(default_factory=SystemClock)
+    formats: FormatUpkeep | None = None
     _set_aside: int = field(default=0, init=False)
     _cycles: AuditCycles = field(init=False)
     _scans: dict[str, _DriveScan] = field(default_factory=dict, init=False)
@@ -153,7 +156,7 @@ class DatabaseAuditor:
             self.logger.error("device=%s problem=%r: cannot read the drive's databases", job.device, job.reason)
             return {FAILURES: 1}
         try:
-            counts = self._audit(Database(self.databases, job.location), job)
+            counts = self._visit(Database(self.databases, job.location), job)
         except (NotFound, FileNotFoundError):  # A split or a replicator has removed the file meanwhile.
             counts = {}
         except Corrupt:  # The database has already been quarantined, and the error logged.
@@ -196,6 +199,25 @@ class DatabaseAuditor:
             f"{kind}_audits_failed": report.counts.get(FAILURES, 0),
             QUARANTINED_ITEMS: self._set_aside,
         }
+
+    def _visit(self, database: Database, job: DatabaseAuditJob) -> Counts:
+        """Audits a database and updates its format. It is quarantined if it has been unreadable twice in a row."""
+        if (path := database.current()) is None:
+            return self._audit(database, job)
+        key = database.read_in_thread(key_if_large, path)
+        reads_file = not key or job.is_forced or not database.read_in_thread(_recent_pass_s, path, key)
+        audit = partial(self._audit, database, job)
+        try:
+            counts = audit() if self.formats is None else self.formats.around(database, audit, reads_file=reads_file)
+        except (ReadFailed, sqlite3.Error) as error:
+            if isinstance(error, ReadFailed) or is_read_failure(error):
+                run, now_s = self.databases.threads.run_short, self.clock.now().seconds
+                if run(database.location.device_path, unreadable.note_failure, path, now_s):
+                    raise database.quarantine(path, "a block stays unreadable") from error
+            raise
+        if reads_file:
+            database.read_in_thread(unreadable.note_success, path)
+        return counts
 
     def _audit(self, database: Database, job: DatabaseAuditJob) -> Counts:
         location = database.location

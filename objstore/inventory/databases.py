@@ -25,6 +25,7 @@ from objstore.db.database import Database
 from objstore.db.location import ACCOUNTS, Location
 from objstore.db.sql import Connection
 from objstore.dbserver.server import DatabaseServer
+from objstore.inventory.formats import format_operations
 from objstore.inventory.handler import BUDGET_S, CheckHandler, page_size
 from objstore.wire.check import CheckOperation, DatabaseDescription, ListedRow
 
@@ -42,12 +43,13 @@ def database_check_handler(server: DatabaseServer) -> CheckHandler:
         CheckOperation.DATABASES: reader.databases,
         CheckOperation.SUMMARIES: reader.summaries,
         CheckOperation.ROWS: reader.rows,
+        **format_operations(server),
     }
 
     def read(device: str, function: Any) -> Any:
         return server.databases.threads.read(server.devices.path(device), function)
 
-    return CheckHandler(server.devices, server.clock, read, operations, {})
+    return CheckHandler(server.devices, server.clock, read, operations, {"stored_format": server.stored_format})
 
 
 @dataclass(frozen=True, slots=True)

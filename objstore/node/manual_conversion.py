@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
+from objstore.admin.configuration.lowering import lower_local_drives
 from objstore.admin.native_buckets import native_buckets, refuse_native
 from objstore.cluster.local.conversion_report import DriveReport, remove_report
 from objstore.cluster.local.engine_settings import EngineStage, stages_to, write_stages
@@ -28,7 +29,7 @@ from objstore.runtime.process.current import acting_as
 from objstore.runtime.process.table import ONCE, ProcessInfo, objstore_processes
 from objstore.storage.drive import DriveDirectories
 
-_SERVER_FILES = ("object-server.conf", "object-server.conf.d", "object-server/*.conf*", "*/object-server.conf")
+_SERVER_FILES = ("{}-server.conf", "{}-server.conf.d", "{}-server/*.conf*", "*/{}-server.conf")
 
 
 def advance(
@@ -38,8 +39,7 @@ def advance(
 
     Raises DomainError, ConfigError or OSError.
     """
-    paths = sorted({path for pattern in _SERVER_FILES for path in etc.glob(pattern)})
-    servers = [scan_server(path, "object-server", path.parent.name) for path in paths]
+    servers = _servers(etc, "object")
     current = {each.index: EngineStage.of(each) for each in load_cluster(etc).policies if each.index in policies}
     stages, stranded = stages_to(target), stranded_policies(servers, current)
     steps = {
@@ -57,6 +57,8 @@ def advance(
     _check_formats(
         etc, servers, [index for index in moving if current[index].engine == PACKED_ENGINE != stages[step].engine]
     )
+    if target != PACKED_ENGINE:
+        _lower_databases(etc)
     for server in servers:
         if stages[step].convert_to:
             remove_report(_cache_of(server))
@@ -64,6 +66,19 @@ def advance(
             _convert(etc, server, moving, on_progress)
     write_stages(etc, dict.fromkeys(moving, stages[step]), Fs())
     return stages[step]
+
+
+def _servers(etc: Path, kind: str) -> list[ServerFile]:
+    paths = sorted({path for pattern in _SERVER_FILES for path in etc.glob(pattern.format(kind))})
+    return [scan_server(path, f"{kind}-server", path.parent.name) for path in paths]
+
+
+def _lower_databases(etc: Path) -> None:
+    """The operator has lowered stored_format in the file, so this machine's databases may still have checksums."""
+    for kind in ("account", "container"):
+        for server in _servers(etc, kind):
+            with acting_as(_owner_of(server.devices, f"{kind}s")):
+                lower_local_drives(kind, drive_paths(server))
 
 
 def _check_formats(etc: Path, servers: Sequence[ServerFile], leaving: Collection[int]) -> None:
@@ -101,7 +116,7 @@ def _convert(
 ) -> None:
     cluster = load_cluster(etc)
     converter = NodeConverter(cluster, server, _cache_of(server), policies)
-    with acting_as(_owner_of(server.devices)):
+    with acting_as(_owner_of(server.devices, "objects")):
         try:
             for drives in converter.run():
                 on_progress(drives)
@@ -111,9 +126,9 @@ def _convert(
             converter.stop()
 
 
-def _owner_of(devices: Path) -> os.stat_result | None:
-    """Returns the status of a directory of objects that belongs to a user other than root."""
-    found = [path.stat() for path in devices.glob("*/objects*")] if os.geteuid() == 0 else []
+def _owner_of(devices: Path, datadir: str) -> os.stat_result | None:
+    """Returns the status of a data directory that belongs to a user other than root."""
+    found = [path.stat() for path in devices.glob(f"*/{datadir}*")] if os.geteuid() == 0 else []
     return next((each for each in found if each.st_uid), None)
 
 

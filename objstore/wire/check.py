@@ -33,6 +33,8 @@ class CheckOperation(StrEnum):
     DATABASES = "databases"
     SUMMARIES = "summaries"
     ROWS = "rows"
+    COMPARE = "compare"
+    LOWER = "lower"
 
 
 class DriveHolding(NamedTuple):

@@ -14,7 +14,7 @@ from tests.support.cluster import PATIENCE_S, TODAY, Cluster, objstore, until
 from tests.support.machines import Machines
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
-HINT = "objstore config set --cluster DIR stored_format=5"
+HINT = "objstore config set --cluster DIR stored_format=6"
 LARGE = b"0123456789" * 110_000
 
 
@@ -30,7 +30,7 @@ def restart_with(cluster, program):
 
 
 def confirm(cluster):
-    return objstore("config", "set", cluster.directory.root, "stored_format=5")
+    return objstore("config", "set", cluster.directory.root, "stored_format=6")
 
 
 def marks(cluster):
@@ -141,13 +141,14 @@ def test_the_confirmation_needs_all_nodes_and_then_excludes_the_earlier_release(
 
         restart_with(second, TODAY)
         until(lambda: confirm(first)[0] == 0, "the confirmation is stored", poll_s=1)
-        assert [load_cluster(each.directory.etc).stored_format for each in machines.all] == [5, 5]
+        assert [load_cluster(each.directory.etc).stored_format for each in machines.all] == [6, 6]
 
         assert first.request("PUT", "/c", None, {"X-Versions-Enabled": "true"})[0] == 201
         assert first.request("PUT", "/c/o", b"native")[0] == 201
         code, output, error = objstore("engine", second.directory.root, "files")
         assert code == 0 and "the versions of admin/c" in output, error
         assert first.request("GET", "/c/o")[::2] == (200, b"native")
+        assert "no drive has data of format 6" in output
 
         token = first.join_token()
         with pytest.raises(AssertionError, match="upgrade objstore on that node"):

@@ -7,14 +7,23 @@ import logging
 from objstore.config.settings import reads
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.database_auditor import AccountAuditorSettings, DatabaseAuditor
+from objstore.daemon.database_formats import FormatUpkeep
 from objstore.db.account.broker import KIND
 from objstore.db.database import Databases
+from objstore.inventory.formats import PeerConfirmation
 
 
 @reads(AccountAuditorSettings)
 def factory(surroundings: DaemonContext[AccountAuditorSettings]) -> DatabaseAuditor:
     logger = logging.getLogger(f"objstore.{surroundings.name}")
-    databases, verify_s = Databases(KIND, logger), surroundings.settings.verify_s
+    cluster, verify_s = surroundings.cluster, surroundings.settings.verify_s
+    databases = Databases(KIND, logger, stored_format=cluster.stored_format)
     return DatabaseAuditor(
-        surroundings.name, databases, surroundings.devices, logger, verify_s=verify_s, clock=surroundings.clock
+        surroundings.name,
+        databases,
+        surroundings.devices,
+        logger,
+        verify_s=verify_s,
+        clock=surroundings.clock,
+        formats=FormatUpkeep(PeerConfirmation.of(cluster, KIND.server)),
     )

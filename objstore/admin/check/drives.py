@@ -27,6 +27,7 @@ from objstore.wire.request import OF_A_DAEMON
 
 ACCOUNT_RING, CONTAINER_RING = "account", "container"
 RESPONSE_S = 60.0
+UNSUPPORTED = "its server does not support the check; upgrade the node"
 _PING_S, _CONNECT_S = 10.0, 5.0
 _RETRY_PAUSES_S = (0.5, 2.0, 5.0)
 """They cover the restart of a server."""
@@ -170,7 +171,7 @@ def database_ring(path: str) -> str:
 
 def _reason_of(status: int) -> str:
     if status == HTTPStatus.METHOD_NOT_ALLOWED:
-        return "its server does not support the check; upgrade the node"
+        return UNSUPPORTED
     if status == HTTPStatus.INSUFFICIENT_STORAGE:
         return "the drive is not mounted, or cannot be read; see objstore status"
     return f"its server responded with status {status}; see the server's log"

@@ -1,4 +1,4 @@
-"""The conditions for changing the settings on which the native format of versions (core/entries.py) depends.
+"""The conditions for changing stored_format, and the consistency on which the native format of versions depends.
 
 stored_format may rise only if every server can read the new format. Neither it nor the consistency may be lowered while
 a bucket is native. The functions raise DomainError, ConfigError or OSError.
@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping
 from contextlib import closing, suppress
 
-from objstore.admin.check.drives import ClusterDrives
+from objstore.admin.check.drives import ACCOUNT_RING, CONTAINER_RING, ClusterDrives
 from objstore.admin.configuration.catalog import SettingRefused
 from objstore.admin.configuration.node_files import NodeFiles
 from objstore.admin.fan_out import query_other_nodes
@@ -26,6 +26,7 @@ from objstore.cluster.state import members
 from objstore.cluster.state.members import NODES_MAX, ClusterMember
 from objstore.config.cluster import OWN_SECTION, load_cluster
 from objstore.core.entries import ENTRIES_FORMAT
+from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.db.location import CONTAINERS
 from objstore.http.client.peer_identity import calling_as
 from objstore.runtime import green
@@ -34,9 +35,11 @@ from objstore.wire.check import CheckOperation
 from objstore.wire.consistency.times import AVAILABLE, STRONG
 
 _FORMAT = f"{OWN_SECTION}.stored_format"
+_DEFAULT_FORMAT = 4
+_DATABASE_RINGS = ACCOUNT_RING, CONTAINER_RING
 _CONSISTENCY, _PROXY_CONSISTENCY = f"{OWN_SECTION}.consistency", "proxy-server.consistency"
-_FIRST_RELEASE = 0, 5
-"""The first release that reads ENTRIES_FORMAT."""
+_FIRST_RELEASES = {ENTRIES_FORMAT: (0, 5), CHECKSUMS_FORMAT: (0, 6)}
+"""The first release that reads each format."""
 
 Values = Mapping[str, str | None]
 """Valid values by the full names of their settings. None unsets one."""
@@ -44,20 +47,22 @@ Values = Mapping[str, str | None]
 
 def check_upgraded(directory: ClusterDirectory, values: Values) -> None:
     """Refuses to confirm the format unless every node and every server in the rings is known to read it."""
-    if not _confirms_format(directory, values):
+    wanted = format_after(directory, values)
+    if wanted not in _FIRST_RELEASES or wanted < load_cluster(directory.etc).stored_format:
         return
+    first = _FIRST_RELEASES[wanted]
     others = query_other_nodes(directory, _release_of, REQUEST_TIMEOUT_S)
     releases = {**_own_release(directory), **others.good}
     problems = {
         name: f"it runs release {release or '0.3 or earlier'}"
         for name, release in releases.items()
-        if tuple(map(int, re.findall(r"\d+", release)[:2])) < _FIRST_RELEASE
+        if tuple(map(int, re.findall(r"\d+", release)[:2])) < first
     }
-    if problems := problems | others.problems or green.in_hub(lambda: _foreign_problems(directory)):
+    if problems := problems | others.problems or green.in_hub(lambda: _foreign_problems(directory, wanted)):
         listed = "; ".join(f"{name}: {problem}" for name, problem in sorted(problems.items()))
         raise SettingRefused(
-            f"stored_format={ENTRIES_FORMAT} needs every node to be running release 0.5 or later ({listed}); "
-            "nothing was changed"
+            f"stored_format={wanted} needs every node to be running release {first[0]}.{first[1]} or later "
+            f"({listed}); nothing was changed"
         )
 
 
@@ -86,9 +91,9 @@ def check_none_native(directory: ClusterDirectory, change: str) -> None:
     refuse_native(native_buckets(load_cluster(directory.etc), has_had_entries=True), change)
 
 
-def _confirms_format(directory: ClusterDirectory, values: Values) -> bool:
-    """An unset does so too if it restores the line with which the cluster was created."""
-    return _FORMAT in values and int(NodeFiles(directory).value_after(values, _FORMAT) or 0) >= ENTRIES_FORMAT
+def format_after(directory: ClusterDirectory, values: Values) -> int:
+    """Returns the format that a change chooses, or 0. An unset restores the line with which the cluster was created."""
+    return int(NodeFiles(directory).value_after(values, _FORMAT) or _DEFAULT_FORMAT) if _FORMAT in values else 0
 
 
 def _format_in(values: Values) -> int:
@@ -107,8 +112,11 @@ def _own_release(directory: ClusterDirectory) -> dict[str, str]:
     return {}
 
 
-def _foreign_problems(directory: ClusterDirectory) -> dict[str, str]:
-    """Queries the servers in the rings that belong to no member, such as Swift's. CHECK is as new as the format."""
+def _foreign_problems(directory: ClusterDirectory, wanted: int) -> dict[str, str]:
+    """Queries the servers in the rings that belong to no member, such as Swift's.
+
+    CHECK is as new as ENTRIES_FORMAT. The servers of databases name their format since CHECKSUMS_FORMAT.
+    """
     cluster, known = load_cluster(directory.etc), members.read(directory.etc)
     own = {server.address for server in scan_servers(directory)}
     own |= {(node.ip, port) for node in (known.nodes if known else ()) for port in node.ports.values()}
@@ -117,5 +125,6 @@ def _foreign_problems(directory: ClusterDirectory) -> dict[str, str]:
         with closing(drives.client):
             devices = {drive: drives.location(drive).device for drive in drives.all()}
             foreign = [drive for drive, device in devices.items() if (device.ip, device.port) not in own]
-            drives.each(foreign, lambda drive: drives.call(drive, CheckOperation.PING))
-    return drives.silent
+            replies = drives.each(foreign, lambda drive: drives.call(drive, CheckOperation.PING))
+    old = [drive for drive, about in replies.items() if drive.ring in _DATABASE_RINGS and "stored_format" not in about]
+    return drives.silent | {drive.label: "it runs release 0.5" for drive in old if wanted >= CHECKSUMS_FORMAT}

@@ -18,6 +18,7 @@ from objstore.admin.configuration import catalog, format_rules
 from objstore.admin.configuration.catalog import NodeCatalog, SettingRefused
 from objstore.admin.configuration.credentials import ROOT_SECRET, CredentialLines, is_credential
 from objstore.admin.configuration.ini_edits import IniDraft
+from objstore.admin.configuration.lowering import lower_cluster
 from objstore.admin.configuration.node_files import LATEST_CHANGE, NodeFiles
 from objstore.admin.configuration.replica import Changes, NodeReply, locked_replica, self_correcting, send_to_others
 from objstore.admin.fan_out import query_other_nodes
@@ -31,6 +32,7 @@ from objstore.cluster.configuration.record import read_record, write_record
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config.cluster import load_cluster
 from objstore.config.site import SITE_ENTRY
+from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.middleware.encryption.root_secrets import SECRET_BYTES_MIN
 from objstore.proxy.register import RegisterUnavailable
 from objstore.runtime.process import lock
@@ -62,7 +64,11 @@ def list_settings(directory: ClusterDirectory, name: str = "", *, is_remote: boo
 def change_settings(
     directory: ClusterDirectory, values: Mapping[str, str | None], author: str, *, is_remote: bool = False
 ) -> dict[str, Any]:
-    """Sets settings in one version, and unsets those that are None. Returns the `version` and the state of `nodes`."""
+    """Sets settings in one version, and unsets those that are None. Returns the `version` and the state of `nodes`.
+
+    If stored_format is lowered, or set to the same low value again, the drives follow before the function returns. The
+    result then has the number of `lowered` databases.
+    """
     node = NodeCatalog(directory, IniDraft())
     full = {name: value and value.strip() for text, value in values.items() for name in node.resolve(text)}
     for name, value in full.items():
@@ -72,6 +78,8 @@ def change_settings(
     if endangering := format_rules.endangering_change(directory, full):
         format_rules.check_none_native(directory, endangering)
     previous: dict[str, str | None] = {}
+    wanted_format = format_rules.format_after(directory, full)
+    lowers = 0 < wanted_format < CHECKSUMS_FORMAT and wanted_format <= load_cluster(directory.etc).stored_format
 
     def changes(config: ClusterConfig) -> Mapping[str, str | None]:
         if all(value is None and name not in config.entries for name, value in full.items()):
@@ -92,7 +100,7 @@ def change_settings(
         except NativeBucketsRemain:
             _store(directory, lambda config: previous, previous, author, "take back", *previous)
             raise
-    return result
+    return result | {"lowered": lower_cluster(directory)} if lowers else result
 
 
 def add_key(directory: ClusterDirectory, key_id: str, author: str) -> dict[str, Any]:

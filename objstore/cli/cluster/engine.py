@@ -11,9 +11,11 @@ from pathlib import Path
 from typing import Any
 
 from objstore.admin import journal
+from objstore.admin.configuration.lowering import lower_cluster, lowered_text
+from objstore.admin.configuration.settings import change_settings
 from objstore.admin.engines import EngineAdmin
 from objstore.admin.native_buckets import NativeBucket
-from objstore.admin.reloads import ClusterEngines
+from objstore.admin.reloads import ClusterEngines, ClusterMachines
 from objstore.cli.cluster.arguments import add_directory_or_conf, existing_directory, settle_directory_or_conf
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
@@ -23,8 +25,10 @@ from objstore.cluster.local.engine_settings import LEAVING_PACKED, EngineStage
 from objstore.cluster.local.engine_state import EngineState
 from objstore.cluster.status.engines import progress_text
 from objstore.config.cluster import ENGINE_MODULES, load_cluster
+from objstore.core.entries import ENTRIES_FORMAT
 from objstore.core.errors import DomainError
-from objstore.core.policy import OFFERED_ENGINES, Policy
+from objstore.core.policy import FILE_ENGINE, OFFERED_ENGINES, Policy
+from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.runtime.process import lock
 
 EXAMPLE = """\
@@ -40,7 +44,7 @@ example:
 
 Before a policy goes to files, the command converts its native buckets to Swift's format of versions. After that, the
 nodes keep converting if the command is interrupted. Repeat it to complete the conversion, or name the other engine to
-reverse it.
+reverse it. If no policy stays packed, it first lowers stored_format from 6 to 5.
 Exit codes: 0 success; 1 refused or failed; 3 a conversion is unfinished; 78 no cluster in DIR.
 """
 UNFINISHED = 3
@@ -93,8 +97,27 @@ def _run_on_cluster(arguments: argparse.Namespace, terminal: Terminal) -> int:
         on_progress = (lambda found: None) if arguments.no_wait else progress.show
         indexes = [policy.index for policy in policies]
         waits = not arguments.no_wait
+        if arguments.engine == FILE_ENGINE:
+            _leave_checksums_format(directory, indexes, journal.current_author(terminal.environ), progress)
         admin.convert(indexes, arguments.engine, on_stage, on_progress, waits=waits, convert_buckets=convert_buckets)
     return _print(["--cluster", str(directory.root)], policies, admin.read(), terminal, as_json=arguments.json)
+
+
+def _leave_checksums_format(
+    directory: ClusterDirectory, indexes: Sequence[int], author: str, progress: _Progress
+) -> None:
+    """Makes the databases usable for Swift, if all policies will have its layout. An earlier try may have failed."""
+    cluster = load_cluster(directory.etc)
+    if any(policy.engine != FILE_ENGINE and policy.index not in indexes for policy in cluster.policies):
+        return
+    if cluster.stored_format >= CHECKSUMS_FORMAT:
+        ClusterMachines(directory).settled()  # A cluster that cannot be converted now keeps its format.
+        progress.note(f"setting stored_format={ENTRIES_FORMAT}, because Swift cannot use databases with checksums")
+        progress.note(
+            lowered_text(change_settings(directory, {"stored_format": str(ENTRIES_FORMAT)}, author)["lowered"])
+        )
+    elif cluster.stored_format == ENTRIES_FORMAT and (count := lower_cluster(directory)):
+        progress.note(lowered_text(count))
 
 
 def _run_on_conf(arguments: argparse.Namespace, terminal: Terminal) -> int:
@@ -146,6 +169,10 @@ class _Progress:
 
     def say(self, text: str) -> None:
         self.has_said = True
+        self.note(text)
+
+    def note(self, text: str) -> None:
+        """Prints a message that does not concern the conversion itself."""
         if not self._is_quiet:
             self._terminal.say(text)
 

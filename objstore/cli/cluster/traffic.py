@@ -101,8 +101,8 @@ def _warn_of_native_format(directory: ClusterDirectory, terminal: Terminal) -> N
     """A new exempt host usually runs Swift, which no check of the format has seen."""
     if load_cluster(directory.etc).stored_format >= ENTRIES_FORMAT:
         terminal.report_problem(
-            "Swift's servers cannot serve buckets with the native format of versions; if an exempt host runs them, "
-            f"first run: objstore config set --cluster {directory.root} stored_format=4"
+            "Swift's servers cannot serve buckets with the native format of versions or with checksums; if an exempt "
+            f"host runs them, first run: objstore config set --cluster {directory.root} stored_format=4"
         )
 
 

@@ -10,9 +10,12 @@ from objstore.cluster.local.engine_settings import EngineStage
 from objstore.cluster.local.engine_state import current_reports
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
-from objstore.core.entries import ENTRIES_FORMAT
 from objstore.core.policy import PACKED_ENGINE
+from objstore.core.stored_formats import LATEST_FORMAT
 from objstore.runtime.process import control
+
+_EARLIER_FORMATS = {4: ("0.4", "checksums and faster versioning"), 5: ("0.5", "checksums for listings")}
+"""The release of each earlier format, and what the latest one adds to it."""
 
 
 def engine_rows(directory: ClusterDirectory, supervisor: control.Message) -> list[dict[str, Any]]:
@@ -55,12 +58,12 @@ def engine_lines(rows: Sequence[Mapping[str, Any]]) -> list[str]:
             )
     # The rows from a console of an earlier release have no format.
     packed = [row for row in rows if row["engine"] == PACKED_ENGINE and not row["convert_to"]]
-    if any(row.get("stored_format", ENTRIES_FORMAT) < ENTRIES_FORMAT for row in packed):
-        lines.append("Format:   that of release 0.4, which allows a rollback; versioning is faster in the new format")
-        lines.append(
-            f"  When all nodes are upgraded, confirm it: "
-            f"objstore config set --cluster DIR stored_format={ENTRIES_FORMAT}"
-        )
+    stored_format = min((row.get("stored_format", LATEST_FORMAT) for row in packed), default=LATEST_FORMAT)
+    if stored_format in _EARLIER_FORMATS:
+        release, gain = _EARLIER_FORMATS[stored_format]
+        lines.append(f"Format:   that of release {release}, which allows a rollback; the new format has {gain}")
+        command = f"objstore config set --cluster DIR stored_format={LATEST_FORMAT}"
+        lines.append(f"  When all nodes are upgraded, confirm it: {command}")
     return lines
 
 

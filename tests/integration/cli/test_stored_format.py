@@ -1,9 +1,14 @@
 """The setting stored_format of a new cluster, and its changes, in a directory that is not running."""
 
+import logging
+import time
+from contextlib import closing
+
 import pytest
 
 from objstore.admin.configuration import format_rules
 from objstore.admin.native_buckets import NativeBucket, refuse_native
+from objstore.admin.reports.stored_totals import local_drives
 from objstore.cluster.agent.admission import Applicant
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.formation.founding import found_cluster
@@ -12,8 +17,13 @@ from objstore.cluster.setup.init import InitPlan
 from objstore.cluster.status.engines import engine_lines
 from objstore.cluster.trust import certificate
 from objstore.config.cluster import load_cluster
+from objstore.db.container.broker import KIND, ContainerBroker
+from objstore.db.database import Databases
+from objstore.db.page_checksums import has_checksums
+from objstore.db.pending import records
 from objstore.runtime.disk.fs import Fs
 from tests.support.cluster import objstore
+from tests.support.databases import NOW, SECRETS, row
 
 
 @pytest.fixture
@@ -31,12 +41,12 @@ def written_format(root):
 @pytest.mark.parametrize(
     ("options", "expected"),
     [
-        ("", 5),
-        ("--dev", 5),
-        ("--drives {0}/a {0}/b", 5),
-        ("--policy cold:2+2", 5),
-        ("--policy gold:3:files --policy tin:2", 5),
-        ("--engine files --policy gold:3:packed", 5),
+        ("", 6),
+        ("--dev", 6),
+        ("--drives {0}/a {0}/b", 6),
+        ("--policy cold:2+2", 6),
+        ("--policy gold:3:files --policy tin:2", 6),
+        ("--engine files --policy gold:3:packed", 6),
         ("--engine files", None),
         ("--policy gold:3:files", None),
     ],
@@ -46,7 +56,9 @@ def test_a_new_cluster_has_the_native_format_if_a_policy_is_packed(tmp_path, opt
     assert (code, written_format(tmp_path / "c")) == (0, expected), error
 
 
-@pytest.mark.parametrize(("readable", "expected"), [((5, 5), 5), ((5, 4), None)], ids=["same release", "release 0.4"])
+@pytest.mark.parametrize(
+    ("readable", "expected"), [((6, 6), 6), ((6, 5), 5), ((6, 4), None)], ids=["same release", "0.5", "0.4"]
+)
 def test_peers_found_a_cluster_with_a_format_that_all_can_read(tmp_path, readable, expected):
     directory, ports = ClusterDirectory(tmp_path / "c"), {"object": 6200, "container": 6201, "account": 6202}
     directory.root.mkdir()
@@ -62,10 +74,39 @@ def test_peers_found_a_cluster_with_a_format_that_all_can_read(tmp_path, readabl
 def test_an_unset_that_restores_the_format_of_a_new_cluster_checks_the_nodes(confirmed, monkeypatch):
     assert objstore("config", "set", confirmed, "stored_format=4")[0] == 0
     with monkeypatch.context() as patch:
-        patch.setattr(format_rules, "_foreign_problems", lambda _: {"swift1": "it responds with 405"})
+        patch.setattr(format_rules, "_foreign_problems", lambda *_: {"swift1": "it responds with 405"})
         code, _, error = objstore("config", "unset", confirmed, "stored_format")
     assert (code, "swift1" in error, written_format(confirmed)) == (1, True, 4)
-    assert (objstore("config", "unset", confirmed, "stored_format")[0], written_format(confirmed)) == (0, 5)
+    assert (objstore("config", "unset", confirmed, "stored_format")[0], written_format(confirmed)) == (0, 6)
+
+
+@pytest.mark.parametrize(
+    ("release", "wanted", "is_accepted"), [("0.5.0", 5, True), ("0.5.0", 6, False), ("0.6.0", 6, True)]
+)
+def test_each_format_needs_the_release_that_has_introduced_it(confirmed, monkeypatch, release, wanted, is_accepted):
+    assert objstore("config", "set", confirmed, "stored_format=4")[0] == 0
+    monkeypatch.setattr(format_rules, "_own_release", lambda _: {"this machine": release})
+    code, _, error = objstore("config", "set", confirmed, f"stored_format={wanted}")
+    assert (code, written_format(confirmed)) == ((0, wanted) if is_accepted else (1, 4))
+    assert is_accepted or "release 0.6 or later (this machine: it runs release 0.5.0)" in error
+
+
+def test_lowering_ends_the_checksums_on_the_drives_and_can_be_repeated(confirmed):
+    (drive, *_), logger = local_drives(ClusterDirectory(confirmed), "container"), logging.getLogger("test")
+    with closing(Databases(KIND, logger, Fs(time.sleep), stored_format=6)) as databases:
+        broker = ContainerBroker(databases.at(str(drive), "1", SECRETS.hash_path("AUTH_v", "c")))
+        assert broker.create("AUTH_v", "c", NOW, NOW, 0)
+        broker.add(row("pending"))
+        location = broker.database.location
+    drive.rename(away := drive.with_name("away"))
+    code, _, error = objstore("config", "set", confirmed, "stored_format=5")
+    assert code == 1 and f"{drive}: it is missing" in error and written_format(confirmed) == 5
+    away.rename(drive)
+    assert has_checksums(location.new_path)
+    for count in (1, 0):
+        code, output, _ = objstore("config", "set", confirmed, "stored_format=5")
+        assert code == 0 and f"no drive has data of format 6 any more; databases changed: {count}" in output
+    assert not has_checksums(location.new_path) and not records.size(location.pending_path)
 
 
 def test_a_cluster_that_has_never_had_a_bucket_can_leave_strong_consistency(confirmed):
@@ -73,11 +114,11 @@ def test_a_cluster_that_has_never_had_a_bucket_can_leave_strong_consistency(conf
     assert not load_cluster(confirmed / "etc").is_strong
 
 
-@pytest.mark.parametrize("stored_format", [4, 5])
+@pytest.mark.parametrize("stored_format", [4, 5, 6])
 def test_exempting_a_host_warns_that_swift_cannot_serve_the_native_format(confirmed, stored_format):
     assert objstore("config", "set", confirmed, f"stored_format={stored_format}")[0] == 0
     code, _, error = objstore("traffic", confirmed, "--exempt", "127.0.0.9")
-    assert (code, "stored_format=4" in error) == (0, stored_format == 5)
+    assert (code, "stored_format=4" in error) == (0, stored_format >= 5)
 
 
 def test_a_cluster_that_has_never_had_a_bucket_can_lower_the_format(confirmed):
@@ -97,11 +138,12 @@ def test_a_change_is_taken_back_if_a_bucket_becomes_native_meanwhile(confirmed, 
     ("engine", "more", "has_hint"),
     [
         ("packed", {"stored_format": 4}, True),
-        ("packed", {"stored_format": 5}, False),
+        ("packed", {"stored_format": 5}, True),
+        ("packed", {"stored_format": 6}, False),
         ("files", {"stored_format": 4}, False),
         ("packed", {}, False),
     ],
 )
 def test_status_names_the_command_only_where_it_has_an_effect(engine, more, has_hint):
     lines = engine_lines([{"policy": "gold", "engine": engine, "convert_to": "", "drives": [], **more}])
-    assert any("objstore config set --cluster DIR stored_format=5" in line for line in lines) == has_hint
+    assert any("objstore config set --cluster DIR stored_format=6" in line for line in lines) == has_hint

@@ -144,7 +144,7 @@ def test_a_member_that_sends_nonsense_is_told_so_and_changes_nothing(served, met
 
 
 def show(agents, node, **fields):
-    return ask(agents, node, "POST", "/v1/join", body=json.dumps({"readable_format": 5} | fields).encode())
+    return ask(agents, node, "POST", "/v1/join", body=json.dumps({"readable_format": 6} | fields).encode())
 
 
 def test_a_node_of_release_0_4_cannot_join_a_new_cluster_and_spends_no_token(agents, first):

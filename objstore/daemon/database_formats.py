@@ -1,0 +1,41 @@
+"""Brings the databases that the auditor visits to the cluster's stored_format, in either direction."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from objstore.core.stored_formats import CHECKSUMS_FORMAT
+from objstore.daemon.pass_ import Counts
+from objstore.db.connection import identity_of
+from objstore.db.database import Database
+from objstore.db.file_header import PageFormat
+from objstore.db.maintenance.lowering import lower_database
+from objstore.db.maintenance.vacuum import add_checksums
+from objstore.db.sql import Connection
+
+PASSED: Counts = {"passed": 1}
+
+
+@dataclass(frozen=True, slots=True)
+class FormatUpkeep:
+    """is_confirmed: Returns whether a majority of a database's replicas has the same contents as this one."""
+
+    is_confirmed: Callable[[Database], bool]
+
+    def around(self, database: Database, audit: Callable[[], Counts], *, reads_file: bool) -> Counts:
+        """Runs an audit, and then changes the format if necessary. Raises the errors of Database.write().
+
+        reads_file: Whether the audit verifies the file, instead of trusting an earlier result.
+        """
+        if database.shared.stored_format < CHECKSUMS_FORMAT:
+            counts = audit()
+            return {**counts, "checksums_removed": 1} if lower_database(database) else counts
+        files = database.files()
+        if not files or database.read(Connection.page_format, fresh=False) is PageFormat.CHECKSUMS:
+            return audit()
+        identity = database.read_in_thread(identity_of, files[0])
+        counts = audit()
+        is_verified = reads_file and counts == PASSED and len(files) == 1 and self.is_confirmed(database)
+        is_added = is_verified and add_checksums(database, files[0], identity)
+        return {**counts, "checksums_added" if is_added else "without_checksums": 1}
