@@ -44,7 +44,7 @@ def is_ring_outdated(primary_count: int, headers: Mapping[str, str], sole: Repli
 class InSyncReplicas:
     """The in-sync replicas of one read or write. A response can exclude a replica that responded earlier."""
 
-    __slots__ = ("_devices", "_pair", "_slots", "named")
+    __slots__ = ("_devices", "_has_stale", "_pair", "_slots", "named")
 
     def __init__(self, seats: ReplicaSlots | None = None) -> None:
         """Takes the partition's replica slots, which may be omitted if no replica moves."""
@@ -52,6 +52,7 @@ class InSyncReplicas:
         self._pair: set[int] = set()
         """The members of the shared slot that have responded, whether or not they are in sync."""
         self._devices: dict[int, int] = {}
+        self._has_stale = False
         self.named: Set[int] | None = None
         """The IDs of the drives that every response lists as primaries; None until a response lists any."""
 
@@ -71,6 +72,7 @@ class InSyncReplicas:
         device = node.id
         if STALE in headers or (self.named is not None and device not in self.named):
             self._devices.pop(index, None)
+            self._has_stale |= STALE in headers
         else:
             self._devices[index] = device
 
@@ -78,6 +80,13 @@ class InSyncReplicas:
         """Forgets the response of a primary that has since failed."""
         self._devices.pop(node.index or 0, None)
         self._pair.discard(node.index or 0)
+
+    def vouches(self, needed: int) -> bool:
+        """Returns False if stale members may have lost a write of which none of the others has a record.
+
+        needed: The result of quorum.vouching_count().
+        """
+        return not self._has_stale or len(self.slots) >= needed
 
     @property
     def indexes(self) -> Set[int]:

@@ -53,3 +53,9 @@ def fragment_read_quorum(scheme: ErasureScheme, *, is_last_resort: bool = True) 
     is_last_resort: No further drive responds. Otherwise the read hears a majority, so that any two reads share a drive.
     """
     return max(scheme.data_fragments, required_replicas(scheme.fragment_count, is_strong=not is_last_resort))
+
+
+def vouching_count(replica_count: int, scheme: ErasureScheme | None = None) -> int:
+    """Returns the number of replica slots of which one has taken part in every acknowledged write."""
+    of_put = replica_count if scheme is None else fragment_write_quorum(scheme)
+    return replica_count - min(majority(replica_count), of_put) + 1

@@ -18,6 +18,9 @@ A stale primary may have lost what it acknowledged (in_sync_replicas.py), so it 
 Once all replicas have responded, however, every surviving version is known, and the newest is pushed to all of them.
 That push can wait if half of the replicas are in sync, because they include a member of every majority (vouched()).
 
+A member that has lost a write to damage still reports it (storage/losses.py), so these rules do not change. It only
+cannot serve or push that version.
+
 While a replica moves, majorities are counted in replica slots (joint_quorum.py). A version that is on a majority of
 only the old placement, or only the new one, may have been acknowledged by a proxy with another ring, so it is never
 passed over.
@@ -115,13 +118,16 @@ class ReadQuorum:
         is_newest = version.is_known and all(map(version.covers, self._copies.values()))
         return tuple(self._in_sync) if is_newest and all(each == version for each in others) else ()
 
-    def spread(self) -> RepairPush | None:
-        """Returns the repair that is needed to decide the read, or None if all counted replicas agree."""
+    def spread(self, damaged: Collection[int] = ()) -> RepairPush | None:
+        """Returns the repair that is needed to decide the read, or None if all counted replicas agree.
+
+        damaged: The members that have lost their versions, and cannot push them.
+        """
         counted = self._counted()
         known = _known(counted)
         for holder in sorted(known, key=lambda index: (known[index].data, known[index].touched), reverse=True):
             lacking = [index for index in counted if index not in known or not known[index].covers(known[holder])]
-            if lacking:
+            if lacking and holder not in damaged:
                 return RepairPush(holder, tuple(lacking))
         return None
 

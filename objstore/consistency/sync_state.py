@@ -26,7 +26,8 @@ from __future__ import annotations
 import errno
 import os
 import secrets
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -150,13 +151,19 @@ class SyncStateStore:
         replacing: The version() from before the caller read the state. The write fails if the file has changed since,
             because it would otherwise declare a drive in sync that has just become stale.
         """
+        with self.locked(fs, drive):
+            if replacing not in (None, self.version(drive)):
+                raise OSError(errno.EAGAIN, "the sync state has changed meanwhile", self._path(drive))
+            return self._write(fs, drive, ballot)
+
+    @contextmanager
+    def locked(self, fs: Fs, drive: str) -> Iterator[None]:
+        """Keeps others from changing the drive's file. Blocks. Raises OSError."""
         directory = os.path.dirname(self._path(drive))
         fs.make_directories(directory)
         try:
             with fs.lock_directory(directory, _LOCK_TIMEOUT_S):
-                if replacing not in (None, self.version(drive)):
-                    raise OSError(errno.EAGAIN, "the sync state has changed meanwhile", self._path(drive))
-                return self._write(fs, drive, ballot)
+                yield
         except LockTimeout as error:
             raise OSError(errno.EAGAIN, str(error), directory) from None
 

@@ -4,26 +4,38 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import TypeVar
 
 from objstore.consistency.sync_state import SyncStateStore
-from objstore.core.errors import BadRequest, DeviceUnavailable, StagedBodyMissing, UnknownPolicy
+from objstore.core.errors import (
+    BadRequest,
+    Conflict,
+    Corrupt,
+    Damaged,
+    DeviceUnavailable,
+    StagedBodyMissing,
+    UnknownPolicy,
+)
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import environ_key, header_name
 from objstore.core.memo import by_name
 from objstore.core.names import BackendPath
 from objstore.core.policy import FILE_ENGINE, UNPACKING_ENGINE, ErasureScheme, Policies
-from objstore.core.timestamp import Timestamp
+from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.wsgi.request import Request
 from objstore.object.placement import Placement
 from objstore.object.settings import ObjectServerSettings
 from objstore.object.updates.container_updates import ContainerUpdates
 from objstore.object.updates.intent_markers import OpenChange, OpenChanges
 from objstore.runtime.clock import Clock
+from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.runtime.disk.device_threads import DeviceThreads
+from objstore.runtime.disk.green_fs import GreenFs
 from objstore.storage.address import KeyedAddress, ObjectAddress
+from objstore.storage.drive import DriveDirectories
 from objstore.storage.engine import (
     CONTENT_TYPE,
     CRC_ETAG,
@@ -37,7 +49,8 @@ from objstore.storage.engine import (
     StoredObject,
     Writer,
 )
-from objstore.storage.resolve import versions_of
+from objstore.storage.losses import true_state
+from objstore.storage.resolve import LiveSet, versions_of
 from objstore.wire.consistency.times import STALE_HEADERS
 from objstore.wire.entries import KEYED
 from objstore.wire.expiry_queue import ExpiryQueue
@@ -47,6 +60,10 @@ from objstore.wire.request import POLICY_INDEX
 from objstore.wire.staging import StagedBody
 
 T = TypeVar("T")
+ReadLive = Callable[[ObjectAddress], LiveSet]
+QUARANTINES_MAX = 3
+"""How often a request opens an object of which each attempt quarantines a part."""
+_DRIVES_MAX = 4096
 _HEADER_KEYS = ("HTTP_", "CONTENT_")
 _USER_METADATA = ("x-object-meta-", "x-object-transient-sysmeta-")
 _METADATA = (*_USER_METADATA, "x-object-sysmeta-")
@@ -156,11 +173,59 @@ class ObjectContext:
         before, result = self.sync_headers(address), read(address)
         return before or self.sync_headers(address), result
 
+    def markers(self, device: str, policy_index: int) -> DamageMarkers:
+        """Returns the damage markers of a drive. The call does not block, but their methods do."""
+        found = self._markers.get((device, policy_index))
+        if found is None:
+            found = DriveDirectories(f"{self.settings.devices}/{device}").markers(GreenFs(), policy_index)
+            if len(self._markers) < _DRIVES_MAX:
+                self._markers[device, policy_index] = found
+        return found
+
+    @cached_property
+    def _markers(self) -> dict[tuple[str, int], DamageMarkers]:
+        return {}
+
+    def true_state(self, address: ObjectAddress, live: ReadLive | None = None) -> LiveSet:
+        """Returns the live set of an object, with what the drive has lost of it (storage/losses.py).
+
+        It runs in a thread of the drive, like the next method. live: Replaces Engine.live() within a batch.
+        """
+        stored, lost = self._states(address, live)
+        return lost or stored
+
+    def lost_state(self, address: ObjectAddress, live: ReadLive | None = None) -> LiveSet | None:
+        """Returns true_state() if the drive has lost a part of it, and otherwise None."""
+        has_markers = self.markers(address.device, address.policy_index).exist()
+        return self._states(address, live)[1] if has_markers else None
+
+    def _states(self, address: ObjectAddress, live: ReadLive | None) -> tuple[LiveSet, LiveSet | None]:
+        # A marker precedes the removal of its write, and ends only after the write is back.
+        markers = self.markers(address.device, address.policy_index)
+        before, stored = markers.of(address.hash_hex), (live or self.engine(address).live)(address)
+        return stored, true_state(stored, before + markers.of(address.hash_hex))
+
+    def stat_for_write(
+        self, request: Request, address: ObjectAddress
+    ) -> tuple[dict[str, str], StoredObject | Absent, LiveSet | None]:
+        """Returns stat() and lost_state(). Raises Conflict if the drive has lost a later write than the request's.
+
+        A replicated write meets no lost one. If it is older, it is stored, and the marker hides it.
+        """
+
+        def read() -> tuple[dict[str, str], StoredObject | Absent, LiveSet | None]:
+            return *self.stat(address), None if is_replicated(request.header) else self.lost_state(address)
+
+        sync_headers, stored, lost = self.threads.read_short(address.device, read)
+        if lost is not None and (latest := max(versions_of(lost).latest, lost.timestamp or ZERO)) > request.timestamp():
+            raise Conflict(address.name, latest)
+        return sync_headers, stored, lost
+
     def stat(
         self, address: ObjectAddress, version: Timestamp | None = None
     ) -> tuple[dict[str, str], StoredObject | Absent]:
         """Returns sync_headers() and the object with its body closed, in one call to the drive. Raises the errors of
-        Engine.open.
+        Engine.open() other than Corrupt.
 
         version: Returns a fragment with this timestamp instead, whether or not it is committed.
         """
@@ -174,7 +239,12 @@ class ObjectContext:
     def _stat(
         self, address: ObjectAddress, read: Callable[[ObjectAddress], StoredObject | Absent]
     ) -> tuple[dict[str, str], StoredObject | Absent]:
-        sync_headers, stored = self.read_vouched(address, read)
+        for _ in range(QUARANTINES_MAX):
+            with suppress(Corrupt):  # A write goes on without what has just been quarantined.
+                sync_headers, stored = self.read_vouched(address, read)
+                break
+        else:
+            raise Damaged("The object")
         if not isinstance(stored, Absent):
             stored.close()
         return sync_headers, stored

@@ -68,6 +68,8 @@ class StalePartitions:
 
 Verify = Callable[[StalePartitions, Sequence[int]], set[int]]
 """Returns those of some stale partitions of which the drive now has all that it can have acknowledged."""
+Carry = Callable[[StalePartitions, Sequence[int], Verify], set[int]]
+"""Calls a Verify, and also carries over the damage markers of the other members (losses/carry.py)."""
 
 
 class Backfill:
@@ -77,13 +79,21 @@ class Backfill:
     """
 
     def __init__(
-        self, votes: SyncStateStore, fs: Fs, clock: Clock, ask: Ask | None = None, *, verify: Verify | None = None
+        self,
+        votes: SyncStateStore,
+        fs: Fs,
+        clock: Clock,
+        ask: Ask | None = None,
+        *,
+        verify: Verify | None = None,
+        carry: Carry | None = None,
     ) -> None:
         self._sync_states = votes
         self._fs = fs
         self._clock = clock
         self._request = ask
-        self._verify = verify or self._fetched
+        fetch = verify or self._fetched
+        self._verify: Verify = fetch if carry is None else lambda lacking, some: carry(lacking, some, fetch)
         self._ring: Ring | None = None
         self._ring_since_s = 0.0
         self._assigned: dict[int, frozenset[str]] = {}
@@ -152,7 +162,7 @@ class Backfill:
     def _fetched(self, lacking: StalePartitions, partitions: Sequence[int]) -> set[int]:
         """Requests these partitions from every other member, and returns those that all members confirm."""
         confirmed = set(partitions)
-        for node, shared in _by_node(lacking, partitions):
+        for node, shared in by_node(lacking, partitions):
             confirmed -= set(shared) - self._confirmed(node, lacking, shared)
         return confirmed
 
@@ -188,7 +198,7 @@ def _batches(partitions: Sequence[int]) -> Iterator[list[int]]:
         yield piece
 
 
-def _by_node(lacking: StalePartitions, partitions: Sequence[int]) -> Iterator[tuple[ReplicaLocation, list[int]]]:
+def by_node(lacking: StalePartitions, partitions: Sequence[int]) -> Iterator[tuple[ReplicaLocation, list[int]]]:
     """Yields each other member with the partitions that it shares with this drive."""
     shared: dict[int, tuple[ReplicaLocation, list[int]]] = {}
     for partition in partitions:

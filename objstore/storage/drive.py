@@ -5,6 +5,7 @@
     <device>/async_pending[-N]/<suffix>/<hash>-<ts>     container updates still to be sent (outbox/pending.py)
     <device>/tmp[-N]/                                   temporary files (temporaries.py)
     <device>/quarantined/objects[-N]/<hash>[-<uuid>]    corrupt objects (quarantine.py)
+    <device>/damaged/objects[-N]/                       the writes that the drive has lost (losses.py)
     <device>/untold/<marker>                            intent markers (outbox/intent_markers.py)
     <device>/.lock[-N]                                  the slots for incoming replication
 
@@ -22,6 +23,7 @@ from typing import NamedTuple
 
 from objstore.core.errors import LockTimeout
 from objstore.core.policy import policy_directory
+from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 
@@ -64,6 +66,9 @@ class DriveDirectories(NamedTuple):
 
     def quarantine(self, policy_index: int) -> str:
         return f"{self.path}/quarantined/{policy_directory('objects', policy_index)}"
+
+    def markers(self, fs: Fs, policy_index: int) -> DamageMarkers:
+        return DamageMarkers(fs, self.path, policy_directory("objects", policy_index))
 
     def unreported(self) -> str:
         return f"{self.path}/untold"

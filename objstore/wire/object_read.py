@@ -17,6 +17,8 @@
     < 404 with X-Backend-Timestamp                            the object was deleted at that time, or has expired
     < 404 without it                                          there is no record of the name; from a handoff, this
                                                               does not count
+    < 503 with X-Backend-Objstore-Damaged                     the drive has lost the object; the timestamps are those
+                                                              that it had, and TIMES still reports them
 
 The proxy can thus recognize a copy that is older than a deletion on another replica. wire/consistency/times.py parses
 the timestamps.

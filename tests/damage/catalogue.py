@@ -79,6 +79,7 @@ KINDS = (
     FileKind("audit position", _DRIVE + r"[^/]+/auditor_status_\w+\.json", Scope.NOTHING, 2),
     FileKind("lock", _DRIVE + r"(.+/)?\.lock(-\w+)?|etc/\.[\w.-]*lock", Scope.NOTHING, 1),
     FileKind("quarantined file", _DRIVE + "quarantined/.+", Scope.NOTHING, 0),  # Only damage creates it.
+    FileKind("damage marker", _DRIVE + "damaged/.+", Scope.NOTHING, 0),  # The same holds for this.
     # The directory
     FileKind("ring", r"etc/[^/]+\.ring\.gz", Scope.CLUSTER, 3),
     FileKind("ring builder", r"etc/[^/]+\.builder", Scope.CLUSTER, 1),

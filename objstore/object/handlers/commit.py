@@ -29,6 +29,7 @@ from objstore.object.updates.container_updates import (
 from objstore.object.updates.stored_row import row_of
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent, StoredObject
+from objstore.storage.fragments import is_committed
 from objstore.wire.fragments import ABORT, COMMIT, FORCED, KEEP_ROW, WRITE_ID, CommitResult, commit_token
 from objstore.wire.update_targets import AGAIN
 
@@ -58,7 +59,9 @@ class VersionCommits:
             return self.commit(request, path, address, timestamp)
         sync_headers = context.sync_headers(address)
         settle = engine.abort_version if request.method == ABORT else engine.discard_version
-        if context.threads.run(address.device, settle, address, timestamp):
+        lost = context.threads.read_short(address.device, context.lost_state, address)
+        is_lost = lost is not None and is_committed(lost, timestamp)
+        if not is_lost and context.threads.run(address.device, settle, address, timestamp):
             return Response(HTTPStatus.NO_CONTENT, sync_headers | context.fragment_state(address))
         return plain(HTTPStatus.CONFLICT, "The version is committed", headers=context.fragment_state(address))
 

@@ -6,7 +6,7 @@ doc/formats/servers.md. Source: tests/vectors/wire.
 
 from __future__ import annotations
 
-from objstore.core.errors import Conflict, KeyPromised
+from objstore.core.errors import Conflict, Damaged, KeyPromised
 from objstore.core.http.headers import LATER, is_true
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
@@ -52,7 +52,10 @@ class DeleteHandler:
         path, address = self._context.locate_for_change(request)
         timestamp = request.timestamp()
         if_delete_at_s = if_delete_at(request.header)
-        sync_headers, stored = self._context.stat(address)
+        sync_headers, stored, lost = self._context.stat_for_write(request, address)
+        is_lost = lost is not None and lost.data is not None
+        if is_lost and if_delete_at_s is not None:
+            raise Damaged("The object")
         if isinstance(stored, Absent) and WriteOrder.of(request.header) is WriteOrder.LAST:
             _refuse_below_prepared(address, stored, timestamp)
         refusal = self._refusal(request, address, stored, if_delete_at_s)
@@ -73,7 +76,8 @@ class DeleteHandler:
         own = sync_headers | self._context.primaries(address)
         if not isinstance(stored, Absent):
             own |= replacement_headers(stored.headers)
-        return _response(HTTPStatus.NOT_FOUND if is_gone else HTTPStatus.NO_CONTENT, stored, timestamp, {**more, **own})
+        status = HTTPStatus.NOT_FOUND if is_gone and not is_lost else HTTPStatus.NO_CONTENT
+        return _response(status, stored, timestamp, {**more, **own})
 
     def _refusal(
         self, request: Request, address: ObjectAddress, stored: StoredObject | Absent, if_delete_at_s: int | None

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from objstore.core.entries import HIDDEN, listed_type
-from objstore.core.errors import BadRequest, Conflict, InvalidTimestamp
+from objstore.core.errors import BadRequest, Conflict, Damaged, InvalidTimestamp
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import is_deleted
@@ -60,7 +60,9 @@ class PostHandler:
         timestamp = request.timestamp()
         delete_at_s = parse_delete_at(request, timestamp)
         primaries = self._context.primaries(address)
-        sync_headers, stored = self._context.stat(address)
+        sync_headers, stored, lost = self._context.stat_for_write(request, address)
+        if lost is not None and lost.data is not None:
+            raise Damaged("The object")  # A POST keeps some of the metadata, such as a lock.
         own = sync_headers | primaries
         if stored.versions is not None:
             own |= stored.versions.headers()

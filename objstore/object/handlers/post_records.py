@@ -66,6 +66,8 @@ class PostBatch:
         stored, header = batch.stat(address), parsed.headers.get
         if isinstance(stored, Absent) or stored.delete_at_s is not None or is_unchecked(header, stored.headers):
             return None
+        if self._context.markers(address.device, address.policy_index).of(address.hash_hex):
+            return None
         if stored.timestamp >= parsed.timestamp or (stored.versions and stored.versions.latest >= parsed.timestamp):
             return None
         if is_replaced_since_read(header, stored.data_timestamp, stored.headers):

@@ -17,7 +17,7 @@ from objstore.runtime import green
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import PromiseStore
 from objstore.storage.keys import names_whole_key
-from objstore.storage.promises import HELD_S
+from objstore.storage.promises import HELD_S, refuse_newer
 from objstore.storage.resolve import versions_of
 from objstore.wire.consistency.promise import (
     WriteOrder,
@@ -97,7 +97,9 @@ def apply_promise(
         if prepared := store.promise_key(null, timestamp, seen, touched).prepared:
             headers[PREPARED_ENTRIES] = " ".join(Timestamp(ticks).normal for ticks in prepared)
     else:
+        if (lost := context.lost_state(address, store.live)) is not None:
+            refuse_newer(address.name, lost, timestamp, data, touched)
         store.promise(address, timestamp, data, touched)
         if address.policy_index in context.schemes:
-            headers = versions_of(store.live(address)).headers()
+            headers = versions_of(context.true_state(address, store.live)).headers()
     return headers | unresolved_headers(each for each in store.unresolved_promises(address) if not each.is_held)

@@ -59,7 +59,8 @@ class PromiseBatch:
         # Read the promises first. A write is committed before its promise is removed, so at least one of them is seen.
         unresolved = unresolved_headers(self._store.unresolved_promises(address))
         state = self._key_state(address) if names_whole_key(address) else _state_of(self._batch.stat(address))
-        if state is None:
+        markers = self._context.markers(address.device, address.policy_index)
+        if state is None or markers.with_prefix_of(address.hash_hex):
             return HTTPStatus.CONFLICT, {}
         reported = {**unresolved, STATE: to_json(state)}
         if not is_promisable(parsed.headers, state):

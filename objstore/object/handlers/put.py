@@ -30,6 +30,7 @@ from objstore.object.handlers.put_body import (
     announced_headers,
     is_unwanted,
     parse_put,
+    refuse_conditional,
     without_rival_overrides,
 )
 from objstore.object.handlers.put_fragment import FragmentPut
@@ -73,7 +74,8 @@ class PutHandler:
             return plain(HTTPStatus.LENGTH_REQUIRED, "Missing Content-Length header")
         if upload.address.policy_index in self._context.schemes:
             return self._put_fragment(request, upload)
-        sync_headers, stored = self._context.stat(upload.address)
+        sync_headers, stored, lost = self._context.stat_for_write(request, upload.address)
+        refuse_conditional(request, lost)
         replaced = self._check_existing(request, upload, stored)
         if isinstance(replaced, Response):
             return replaced

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import NamedTuple
 
-from objstore.core.errors import BadRequest
+from objstore.core.errors import BadRequest, Damaged
 from objstore.core.http.conditional import entity_tags
 from objstore.core.http.headers import environ_key
 from objstore.core.names import BackendPath
@@ -29,6 +29,7 @@ from objstore.object.upload import UploadReceiver
 from objstore.runtime.checksum import parse_crc
 from objstore.storage.address import ObjectAddress, with_reserve
 from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, ETAG, StoredObject, Writer, has_foreign_crc
+from objstore.storage.resolve import LiveSet
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.container_update import SENT_OVERRIDE
 from objstore.wire.fragments import OBJECT_ETAG, Fragment
@@ -98,6 +99,12 @@ def is_unwanted(context: ObjectContext, request: Request, stored: StoredObject) 
         return False
     tags = entity_tags(value, weakly=True)
     return "*" in tags or stored.headers.get(OBJECT_ETAG, stored.etag) in tags
+
+
+def refuse_conditional(request: Request, lost: LiveSet | None) -> None:
+    """Raises Damaged if the server would have to evaluate If-None-Match for an object that its drive has lost."""
+    if lost is not None and lost.data is not None and request.header("if-none-match") is not None:
+        raise Damaged("The object")
 
 
 def announced_headers(context: ObjectContext, request: Request, upload: PutParameters) -> dict[str, str]:

@@ -23,6 +23,7 @@ from objstore.object.handlers.put_body import (
     ReceivedBody,
     announced_headers,
     is_unwanted,
+    refuse_conditional,
     without_rival_overrides,
 )
 from objstore.storage.address import ObjectAddress
@@ -47,7 +48,8 @@ class FragmentPut:
 
     def __call__(self, request: Request, upload: PutParameters) -> Response:
         context, address = self._context, upload.address
-        sync_headers, stored = context.stat(address)
+        sync_headers, stored, lost = context.stat_for_write(request, address)
+        refuse_conditional(request, lost)
         versions = stored.versions or FragmentVersions()
         refusal = self._check_existing(request, upload, stored, versions)
         if refusal is not None:

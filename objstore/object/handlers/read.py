@@ -9,22 +9,27 @@ import hashlib
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
-from objstore.core.errors import Corrupt
+from objstore.core.errors import Corrupt, Damaged, InsufficientStorage
 from objstore.core.http import ranges
 from objstore.core.http.conditional import Conditions, PreconditionResult, range_applies
 from objstore.core.http.ranges import ByteSpan
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.errors import damaged
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
-from objstore.object.context import ObjectContext
+from objstore.object.context import QUARANTINES_MAX, ObjectContext
 from objstore.object.handlers.keys import page_response
+from objstore.object.handlers.times import times_headers
 from objstore.object.response_body import TINY_BYTES, StoredResponseBody
 from objstore.object.verification import BodyVerification, intact_block
 from objstore.peers.local.archive_slice import read_slice
 from objstore.peers.local.objects import object_headers
+from objstore.runtime.disk.errors import is_read_error
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, Absent, StoredObject
 from objstore.storage.keys import names_whole_key
+from objstore.storage.losses import UNREADABLE
+from objstore.storage.resolve import LiveSet
 from objstore.wire.entries import ENTRIES_BELOW, KEY_HEAD
 from objstore.wire.fragments import OBJECT_RANGE, VERIFIES_SEALS, preferences_in
 from objstore.wire.object_read import VERIFIED, compared_etag, ignores_range, not_found_headers, opens_expired
@@ -54,16 +59,11 @@ class ReadHandler:
     def _read_latest(self, request: Request, whole_key: ObjectAddress) -> tuple[dict[str, str], Response]:
         """Works like _read() for the latest entry of a key. It starts again if that changes in between."""
         null = self._context.null_address(whole_key)
-        for attempts_left in reversed(range(_KEY_ATTEMPTS)):
+        for _ in range(_KEY_ATTEMPTS):
             before, latest = self._context.read_vouched(null, self._context.key_engine(null).latest_entry)
             if not latest.head.position:
                 return before, not_found(Absent(latest.last_removal, None), {KEY_HEAD: latest.head.dump()})
-            try:
-                after, response = self._read(request, latest.address(null))
-            except Corrupt:
-                if not attempts_left:
-                    raise
-                continue
+            after, response = self._read(request, latest.address(null))
             if latest.is_described_by(response.headers):
                 response.headers[KEY_HEAD] = latest.head.dump()
                 return before or after, response
@@ -73,14 +73,36 @@ class ReadHandler:
     def _read(self, request: Request, address: ObjectAddress) -> tuple[dict[str, str], Response]:
         """Opens the object and builds the response. All of it runs in a thread of the drive, so a small object costs
         one thread switch."""
-        read: Callable[[ObjectAddress], StoredObject | Absent] = self._context.engine(address).open
-        if address.policy_index in self._context.schemes:
-            read = partial(self._context.engine(address).open, preferences=preferences_in(request.header))
-        sync_headers, stored = self._context.read_vouched(address, read)
+        context = self._context
+        for _ in range(QUARANTINES_MAX):
+            try:
+                return self._open_and_respond(request, address)
+            except Corrupt:
+                continue  # The object now has a marker.
+            except (OSError, InsufficientStorage) as error:
+                if not is_read_error(error):
+                    raise
+                # Both calls fail too if more than this object is unreadable.
+                found = context.read_vouched(address, context.true_state)
+                context.markers(address.device, address.policy_index).add(address.hash_hex, [UNREADABLE])
+                context.logger.error("device=%s name=%r: cannot be read: %s", address.device, address.name, error)
+                return found[0], _lost(found[1])
+        raise Damaged("The object")
+
+    def _open_and_respond(self, request: Request, address: ObjectAddress) -> tuple[dict[str, str], Response]:
+        context, wanted = self._context, None
+        read: Callable[[ObjectAddress], StoredObject | Absent] = context.engine(address).open
+        if address.policy_index in context.schemes:
+            read = partial(context.engine(address).open, preferences=(wanted := preferences_in(request.header)))
+        lost = context.lost_state(address)
+        sync_headers, stored = context.read_vouched(address, read)
         if isinstance(stored, Absent):
-            return sync_headers, not_found(stored)
+            lost = lost or context.lost_state(address)
+            return sync_headers, not_found(stored) if lost is None else _lost(lost)
         try:
-            response = self._respond(request, stored)
+            # A reader that names a version may have any fragment that remains.
+            lost = None if wanted else lost or context.lost_state(address)
+            response = self._respond(request, stored) if lost is None else _lost(lost)
         except BaseException:
             stored.close()
             raise
@@ -177,6 +199,15 @@ def not_found(stored: StoredObject | Absent, more: Mapping[str, str] = {}) -> Re
     """Returns the 404 for an object that is absent or has expired."""
     headers = {**not_found_headers(stored.timestamp), **more}
     return plain(HTTPStatus.NOT_FOUND, headers=headers | stored.versions.headers() if stored.versions else headers)
+
+
+def _lost(state: LiveSet) -> Response:
+    """Returns the response for an object with this true state, of which the drive has lost a part."""
+    if state.data is None:
+        return not_found(Absent.of(state))
+    response = damaged(Damaged("The object"))
+    response.headers |= times_headers(state)
+    return response
 
 
 def _close_found(found: tuple[dict[str, str], Response]) -> None:

@@ -1,8 +1,8 @@
 """The REPLICATE handler of the object server.
 
 It serves suffix hashes (wire/replication/replicate_objects.py), change tokens (wire/replication/change_tokens.py),
-partition summaries (wire/replication/summaries.py), backfill (wire/consistency/backfill.py) and the survey of
-fragments (wire/replication/fragments.py).
+partition summaries (wire/replication/summaries.py), backfill (wire/consistency/backfill.py), the survey of
+fragments (wire/replication/fragments.py) and damage markers (wire/replication/losses.py).
 """
 
 from __future__ import annotations
@@ -18,13 +18,15 @@ from objstore.http.wsgi.response import HTML, Response
 from objstore.object.context import ObjectContext
 from objstore.object.handlers.fragment_survey import is_survey, respond_to_survey
 from objstore.replication import in_sync_cache
+from objstore.replication.losses.local import LocalLosses
 from objstore.replication.objects.digest_exchange import summarise
 from objstore.replication.objects.packed_digests import summarise_packed
 from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.storage.address import is_partition
+from objstore.storage.engine import placement_of
 from objstore.wire.consistency import backfill
 from objstore.wire.part_power import stated_power
-from objstore.wire.replication import change_tokens, replicate_objects, summaries
+from objstore.wire.replication import change_tokens, losses, replicate_objects, summaries
 
 
 class ReplicateHandler:
@@ -56,6 +58,13 @@ class ReplicateHandler:
         path = request.backend_path(2, 3)
         policy_index = self._context.policy_index(request)
         engine, threads = self._context.engines[policy_index], self._context.threads
+        if request.header("content-type") == losses.CONTENT_TYPE:
+            query = losses.LossQuery.decode(request.body.read(losses.QUERY_BYTES_MAX))
+            markers, votes = self._context.markers(path.device, policy_index), self._context.votes[policy_index]
+            threads.read(path.device, placement_of, engine, path.device, policy_index)  # It raises without the drive.
+            local = LocalLosses(engine, markers, path.device, policy_index, query.power)
+            report = threads.read(path.device, local.report, query, votes)
+            return Response(HTTPStatus.OK, {"content-type": losses.CONTENT_TYPE}, report.encode())
         if change_tokens.is_request(request.header):
             return in_sync_cache.respond(request, partial(self._stamps, path.device, policy_index))
         if summaries.is_request(request.header) or summaries.is_packed_request(request.header):

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from functools import partial
 from urllib.parse import unquote
 
-from objstore.core.errors import BadRequest
+from objstore.core.errors import BadRequest, Damaged
 from objstore.core.names import backend_path
 from objstore.http.protocol.lines import LineResponder
 from objstore.http.status import HTTPStatus
@@ -25,7 +25,7 @@ from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.storage.address import ObjectAddress
 from objstore.storage.keys import names_whole_key
 from objstore.storage.replicas import ObjectReplica, times_of
-from objstore.storage.resolve import versions_of
+from objstore.storage.resolve import LiveSet, versions_of
 from objstore.wire.consistency.times import PROTOCOL, TO, devices_in, response_line, timestamp_in
 from objstore.wire.entries import KEY_HEAD
 from objstore.wire.object_read import CHANGED, WRITTEN, not_found_headers
@@ -69,17 +69,19 @@ def times_response(context: ObjectContext, address: ObjectAddress) -> Response:
             return Response(HTTPStatus.NOT_FOUND, headers | not_found_headers(latest.last_removal))
     else:
         sync_headers, live = context.threads.read_short(
-            address.device, context.read_vouched, address, context.engine(address).live
+            address.device, context.read_vouched, address, context.true_state
         )
         headers = sync_headers | primaries
-    if live.fragments:
-        headers |= versions_of(live).headers()
+    return Response(HTTPStatus.NOT_FOUND if live.data is None else HTTPStatus.OK, headers | times_headers(live))
+
+
+def times_headers(live: LiveSet) -> dict[str, str]:
+    headers = versions_of(live).headers() if live.fragments else {}
     if live.timestamp is not None:
         headers[CHANGED] = live.timestamp.internal
-    if live.data is None:
-        return Response(HTTPStatus.NOT_FOUND, headers)
-    headers[WRITTEN] = live.data.timestamp.internal
-    return Response(HTTPStatus.OK, headers)
+    if live.data is not None:
+        headers[WRITTEN] = live.data.timestamp.internal
+    return headers
 
 
 class RepairPushHandler:
@@ -98,12 +100,14 @@ class RepairPushHandler:
         self._fragments = fragments
 
     def __call__(self, request: Request) -> Response:
-        """Pushes the object to the drives that the request names. Raises BadRequest, UnknownPolicy or
+        """Pushes the object to the drives that the request names. Raises BadRequest, UnknownPolicy, Damaged or
         DeviceUnavailable."""
         _, address = self._context.locate(request)
         targets = devices_in(request.header(TO))
         if not targets:
             raise BadRequest(f"{TO}: expected drive IDs")
+        if self._context.threads.read_short(address.device, self._context.lost_state, address) is not None:
+            raise Damaged("The object")
         check = partial(self._context.threads.check, address.device)
         scheme = self._context.schemes.get(address.policy_index)
         if self._fragments is not None and scheme is not None:

@@ -1,9 +1,9 @@
 """Commits the records of write batches (wire/write_records.py): many PUTs, POSTs and DELETEs with one sync.
 
 A record is stored only in the ordinary case, in which it is later than every stored change of its name and needs no
-update of the expiry queue. The server declines every other record, and also one that fails before it is written. The
-caller then sends the HTTP request, so conflicts, late writes and errors have one implementation (put.py, post.py,
-delete.py).
+update of the expiry queue. The server declines every other record, one whose object has a damage marker, and one that
+fails before it is written. The caller then sends the HTTP request, so conflicts, late writes and errors have one
+implementation (put.py, post.py, delete.py).
 
 A batch can also give the promises of conditional writes (promise_records.py).
 
@@ -219,6 +219,7 @@ class RecordCommits:
         opened: AbstractContextManager[Batch] = (
             nullcontext(SeparateWrites(engine)) if is_apart else engine.batch(device, policy_index)
         )
+        markers = context.markers(device, policy_index)
         with opened as batch:
             batch.expect([address for _, _, address in (*writes, *(posts.posts if posts else ()))])
             for record, parsed, address in writes:
@@ -227,6 +228,8 @@ class RecordCommits:
                         record.status = _COMMIT_STATUS.get(batch.commit_version(address, parsed.timestamp), DECLINED)
                     else:
                         stored = batch.stat(address)
+                        if markers.of(address.hash_hex):
+                            continue
                         record.status = self._write(batch, address, parsed, stored, record.body)
                         if record.status != DECLINED and not isinstance(stored, Absent):
                             record.headers = replacement_headers(stored.headers)

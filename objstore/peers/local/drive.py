@@ -10,12 +10,13 @@ import os
 from collections.abc import Callable
 from typing import NamedTuple
 
-from objstore.consistency.sync_state import DIRECTORY, SyncState, SyncStateStore
+from objstore.consistency.sync_state import DIRECTORY, NONE, SyncState, SyncStateStore
 from objstore.core.part_power import HASH_BITS
 from objstore.peers.local.reading_thread import DriveGate
 from objstore.peers.local.response_cache import DirectoryToken
 from objstore.runtime import green
 from objstore.runtime.disk.cached_fs import CachedFs, is_local
+from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.runtime.disk.devices import Devices
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CachedReader
@@ -37,7 +38,10 @@ class _Checked(NamedTuple):
 
 
 class LocalDrive:
-    """One drive, for one policy. is_settled tests whether any further change would alter a directory's token."""
+    """One drive, for one policy. is_settled tests whether any further change would alter a directory's token.
+
+    While the drive has a damage marker, it does not count here, and its server gets all reads.
+    """
 
     def __init__(
         self,
@@ -46,7 +50,9 @@ class LocalDrive:
         votes: SyncStateStore,
         is_settled: Callable[[DirectoryToken], bool],
         reader: CachedReader,
+        markers: DamageMarkers,
     ) -> None:
+        self._markers = markers
         self.reader = reader
         self.gate = DriveGate()
         self._path = f"{devices.root}/{name}"
@@ -85,11 +91,15 @@ class LocalDrive:
             may_keep = token is None or self._is_settled(token)
             self._checked = None
             self._devices.path(self._name)
-            state = self._sync_state.ballot(self._name)
+            state = NONE if self._markers.exist() else self._sync_state.ballot(self._name)
             self.gate.is_local = is_local(self._path)
             if may_keep and self.gate.is_local:
                 self._checked = _Checked(state, token, green.monotonic() + CHECKED_S)
         return _counts(state, address)
+
+    def still_counts(self, address: ObjectAddress, generation: int) -> bool:
+        """Returns whether the drive has lost nothing during a read that began at this generation of the reader."""
+        return not self._markers.exist() and (self.reader.generation == generation or self.is_in_sync(address))
 
     def _cached_state_token(self) -> DirectoryToken | None:
         try:

@@ -45,6 +45,7 @@ from objstore.runtime import green
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.cached_fs import CachedFs
+from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.drive_guards import guarding
 from objstore.runtime.disk.green_fs import GreenFs
@@ -241,7 +242,7 @@ class LocalObjects:
                 response = self._response(stored, method, opens_files and drive.gate.is_local, wanted)
             else:
                 response = _times(latest.live) if latest.head.position else _not_found(Absent(latest.last_removal))
-            if latest.head.is_unsettled or (reader.generation != generation and not drive.is_in_sync(null)):
+            if latest.head.is_unsettled or not drive.still_counts(null, generation):
                 return None
         except (OSError, DomainError, DamagedObject, NameMismatch):
             return None
@@ -267,7 +268,7 @@ class LocalObjects:
                 response = _times(reader.live(address))
             else:
                 response = self._response(reader.open(address), method, opens_files and drive.gate.is_local, wanted)
-            if response is None or (reader.generation != generation and not drive.is_in_sync(address)):
+            if response is None or not drive.still_counts(address, generation):
                 return None
         except (OSError, DomainError, DamagedObject, NameMismatch):
             return None  # The error must end here: its traceback may hold open files, which the hub must not close.
@@ -292,9 +293,10 @@ class LocalObjects:
 
     def _new_drive(self, node: ReplicaLocation, policy_index: int) -> LocalDrive:
         devices, memory = self._drives[node.address]
-        sync_state = SyncStateStore(devices.root, memory, policy_directory("objects", policy_index), SystemClock())
-        reader = self._readers[policy_index](f"{devices.root}/{node.name}", policy_index)
-        return LocalDrive(devices, node.name, sync_state, self._recent.is_stable, reader)
+        path, datadir = f"{devices.root}/{node.name}", policy_directory("objects", policy_index)
+        sync_state = SyncStateStore(devices.root, memory, datadir, SystemClock())
+        reader, markers = self._readers[policy_index](path, policy_index), DamageMarkers(GreenFs(), path, datadir)
+        return LocalDrive(devices, node.name, sync_state, self._recent.is_stable, reader, markers)
 
 
 def _timestamps_of(response: LocalResponse) -> tuple[str | None, str | None]:

@@ -9,10 +9,12 @@ While the bucket is moved, its entries are in two policies. Both are then survey
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
+from itertools import islice, takewhile
 from typing import NamedTuple
 
 from objstore.consistency.entry_quorum import Position
-from objstore.core.entries import HIDDEN, whole_key
+from objstore.core.entries import HIDDEN, entry_id, whole_key
 from objstore.core.http.headers import title
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL, is_deleted
@@ -25,6 +27,7 @@ from objstore.proxy.moves.forms import FormUnavailable, Names, SpanningReader, c
 from objstore.proxy.moves.retirement import is_replaced, retire
 from objstore.proxy.policy_types.interface import ObjectReadResult
 from objstore.proxy.policy_types.table import reader_of
+from objstore.proxy.read.listing_witness import RowsUnavailable, listed_entries
 from objstore.proxy.services import Services, uses_replication
 from objstore.wire.entries import KEY_HEAD, KeyHead
 from objstore.wire.object_read import CHANGED, OPEN_EXPIRED
@@ -32,6 +35,7 @@ from objstore.wire.object_read import CHANGED, OPEN_EXPIRED
 Headers = Sequence[tuple[str, str]]
 
 _ROUNDS_MAX = 12
+_WITNESSED_MAX = 100
 OPENS_EXPIRED = (title(OPEN_EXPIRED), "true")
 
 
@@ -63,6 +67,11 @@ class LatestRead(NamedTuple):
 def has_expired(headers: dict[str, str], now: Timestamp) -> bool:
     text = headers.get("x-delete-at", "")
     return text.isascii() and text.isdigit() and int(text) <= now.seconds
+
+
+def _is_above(name: str, position: Position) -> bool:
+    version_id = entry_id(name)
+    return version_id is not None and Position(Timestamp.parse(version_id).ticks, True) > position
 
 
 class KeyReader:
@@ -102,9 +111,28 @@ class KeyReader:
         if found.status < HTTPStatus.INTERNAL_SERVER_ERROR:
             text = found.headers.get(KEY_HEAD)
             head = KeyHead.parse(text) if text else None if CHANGED in found.headers else KeyHead()
-            return LatestRead(Position.of(head) if head and found.is_found else Position(), found, head)
+            latest = LatestRead(Position.of(head) if head and found.is_found else Position(), found, head)
+            return latest if found.is_vouched else self._witnessed(latest)
         survey = KeySurvey(self._services, self._environ, self._names, self._policies[0])
-        return LatestRead(*survey.read(lambda name: self.read_entry(name, method, headers, is_agreed=True)))
+        latest = LatestRead(*survey.read(lambda name: self.read_entry(name, method, headers, is_agreed=True)))
+        return latest if survey.is_vouched else self._witnessed(latest)
+
+    def _witnessed(self, latest: LatestRead) -> LatestRead:
+        """Returns a result unless the listing shows that the drives have lost a change of that entry or a later one.
+
+        Each of these entries is read by its name, and that read fails if its row is later (read/listing_witness.py).
+        """
+        key, services = self._names[2], self._services
+        own, place = name_at(key, latest.position), services.object_place(self._policies[0], *self._names)
+        listed = listed_entries(services, place, uses_replication(self._environ), key)
+        later = takewhile(lambda name: name == key or _is_above(name, latest.position), listed)
+        with suppress(RowsUnavailable):
+            names = dict.fromkeys([own, *islice(later, _WITNESSED_MAX)])
+            reads = (self.read_entry(name, "HEAD", self.headers(), is_agreed=True) for name in names)
+            if all(read.status < HTTPStatus.INTERNAL_SERVER_ERROR for read in reads):
+                return latest
+        latest.found.close()
+        raise EntriesUnavailable
 
     def read_entry(
         self, name: str, method: str, headers: Headers, *, is_newest: bool = False, is_agreed: bool = False
@@ -146,7 +174,7 @@ class KeyReader:
             # An entry that the previous round did not see has been added since, and so was the latest one meanwhile.
             if before is not None and (state == before or max(positions) > max(before[0])):
                 if (latest := self.latest_among(positions, method, headers)) is not None:
-                    return latest
+                    return latest if all(each.is_vouched for each in surveys) else self._witnessed(latest)
             before = state
         raise EntriesUnavailable
 

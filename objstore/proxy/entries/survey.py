@@ -10,7 +10,7 @@ from typing import NamedTuple
 from objstore.consistency.entry_quorum import LIVE, EntryQuorum, Position, TombstonePush
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.joint_quorum import replica_slots_of
-from objstore.consistency.quorum import fragment_read_quorum, fragment_write_quorum, majority
+from objstore.consistency.quorum import fragment_read_quorum, fragment_write_quorum, majority, vouching_count
 from objstore.core.entries import entry_name, null_position, whole_key
 from objstore.core.errors import DomainError
 from objstore.core.http.headers import title
@@ -59,15 +59,11 @@ def write_quorum_of(place: RingLocation) -> int:
     return fragment_write_quorum(place.erasure) if is_coded else majority(len(place.primaries))
 
 
-def close_body(found: ObjectReadResult) -> None:
-    if (close := getattr(found.body, "close", None)) is not None:
-        close()
-
-
 class KeySurvey:
     """The search for one request. The methods raise EntriesUnavailable.
 
     greatest: The greatest position of any entry or tombstone that a member has reported.
+    is_vouched: Whether enough in-sync members have taken part to rule out an entry that all have lost.
     """
 
     def __init__(self, services: Services, environ: Environ, names: Names, policy_index: int) -> None:
@@ -78,6 +74,7 @@ class KeySurvey:
         self.place = self.place_of(whole_key(names[2]))
         self._slots = replica_slots_of(self.place.members)
         self.greatest = 0
+        self.is_vouched = True
         self._excluded: set[Position] = set()
         self._failed: set[int] = set()
         """The members that could not be repaired. They count as silent."""
@@ -134,7 +131,7 @@ class KeySurvey:
             position.is_version or null_position(timestamp_in(found.headers, WRITTEN)).ticks >= position.ticks
         ):
             return True
-        close_body(found)
+        found.close()
         self._excluded.add(position)
         return False
 
@@ -193,6 +190,7 @@ class KeySurvey:
         is_coded = self.place.policy_type == ERASURE_CODING
         needed = fragment_read_quorum(self.place.erasure, is_last_resort=True) if is_coded else calls.seats.majority
         synced = frozenset(in_sync.indexes)
+        self.is_vouched &= in_sync.vouches(vouching_count(calls.seats.count, self.place.erasure if is_coded else None))
         if len(pages) == len(calls.nodes) and len(in_sync.slots) < calls.seats.majority:
             return MemberPages(pages, synced, frozenset(pages))
         if len(in_sync.slots) < needed:

@@ -28,7 +28,7 @@ from objstore.http.wsgi.response import HTML, Response
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
 from objstore.proxy.entries.reads import OPENS_EXPIRED, KeyReader, has_expired
-from objstore.proxy.entries.survey import EntriesUnavailable, close_body, name_at
+from objstore.proxy.entries.survey import EntriesUnavailable, name_at
 from objstore.proxy.handlers.stub_read import followed
 from objstore.proxy.headers import client_headers, object_headers, trace_headers
 from objstore.proxy.info_cache import InfoCache
@@ -130,10 +130,10 @@ class ObjectReads:
         except EntriesUnavailable:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         if path.obj == key and self._infos.has_moved_on(environ, path.account, path.container, info):
-            close_body(found)  # A later entry may have left the policy.
+            found.close()  # A later entry may have left the policy.
             return self.read(request, path, lost_stub)
         if not is_shown and found.is_found:
-            close_body(found)
+            found.close()
             found = ObjectReadResult(HTTPStatus.NOT_FOUND, {CHANGED: found.headers[CHANGED]})
         for stored, shown in ((HIDDEN, SHOWN_HIDDEN), (SHARERS, SHOWN_SHARERS)):
             if value := found.headers.pop(stored, ""):

@@ -5,12 +5,14 @@ from __future__ import annotations
 import logging
 from collections.abc import Container
 
+from objstore.core.errors import Damaged
 from objstore.http.client.api import ConnectTimedOut, PeerError, PeerTimedOut
 from objstore.http.status import TOO_MANY_BACKEND_REQUESTS, HTTPStatus
+from objstore.http.wsgi.met_damage import met_damage
 from objstore.proxy.nodes.error_limit import ErrorLimiter
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.net.listen import format_address
-from objstore.wire.request import DRIVE_FULL
+from objstore.wire.request import DAMAGED, DRIVE_FULL
 
 
 class FaultLog:
@@ -52,9 +54,11 @@ class FaultLog:
 
         507 means that the drive is missing or failing, so it is error-limited at once, unless the headers say that it
         is only full. 529 means that the server is healthy but overloaded; the server logs that itself, and it does not
-        count as an error.
+        count as an error. Nor does a response about damage, which concerns only the requested data.
         """
-        if status == TOO_MANY_BACKEND_REQUESTS:
+        if DAMAGED in headers and met_damage.get() is None:
+            met_damage.set(Damaged("Data that this request needs"))
+        if status == TOO_MANY_BACKEND_REQUESTS or DAMAGED in headers:
             return
         if DRIVE_FULL in headers:
             if self._errors.note_full(node):

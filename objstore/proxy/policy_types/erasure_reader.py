@@ -29,6 +29,7 @@ from objstore.proxy.policy_types.interface import ObjectReadResult
 from objstore.proxy.read.decoded_body import DecodedBody
 from objstore.proxy.read.fragment_quorum_read import FragmentQuorumRead, fragment_order
 from objstore.proxy.read.fragment_sources import ArchiveVersion, FragmentSources
+from objstore.proxy.read.listing_witness import witnessed
 from objstore.proxy.read.object_body import BodyLost
 from objstore.proxy.read.sliced_range import joined_slices
 from objstore.proxy.services import RingLocation, Services
@@ -72,22 +73,32 @@ _NOT_SATISFIABLE = b"<html><h1>Requested Range Not Satisfiable</h1></html>"
 class ErasureReader:
     """Reads one object of an erasure-coded policy. See ObjectReader for the methods' arguments."""
 
-    __slots__ = ("_services", "_place", "_use_replication")
+    __slots__ = ("_services", "_place", "_use_replication", "_is_vouched")
 
     def __init__(self, services: Services, place: RingLocation, use_replication: bool) -> None:
         self._services = services
         self._place = place
         self._use_replication = use_replication
+        self._is_vouched = True
 
     def read(
         self, request: BackendRequest, name: str, *, is_newest: bool = False, is_agreed: bool = False
     ) -> ObjectReadResult:
-        return self._read(request, name, is_newest, is_agreed, False)
+        result = self._read(request, name, is_newest, is_agreed, False)
+        return result if self._is_vouched else self._witnessed(result, request, name, is_agreed)
 
     def head(
         self, request: BackendRequest, *, is_newest: bool = False, is_agreed: bool = False, is_thorough: bool = False
     ) -> ObjectReadResult:
-        return self._read(request._replace(method="HEAD"), "", is_newest, is_agreed, is_thorough)
+        request = request._replace(method="HEAD")
+        result = self._read(request, "", is_newest, is_agreed, is_thorough)
+        return result if self._is_vouched else self._witnessed(result, request, "", is_agreed)
+
+    def _witnessed(
+        self, result: ObjectReadResult, request: BackendRequest, name: str, is_agreed: bool
+    ) -> ObjectReadResult:
+        again = partial(self._read, request, name, False, is_agreed, False)
+        return witnessed(self._services, self._place, self._use_replication, result, again)
 
     def _read(
         self, request: BackendRequest, name: str, is_newest: bool, is_agreed: bool, is_thorough: bool
@@ -103,6 +114,7 @@ class ErasureReader:
             try:
                 asks_all = is_thorough or failed is not None or (is_newest and not is_strong)
                 times = read.run(is_strong=is_strong, asks_all=asks_all, is_thorough=is_thorough and is_strong)
+                self._is_vouched = not is_strong or read.is_vouched
                 if (heads := read.key_heads) and not is_agreed_head(heads):
                     return _UNAVAILABLE
                 if times is None or times == failed:

@@ -6,7 +6,8 @@ majority of the replicas is on this node. Otherwise the first usable response wi
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from functools import partial
 from itertools import filterfalse
 
 from objstore.consistency.quorum import majority
@@ -15,13 +16,15 @@ from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import SMALL_BODY_BYTES, BackendExchange, BackendRequest, LocalResponse, wait_for_completed
 from objstore.proxy.policy_types.interface import ObjectReadResult
 from objstore.proxy.read.first_response import FirstResponseRead
+from objstore.proxy.read.listing_witness import witnessed
 from objstore.proxy.read.object_body import CHUNK_BYTES, Extent, ObjectBody
 from objstore.proxy.read.object_quorum import LocalQuorumRead, ObjectQuorumRead, may_be_in_flight
 from objstore.proxy.services import RingLocation, Services
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
-from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.consistency.times import STALE, ReplicaTimes, timestamp_in
 from objstore.wire.object_read import CHANGED, VERIFIED, WRITTEN
+from objstore.wire.request import DAMAGED
 
 ReplicaChoice = FirstResponseRead | ObjectQuorumRead | LocalQuorumRead
 """A finished read. It has a `winner` whose body is unread, or else a `status` and `heads`."""
@@ -35,12 +38,13 @@ _BROKEN_READS_AT_MOST = 4
 class ReplicatedReader:
     """Reads one object of a replicated policy. See ObjectReader for the methods' arguments."""
 
-    __slots__ = ("_services", "_place", "_use_replication")
+    __slots__ = ("_services", "_place", "_use_replication", "_is_vouched")
 
     def __init__(self, services: Services, place: RingLocation, use_replication: bool) -> None:
         self._services = services
         self._place = place
         self._use_replication = use_replication
+        self._is_vouched = True
 
     def read(
         self, request: BackendRequest, name: str, *, is_newest: bool = False, is_agreed: bool = False
@@ -48,6 +52,22 @@ class ReplicatedReader:
         local = self._agreed_locally(request, is_agreed)
         if local is not None and (found := local[1]).head.status == HTTPStatus.OK:
             return ObjectReadResult(found.head.status, found.head.headers, found.body)
+        result = self._read(request, name, is_newest, is_agreed, local)
+        return result if self._is_vouched else self._witnessed(result, self._read, request, name, is_newest, is_agreed)
+
+    def _witnessed(
+        self, result: ObjectReadResult, read: Callable[..., ObjectReadResult], *arguments: object
+    ) -> ObjectReadResult:
+        return witnessed(self._services, self._place, self._use_replication, result, partial(read, *arguments))
+
+    def _read(
+        self,
+        request: BackendRequest,
+        name: str,
+        is_newest: bool,
+        is_agreed: bool,
+        local: tuple[ReplicaLocation, LocalResponse] | None = None,
+    ) -> ObjectReadResult:
         stall_s = self._place.settings.recoverable_node_timeout
         for _ in range(_BROKEN_READS_AT_MOST):
             read = (
@@ -83,6 +103,10 @@ class ReplicatedReader:
     def head(
         self, request: BackendRequest, *, is_newest: bool = False, is_agreed: bool = False, is_thorough: bool = False
     ) -> ObjectReadResult:
+        result = self._head(request, is_newest, is_agreed, is_thorough)
+        return result if self._is_vouched else self._witnessed(result, self._head, request, is_newest, is_agreed, False)
+
+    def _head(self, request: BackendRequest, is_newest: bool, is_agreed: bool, is_thorough: bool) -> ObjectReadResult:
         read = self.choose(request, is_newest=is_newest, is_agreed=is_agreed, is_thorough=is_thorough)
         if read.winner is None:
             return _absence(read)
@@ -125,13 +149,28 @@ class ReplicatedReader:
         primaries, move = place.primaries, place.ring.moves.get(place.partition)
         if not (place.settings.is_strong or is_agreed) or (len(primaries) == 1 and move is None):
             answers_required = len(primaries) if is_newest else 1
-            return services.read(place, request, answers_required=answers_required, use_replication=use_replication)
+            read = services.read(place, request, answers_required=answers_required, use_replication=use_replication)
+            self._is_vouched = len(primaries) > 1 or STALE not in read.heads.get(read.status, ())
+            return read
         calls = services.primary_calls(place, request, use_replication)
         quorum_read = ObjectQuorumRead(calls, services.clock, is_thorough=is_thorough)
         quorum_read.run()
+        self._is_vouched = quorum_read.is_vouched
         if calls.has_differing_heads:
-            quorum_read.knows_nothing = False
+            return quorum_read
+        if quorum_read.lost is not None:
+            return self._spare_copy(request, quorum_read.lost) or quorum_read
         return self._choose_handoff(request, quorum_read) if quorum_read.knows_nothing else quorum_read
+
+    def _spare_copy(self, request: BackendRequest, lost: ReplicaTimes) -> FirstResponseRead | None:
+        """Reads from a handoff a version that all members have lost."""
+        read = self._services.read_handoffs(self._place, request, self._use_replication)
+        if read.winner is None:
+            return None
+        if read.winner.head is not None and ReplicaTimes.of(True, read.winner.head.headers) == lost:
+            return read
+        read.winner.discard()
+        return None
 
     def _choose_handoff(
         self, request: BackendRequest, quorum_read: ObjectQuorumRead | LocalQuorumRead
@@ -254,7 +293,7 @@ class _Resumer:
         if head is None:
             return True
         exchange.discard()
-        if head.status == HTTPStatus.NOT_FOUND:
+        if head.status == HTTPStatus.NOT_FOUND or DAMAGED in head.headers:
             return False
         if head.status == HTTPStatus.OK:
             return head.headers.get(WRITTEN) == self._headers.get(WRITTEN)

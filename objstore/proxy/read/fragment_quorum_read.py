@@ -12,7 +12,7 @@ from collections.abc import Iterator
 
 from objstore.consistency.fragment_quorum import CommitStep, FragmentQuorum, PushStep
 from objstore.consistency.in_sync_replicas import InSyncReplicas
-from objstore.consistency.quorum import fragment_read_quorum
+from objstore.consistency.quorum import fragment_read_quorum, vouching_count
 from objstore.core.timestamp import Timestamp
 from objstore.http.client.api import BadResponse
 from objstore.http.status import HTTPStatus
@@ -74,6 +74,11 @@ class FragmentQuorumRead:
     def key_heads(self) -> set[str]:
         """The heads in the responses, if the request names a whole key."""
         return self._calls.key_heads or set()
+
+    @property
+    def is_vouched(self) -> bool:
+        """Whether enough in-sync members have responded to rule out a write that the result lacks."""
+        return self._in_sync.vouches(vouching_count(self._calls.seats.count, self._place.erasure))
 
     def holders_first(self, timestamp: Timestamp) -> list[ReplicaLocation]:
         """Returns the members in read order: first those that have a version, and last those that lack it."""
@@ -159,14 +164,18 @@ class FragmentQuorumRead:
         except ValueError as error:
             exchange.discard()
             exchange.fail(BadResponse(str(error)))
-        if not calls.check_response(exchange):
-            self._lose(member)
+        is_lost = not calls.check_response(exchange)
+        if is_lost:
             calls.send_next(calls.how_new if exchange.request.method == TIMES else exchange.request)
-            return
+            if not calls.reports_loss(exchange):
+                self._lose(member)
+                return
         assert head is not None and versions is not None
         self._in_sync.record(node, head.headers)
         self._quorum.record(member, versions, self._in_sync.indexes)
         self.versions[member] = versions
+        if is_lost:
+            return
         if exchange.request is calls.request:
             self.responses[member] = exchange
         else:

@@ -16,6 +16,7 @@ policy that allows it, the object may have been stored while all primaries were 
 from __future__ import annotations
 
 from objstore.consistency.in_sync_replicas import InSyncReplicas
+from objstore.consistency.quorum import vouching_count
 from objstore.consistency.read_quorum import ReadQuorum
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import may_commit_version
@@ -69,7 +70,8 @@ class ObjectQuorumRead:
     """One quorum read of an object.
 
     Call run() once. The result is then `winner`, whose head is final and whose body is unread, or else `status` and
-    `heads`, as in FirstResponseRead. `knows_nothing` is true if no primary has a record of the name.
+    `heads`, as in FirstResponseRead. `knows_nothing` is true if no primary has a record of the name, and `lost`
+    is the version to return if no member has an intact copy of it.
     """
 
     def __init__(self, calls: PrimaryCalls, clock: Clock, *, is_thorough: bool = False) -> None:
@@ -85,6 +87,12 @@ class ObjectQuorumRead:
         self.heads: dict[int, dict[str, str]] = {}
         self.status: int = HTTPStatus.SERVICE_UNAVAILABLE
         self.knows_nothing = False
+        self.lost: ReplicaTimes | None = None
+
+    @property
+    def is_vouched(self) -> bool:
+        """Whether enough in-sync members have responded to rule out a write that the result lacks."""
+        return self._in_sync.vouches(vouching_count(self._calls.seats.count))
 
     def run(self) -> None:
         calls, quorum = self._calls, self._quorum
@@ -100,9 +108,13 @@ class ObjectQuorumRead:
                 holders = self._collect_responses()
                 if not holders or not self._is_acceptable(holders):
                     holders = self._vouched()
-                if holders:
-                    if self._respond(holders):
+                if intact := tuple(each for each in holders if each not in calls.damaged):
+                    if self._respond(intact):
                         return
+                elif holders:
+                    if not (calls.active or calls.send_next(calls.how_new) or self._repair()):
+                        self.lost = quorum.copy_of(holders[0])
+                        break
                 elif not quorum.is_quorate or self._failures == _FAILURES_MAX or not self._repair():
                     break
             self.knows_nothing = quorum.is_quorate and quorum.knows_nothing
@@ -181,16 +193,19 @@ class ObjectQuorumRead:
         if calls.is_unknown(exchange):
             calls.send(node, calls.how_new)  # This time as a HEAD.
             return
-        if not calls.check_response(exchange):
+        is_lost = not calls.check_response(exchange)
+        if is_lost and not calls.reports_loss(exchange):
             self._lose(primary)
             calls.send_next(calls.how_new)
             return
         head = exchange.head
         assert head is not None
-        times = ReplicaTimes.of(is_success(head.status) or head.status in _WITH_COPY, head.headers)
+        times = ReplicaTimes.of(is_lost or is_success(head.status) or head.status in _WITH_COPY, head.headers)
         self._in_sync.record(node, head.headers)
         self._quorum.record(primary, times, self._in_sync.indexes)
-        if exchange.request is calls.request:
+        if is_lost:
+            self._drop_full_of(primary)
+        elif exchange.request is calls.request:
             self._drop_full()
             self._full = exchange
         else:
@@ -218,11 +233,14 @@ class ObjectQuorumRead:
 
     def _repair(self) -> bool:
         """Has the newest version pushed to the replicas that lack it. Returns False if none does."""
-        push = self._quorum.spread()
+        calls = self._calls
+        push = self._quorum.spread(calls.damaged)
         if push is None:
             return False
-        calls = self._calls
         repaired = calls.spread(push.holder, push.lacking)
+        if push.holder in calls.damaged:
+            return self._repair()
+        calls.damaged.difference_update(repaired)
         self._repair_count += bool(repaired)
         self._failures += not repaired
         for primary in push.lacking:

@@ -29,7 +29,8 @@ from objstore.wire.consistency.lease import LESSEE
 from objstore.wire.consistency.promise import PROMISE
 from objstore.wire.consistency.times import SPREAD, TIMES, TO, devices_in
 from objstore.wire.entries import KEY_HEAD, is_agreed_head, is_whole_key
-from objstore.wire.request import POLICY_INDEX, TRANSACTION
+from objstore.wire.object_read import WRITTEN
+from objstore.wire.request import DAMAGED, POLICY_INDEX, TRANSACTION
 
 RETRY_S = 600.0
 """How long a server that does not support TIMES gets a HEAD instead."""
@@ -89,6 +90,8 @@ class PrimaryCalls:
         self._waiting = deque(primaries)
         self.active: list[BackendExchange] = []
         self.has_postponed_repair = False
+        self.damaged: set[int] = set()
+        """The members that have reported that they have lost the data."""
         self.key_heads: set[str] | None = set() if request.method != PROMISE and is_whole_key(request.path) else None
         """The heads in the responses to a read of a whole key. Once they differ, no request is sent or answered."""
 
@@ -167,12 +170,19 @@ class PrimaryCalls:
         if exchange.head.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             self._context.faults.refused(exchange.node, exchange.head.status, exchange.head.headers)
             self.let_go(exchange)
+            if DAMAGED in exchange.head.headers and exchange.node.index is not None:
+                self.damaged.add(exchange.node.index)
             return False
         if self.is_outdated_by(exchange.head):
             self._context.faults.outdated_ring(exchange.node)
             self.let_go(exchange)
             return False
         return True
+
+    def reports_loss(self, exchange: BackendExchange) -> bool:
+        """Returns whether a response that has failed check_response() has the timestamps of a lost object."""
+        head = exchange.head
+        return head is not None and head.headers.keys() >= {DAMAGED, WRITTEN} and not self.is_outdated_by(head)
 
     def is_outdated_by(self, head: ResponseHead) -> bool:
         """Returns whether a response requires a ring with more replicas."""

@@ -11,8 +11,8 @@ pays for one failed lookup. Earlier releases and Swift ignore the directory.
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Iterator
-from contextlib import suppress
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 
 from objstore.runtime.disk.fs import Fs
 
@@ -30,7 +30,7 @@ class DamageMarkers:
 
     def exist(self) -> bool:
         """Returns False if there is no marker. It is much faster than the other methods."""
-        return os.access(self._top, os.F_OK)
+        return "\0" not in self._top and os.access(self._top, os.F_OK)
 
     def hashes(self) -> list[str]:
         """Returns the sorted hashes that may have markers."""
@@ -61,6 +61,14 @@ class DamageMarkers:
                 except FileNotFoundError:  # Another process has just removed an empty directory.
                     if not attempts_left:
                         raise
+
+    @contextmanager
+    def marking(self, hash_hex: str, names: Sequence[str]) -> Iterator[None]:
+        """Creates markers before its block removes the data. It does so again afterwards, because another process
+        may have found the data still in place, and ended them."""
+        self.add(hash_hex, names)
+        yield
+        self.add(hash_hex, names)
 
     def _add(self, directory: str, name: str) -> None:
         self._fs.make_directories(directory)

@@ -35,6 +35,11 @@ class disk_errors:
             raise failure(self._device, f"{os.strerror(error.errno)} ({where})") from error
 
 
+def is_read_error(error: BaseException) -> bool:
+    """Returns whether an error of a read is the one that a bad block causes, before or after its translation."""
+    return any(isinstance(each, OSError) and each.errno == errno.EIO for each in (error, error.__cause__))
+
+
 @contextmanager
 def unless_full() -> Iterator[None]:
     """Ends its block silently if the file system has no space. This is for writes that a process can do without."""

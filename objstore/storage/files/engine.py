@@ -36,10 +36,10 @@ from objstore.storage.engine import (
 from objstore.storage.files.fragments import FragmentFiles
 from objstore.storage.files.hashes import PartitionHashes
 from objstore.storage.files.layout import DeviceLayout
-from objstore.storage.files.metadata import Metadata
+from objstore.storage.files.metadata import BadMetadata, Metadata
 from objstore.storage.files.partitions import PartitionDirectories
 from objstore.storage.files.places import ObjectPlaces
-from objstore.storage.files.reader import close_object, live_in, open_object
+from objstore.storage.files.reader import close_object, live_in, open_object, read_metadata
 from objstore.storage.files.relinking import link
 from objstore.storage.files.scrub import scrub_partition
 from objstore.storage.files.staging import DiskStagingWriter, claim, copy_staged
@@ -66,7 +66,7 @@ from objstore.storage.promises import BootTime, Promise, WriteAdmission, refuse_
 from objstore.storage.quarantine import move_to_quarantine
 from objstore.storage.reclaim import RECLAIM_AGE_S, CleaningRules, no_horizon
 from objstore.storage.replicas import DamagedObject, NameMismatch, ScrubResult
-from objstore.storage.resolve import LiveSet, data_name, meta_name, tombstone_name
+from objstore.storage.resolve import META, LiveSet, data_name, meta_name, tombstone_name
 from objstore.storage.separate_writes import SeparateWrites
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
 from objstore.wire.fragments import CommitResult, Fragment
@@ -342,6 +342,8 @@ class DiskEngine:
         layout = self._layout(address.device, address.policy_index)
         if not os.path.lexists(layout.object(address)):  # The auditor also finds files in wrong partitions.
             address = self.placed(address)
+        if (place := self._quarantine_posts(address)) is not None:
+            return place
         if seen is None:
             return self.quarantine_if(address, lambda: True)
         if is_one_of_several(self.live(address), seen, index):
@@ -360,7 +362,10 @@ class DiskEngine:
             return None
         partition = layout.partition(address.policy_index, address.partition)
         with disk_errors(address.device), PartitionHashes(self.fs, partition).changing(address.suffix):
-            return self._move_to_quarantine(layout, address.policy_index, directory) if still() else None
+            if not still():
+                return None
+            with layout.markers(self.fs, address.policy_index).marking(address.hash_hex, live_in(directory).names):
+                return self._move_to_quarantine(layout, address.policy_index, directory)
 
     def hashes(
         self,
@@ -506,12 +511,33 @@ class DiskEngine:
         return self.remove_fragments(address, choose, is_damaged=is_damaged)
 
     def _quarantine_damaged(self, address: ObjectAddress, wanted: Wanted) -> None:
+        if self._quarantine_posts(address) is not None:
+            return
         live = self.live(address)
         file = focused(live, wanted).data
         if len(live.fragments) < 2:
             self.quarantine_if(address, lambda: self._is_damaged(address, wanted))
         elif file is not None and self._is_damaged(address, Fragment(file.timestamp, file.fragment_index or 0)):
             self.quarantine(address, file.timestamp, file.fragment_index)
+
+    def _quarantine_posts(self, address: ObjectAddress) -> str | None:
+        """Quarantines only the damaged POSTs of an object, if it has any, because its body may be the last copy."""
+        directory = self._layout(address.device, address.policy_index).object(address)
+
+        def is_damaged(name: str) -> bool:
+            try:
+                read_metadata(self.fs, directory, name)
+            except FileNotFoundError:
+                return False
+            except BadMetadata:
+                return True
+            return False
+
+        def choose(live: LiveSet) -> list[str]:
+            return [name for name in live.names if name.endswith(META) and is_damaged(name)]
+
+        with disk_errors(address.device):
+            return self.remove_fragments(address, choose, is_damaged=True) if choose(live_in(directory)) else None
 
     def _is_damaged(self, address: ObjectAddress, wanted: Wanted) -> bool:
         directory = self._layout(address.device, address.policy_index).object(address)

@@ -10,7 +10,7 @@ from __future__ import annotations
 import os
 import uuid
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 
 from objstore.core.timestamp import Timestamp
@@ -75,12 +75,12 @@ class FragmentFiles:
     def remove(self, choose: Callable[[LiveSet], list[str]], *, is_damaged: bool = False) -> str | None:
         """Removes the files whose names choose() returns under the lock.
 
-        is_damaged: Moves them to a new directory in the quarantine instead, and returns that.
+        is_damaged: Marks them as lost, moves them to a new directory in the quarantine instead, and returns that.
         """
         directory, place = self.layout.object(self.address), None
         if not self._listed():
             return None
-        with self._changing() as (live, present):
+        with self._changing() as (live, present), ExitStack() as marked:
             names = [name for name in choose(live) if name in present]
             if not names:
                 return None
@@ -88,6 +88,8 @@ class FragmentFiles:
             if sum(self.fs.unlink(f"{directory}/{name}") for name in live.obsolete):
                 self.fs.sync_directory(directory)
             if is_damaged:
+                markers = self.layout.markers(self.fs, self.address.policy_index)
+                marked.enter_context(markers.marking(self.address.hash_hex, names))
                 place = (
                     f"{self.layout.quarantine(self.address.policy_index)}/{self.address.hash_hex}-{uuid.uuid4().hex}"
                 )

@@ -6,7 +6,7 @@ import errno
 import os
 import uuid
 from collections.abc import Callable, Collection, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 
 from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NameCollision
@@ -29,8 +29,9 @@ from objstore.storage.packed.log import Log, Transaction
 from objstore.storage.packed.objects import ObjectParts, consistently, look_up
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, entries_of, names_of, restricted
 from objstore.storage.packed.view import LogView
+from objstore.storage.packed.volumes import readable_bytes
 from objstore.storage.replicas import DamagedObject, NameMismatch
-from objstore.storage.resolve import LiveSet, ObjectFile, overflow_owner
+from objstore.storage.resolve import DURABLE, META, LiveSet, ObjectFile, overflow_owner
 from objstore.wire.fragments import CommitResult, Fragment
 
 
@@ -61,7 +62,8 @@ class PolicyDrive:
         self.secrets = secrets
         self.is_packing = is_packing
         self.aborts = AbortCensus(layout.temporary(policy_index))
-        self.keys = DriveKeys(log, self.places, secrets, files.boot_time)
+        self.markers = layout.markers(self.fs, policy_index)
+        self.keys = DriveKeys(log, self.places, secrets, files.boot_time, self.markers)
 
     # Lookups
 
@@ -162,7 +164,9 @@ class PolicyDrive:
             reason = f"holds {error.name!r}, which belongs elsewhere"
         parts = self.look(address)
         file = focused(parts.live, wanted).data
-        if len(parts.live.fragments) < 2:
+        if self.quarantine_additions(address) is not None:
+            pass
+        elif len(parts.live.fragments) < 2:
             self.quarantine_if(address, lambda parts: _is_damaged(parts, address, wanted))
         elif file is not None and _is_damaged(parts, address, wanted):
             choose = partial(removed_names, timestamp=file.timestamp, index=file.fragment_index)
@@ -210,10 +214,11 @@ class PolicyDrive:
         self.settle(address)  # Superseded parts go first, or they would become live.
         place = None
         if view is not None:
-            with self.log.begin() as transaction:
+            with ExitStack() as marked, self.log.begin() as transaction:
                 parts = self.look_within(transaction, address)
                 if row := restricted(parts.row, choose(parts.live)):
                     if is_damaged:
+                        marked.enter_context(self.markers.marking(address.hash_hex, names_of(row)))
                         place = self._copy_to_quarantine(transaction.view, parts._replace(row=row))
                     transaction.keep(parts.key, [name for name in names_of(parts.row) if name not in names_of(row)])
         return self.files.remove_fragments(address, choose, is_damaged=is_damaged) or place
@@ -236,6 +241,17 @@ class PolicyDrive:
         if superseded := [name for name in present if name in names or overflow_owner(name) in names]:
             removal.remove_superseded(self.fs, f"{self.top}/{address.partition}", address.hash_hex, superseded)
 
+    def quarantine_additions(self, address: ObjectAddress) -> str | None:
+        """Quarantines only the damaged POSTs and commit markers of an object, because its body may be the last copy."""
+        damaged = []
+        for name in self.look(address).live.names:
+            if name.endswith((META, DURABLE)):
+                try:
+                    consistently(partial(self.look, address), partial(_verify, name=name))
+                except DamagedObject:
+                    damaged.append(name)
+        return self.remove(address, lambda live: damaged, is_damaged=True) if damaged else None
+
     def quarantine_if(self, address: ObjectAddress, is_corrupt: Callable[[ObjectParts], bool]) -> str | None:
         """Quarantines both forms of an object if is_corrupt() confirms that under the lock. Returns its new place."""
         # The loss of a whole volume needs recovery instead. Superseded parts go first, or they would become live.
@@ -247,11 +263,12 @@ class PolicyDrive:
             if not is_corrupt(parts):
                 return None
         else:
-            with self.log.begin() as transaction:
+            with ExitStack() as marked, self.log.begin() as transaction:
                 parts = self.look_within(transaction, address)
                 if not is_corrupt(parts):
                     return None
                 if parts.row:
+                    marked.enter_context(self.markers.marking(address.hash_hex, parts.live.names))
                     place = self._copy_to_quarantine(transaction.view, parts)
                     transaction.keep(parts.key)
         address = self.places.placed(address)
@@ -264,9 +281,15 @@ class PolicyDrive:
         self.fs.make_directories(place)
         for name, entry in entries_of(parts.row).items():
             file = view.volume_file(entry.position >> OFFSET_BITS)
-            data = b"" if file is None else os.pread(file.fd, entry.size, entry.position & OFFSET_MASK)
+            data = b"" if file is None else readable_bytes(file.fd, entry.size, entry.position & OFFSET_MASK)
             self.fs.create_file(f"{place}/{name}.record", data, 0o600)
         return place
+
+
+def _verify(parts: ObjectParts, name: str) -> None:
+    """Reads a POST or a commit marker, unless it has been superseded."""
+    if name in parts.live.names:
+        (parts.metadata if name.endswith(META) else parts.record)(name)
 
 
 def _is_damaged(parts: ObjectParts, address: ObjectAddress, wanted: Wanted) -> bool:

@@ -7,6 +7,7 @@ from functools import partial
 
 from objstore.core.entries import key_of, null_position
 from objstore.core.hashing import HashSecrets
+from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.storage import keys
 from objstore.storage.address import ObjectAddress
 from objstore.storage.files.places import ObjectPlaces
@@ -24,7 +25,10 @@ from objstore.wire.entries import EntryPage
 class DriveKeys:
     """The keys of one policy on one drive. `null` is the address of a key's null entry. The methods raise OSError."""
 
-    def __init__(self, log: Log, places: ObjectPlaces, secrets: HashSecrets, now: Callable[[], BootTime]) -> None:
+    def __init__(
+        self, log: Log, places: ObjectPlaces, secrets: HashSecrets, now: Callable[[], BootTime], markers: DamageMarkers
+    ) -> None:
+        self._markers = markers
         self._log = log
         self._places = places
         self._secrets = secrets
@@ -97,4 +101,4 @@ class DriveKeys:
         has_files: bool = True,
     ) -> DriveKey:
         suffixes = self._places.suffixes(null) if has_files else ()
-        return DriveKey(view, bytes.fromhex(null.hash_hex), suffixes, written)
+        return DriveKey(view, bytes.fromhex(null.hash_hex), suffixes, written, self._markers)

@@ -270,6 +270,9 @@ class PackedEngine:
             self.withdraw(address, timestamp)
 
     def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None, index: int | None = None) -> str | None:
+        with disk_errors(address.device):
+            if place := self.drive(address.device, address.policy_index).quarantine_additions(address):
+                return place
         if seen is not None and is_one_of_several(self.live(address), seen, index):
             return self._remove(address, seen, index, is_damaged=True)
 

@@ -13,10 +13,12 @@ from operator import itemgetter
 from typing import TypeVar
 
 from objstore.core.hashing import WHOLE_KEY_TICKS, entry_digest, entry_ticks
+from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import is_hash
 from objstore.storage.files.relinking import file_names
 from objstore.storage.keys import LatestEntry, latest_entry, tombstone_digest
+from objstore.storage.losses import true_state
 from objstore.storage.packed.objects import ObjectParts
 from objstore.storage.packed.rows import ENTRY_BYTES, NAME_SIZE_AT, names_of
 from objstore.storage.packed.view import LogView
@@ -39,6 +41,7 @@ class DriveKey:
     null_key: The hash of the null entry.
     suffixes: The suffix directories that may have files of the key.
     written: Rows that take precedence over the view, because an open transaction has changed them.
+    markers: With these, the entries have their true states (storage/losses.py).
     """
 
     __slots__ = (
@@ -50,6 +53,8 @@ class DriveKey:
         "_null",
         "_ticket",
         "_top",
+        "_markers",
+        "marked",
         "directories",
     )
 
@@ -59,6 +64,7 @@ class DriveKey:
         null_key: bytes,
         suffixes: Sequence[str],
         written: Mapping[bytes, bytes] = {},
+        markers: DamageMarkers | None = None,
     ) -> None:
         self._null_key, self._null_ticks = null_key, entry_ticks(null_key)
         self._suffixes = suffixes
@@ -66,6 +72,9 @@ class DriveKey:
         self._null: LiveSet | None = None
         self.directories = self.list_directories()
         """The hashes that have a directory."""
+        self._markers = markers
+        self.marked = self.list_marked()
+        """The names in the damage markers of each hash."""
         self._view = view()
         self._ticket = None if self._view is None else self._view.ticket()
         self._top = ([], None) if self._view is None else self._rows_down(0, WHOLE_KEY_TICKS, _FIRST_ROWS)
@@ -75,6 +84,13 @@ class DriveKey:
         prefix = self._null_key.hex()[:_PREFIX_DIGITS]
         names = [name for suffix in self._suffixes for name in file_names(suffix) if name.startswith(prefix)]
         return set(filter(self._is_own, map(bytes.fromhex, filter(is_hash, names)))) if names else set()
+
+    def list_marked(self) -> dict[bytes, list[str]]:
+        found = self._markers and self._markers.with_prefix_of(self._null_key.hex())
+        if not found:
+            return {}
+        keys = {bytes.fromhex(hash_hex): names for hash_hex, names in found.items() if is_hash(hash_hex)}
+        return {key: names for key, names in keys.items() if self._is_own(key)}
 
     @property
     def null(self) -> LiveSet:
@@ -94,7 +110,7 @@ class DriveKey:
 
     def below(self, ticks: int) -> Iterator[tuple[int, LiveSet]]:
         rows: Iterable[tuple[bytes, bytes]] = self._records(0, ticks - 1)
-        if others := self.directories | self._written.keys():
+        if others := self.directories.union(self._written, self.marked):
             end = entry_digest(self._null_key, ticks)
             more = [(key, b"") for key in sorted(others, reverse=True) if key < end and key != self._null_key]
             merged = groupby(merge(rows, more, reverse=True), itemgetter(0))
@@ -104,7 +120,7 @@ class DriveKey:
     def removed_run(self, floor: int) -> tuple[int, int]:
         if self._view is None or self._ticket is None or self._top[1] is None:
             return WHOLE_KEY_TICKS, 0
-        others = (self.directories | self._written.keys()) - {self._null_key}
+        others = self.directories.union(self._written, self.marked) - {self._null_key}
         lowest = max([floor, *map(entry_ticks, others)]) + 1
         first = entry_digest(self._null_key, lowest)
         known = self._view.removed_run(first)
@@ -159,10 +175,12 @@ class DriveKey:
         return self._written.get(key) or self._view.row(key)
 
     def _live(self, key: bytes, row: bytes) -> LiveSet:
-        if key not in self.directories:
-            return resolve(names_of(row))
-        files = (name for suffix in self._suffixes for name in file_names(f"{suffix}/{key.hex()}"))
-        return resolve({*names_of(row), *files})
+        if key in self.directories:
+            files = (name for suffix in self._suffixes for name in file_names(f"{suffix}/{key.hex()}"))
+            live = resolve({*names_of(row), *files})
+        else:
+            live = resolve(names_of(row))
+        return (key in self.marked and true_state(live, self.marked[key])) or live
 
 
 def consistently(look: Callable[[], DriveKey], use: Callable[[DriveKey], T]) -> tuple[LatestEntry, T]:
@@ -175,7 +193,8 @@ def consistently(look: Callable[[], DriveKey], use: Callable[[DriveKey], T]) -> 
     for _ in range(_ATTEMPTS):
         key = look()
         result, latest = use(key), latest_entry(key)
-        if key.list_directories() == key.directories and (not latest.head.removed or latest.head == before):
+        is_unchanged = key.list_directories() == key.directories and key.list_marked() == key.marked
+        if is_unchanged and (not latest.head.removed or latest.head == before):
             return latest, result
         before = latest.head
     raise BlockingIOError("the key changes faster than it can be read")

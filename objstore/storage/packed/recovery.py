@@ -12,7 +12,8 @@ only compares the sizes of the volumes with the manifest and the head.
     head, or a head that its witness contradicts
 
 The last case may have lost acknowledged writes of unknown objects, so the drive must not count in quorums until the
-other replicas have backfilled it (consistency/sync_state.py). It is marked before the evidence is removed.
+other replicas have backfilled it (consistency/sync_state.py). It is marked before the evidence is removed. A damage
+marker tells the backfill why (storage/losses.py).
 
 A rebuild proceeds in steps, each of which moves the checkpoint. Any process can take the next step, also after a crash.
 """
@@ -26,6 +27,7 @@ from dataclasses import dataclass
 
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.drive import DriveDirectories
+from objstore.storage.losses import UNIDENTIFIED, UNKNOWN_HASH
 from objstore.storage.packed import index as indexes
 from objstore.storage.packed.head import HEAD, HEAD_BYTES, Head, contradicts_witness, witness_path
 from objstore.storage.packed.index import Index, IndexDamaged, index_path
@@ -282,6 +284,7 @@ class Recovery:
         path = self.drive.sync_state(self.policy_index)
         self.fs.make_directories(os.path.dirname(path))
         with self.fs.lock_directory(os.path.dirname(path), _LOCK_TIMEOUT_S):
+            self.drive.markers(self.fs, self.policy_index).add(UNKNOWN_HASH, [UNIDENTIFIED])
             self.fs.replace_file(path, b"")
 
 

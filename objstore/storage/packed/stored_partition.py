@@ -83,7 +83,8 @@ class PackedPartition:
             try:
                 parts = consistently(partial(self._look, hash_hex), self._verified)
             except DamagedObject:
-                self._drive.quarantine_if(address, self._is_damaged)
+                if self._drive.quarantine_additions(address) is None:
+                    self._drive.quarantine_if(address, self._is_damaged)
                 continue
             if parts is not None:
                 if parts.files:

@@ -9,6 +9,7 @@ that compaction has removed from one that was lost or truncated.
 
 from __future__ import annotations
 
+import errno
 import os
 import re
 import sys
@@ -36,6 +37,7 @@ _FIRST_READ_BYTES, _SCAN_BYTES = 1 << 12, 1 << 20
 """The reads of a scan grow from the first size to the second, and start over after each large record."""
 _LARGE_BYTES = _SEARCH_BYTES = 1 << 16
 _NAME_BYTES_MAX = 255
+_PAGE_BYTES = 4096
 
 
 class Descriptor:
@@ -114,6 +116,21 @@ def present_volumes(directory: str) -> dict[int, Volume]:
         if (volume := Volume.parse(name)) is not None:
             found[volume.number] = volume._replace(size=os.stat(f"{directory}/{name}").st_size)
     return found
+
+
+def readable_bytes(fd: int, size: int, offset: int) -> bytes:
+    """Works like os.pread(), but returns zeros in place of the pages that the drive cannot read."""
+    pieces, end = [], offset + size
+    while offset < end:
+        count = min(end - offset, _PAGE_BYTES - offset % _PAGE_BYTES)
+        try:
+            pieces.append(os.pread(fd, count, offset))
+        except OSError as error:
+            if error.errno != errno.EIO:
+                raise
+            pieces.append(bytes(count))
+        offset += count
+    return b"".join(pieces)
 
 
 Scanned = tuple[int, int, int, bytes, bytes, int, int, bool]

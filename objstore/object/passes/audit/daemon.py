@@ -63,8 +63,10 @@ from objstore.ring.part_powers import part_powers
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
 from objstore.runtime.concurrency.stalls import unless_stalled
+from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.errors import is_read_error
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.block_checksums import BLOCK_BYTES_MIN
@@ -74,6 +76,7 @@ from objstore.storage.engine import Absent, StoredObject, StoredPartition
 from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.fragments import parts_to_verify
 from objstore.storage.integrity import body_problem, client_checksum_problem
+from objstore.storage.losses import UNREADABLE
 from objstore.storage.replicas import AuditFailure
 from objstore.storage.temporaries import old_temporaries, remove_old
 from objstore.wire.fragments import Fragment
@@ -269,6 +272,12 @@ class ObjectAuditor:
             self._audit(address, mode, counts)
         except (OSError, InsufficientStorage, LockTimeout) as error:
             self._count_error(counts, address, error)
+            if is_read_error(error):
+                with suppress(OSError):  # The whole drive may be failing.
+                    self._threads.run(address.device, self._markers(address).add, address.hash_hex, [UNREADABLE])
+
+    def _markers(self, address: ObjectAddress) -> DamageMarkers:
+        return DriveDirectories(self._devices.path(address.device)).markers(self._fs, address.policy_index)
 
     def finished(self, report: PassReport) -> Mapping[str, object]:
         if self._have_watchers_begun:
@@ -414,6 +423,7 @@ class ObjectAuditor:
             action = watcher.see(seen)
             if action == QUARANTINE:
                 self._quarantine(stored.address, stored.data_timestamp, "requested by a watcher", counts)
+                self._threads.run(stored.address.device, self._unmark, stored.address)
                 return
             if action == DELETE:
                 engine = self._engines[stored.address.policy_index]
@@ -422,6 +432,11 @@ class ObjectAuditor:
                 )
                 counts["deleted"] += 1
                 return
+
+    def _unmark(self, address: ObjectAddress) -> None:
+        """An object that a watcher has taken out of service is not lost."""
+        markers = self._markers(address)
+        markers.remove(address.hash_hex, markers.of(address.hash_hex))
 
     def _is_recent(self, address: ObjectAddress, age_s: float) -> bool:
         engine, since_ns = self._engines[address.policy_index], time.time_ns() - round(age_s * 1e9)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from objstore.config.settings import reads
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.policy import policy_directory
@@ -22,6 +24,8 @@ from objstore.peers.recent_timeouts import RecentTimeouts
 from objstore.replication.backfill import Backfill
 from objstore.replication.fragments.containers import ContainerChecks
 from objstore.replication.horizon import horizon_tracker
+from objstore.replication.losses.carry import LossCarrier
+from objstore.replication.losses.local import local_losses
 from objstore.replication.objects.drive_source import BandwidthLimit
 from objstore.replication.objects.ssync_sender import SsyncSender
 from objstore.ring.reload import ReloadingRing
@@ -61,7 +65,9 @@ def factory(context: DaemonContext[ObjectReconstructorSettings]) -> ObjectRecons
     def backfill(policy_index: int) -> Backfill:
         datadir = policy_directory("objects", policy_index)
         states = SyncStateStore(devices.root, settings.recon_directory, datadir, clock, settings.reclaim_age)
-        return Backfill(states, fs, clock, verify=CatchUpCheck(transfers, policy_index, clock))
+        local = partial(local_losses, transfers.engines[policy_index], devices, fs, policy_index)
+        carry = LossCarrier(local, ReplicateCalls(client, rings.part_power), transfers.threads, schemes[policy_index])
+        return Backfill(states, fs, clock, verify=CatchUpCheck(transfers, policy_index, clock), carry=carry)
 
     return ObjectReconstructor(
         transfers,

@@ -44,6 +44,7 @@ from objstore.object.passes.drive_jobs import (
 from objstore.object.passes.local_rings import LocalServer, ObjectRings
 from objstore.object.passes.replicate.handoff import Handoff
 from objstore.object.passes.replicate.maintenance import MaintenanceJob
+from objstore.object.passes.replicate.markers import MarkerJob
 from objstore.object.passes.replicate.packed import BulkReplication, PackedHandoffsJob, PackedPrimariesJob
 from objstore.object.passes.replicate.relink import RelinkJob
 from objstore.object.passes.replicate.timeouts import TimedOutServers
@@ -53,6 +54,7 @@ from objstore.peers.failure import NodeFailure
 from objstore.peers.object_replication import RemoteHashes, ReplicateCalls
 from objstore.replication.backfill import Backfill
 from objstore.replication.horizon import HorizonTracker
+from objstore.replication.losses.sweep import MarkerSweep
 from objstore.replication.objects.digest_exchange import MatchingPartition, matching_partitions, summarise
 from objstore.replication.objects.leftover_files import LeftoverFiles
 from objstore.replication.objects.plan import differing, role_of
@@ -107,6 +109,7 @@ ReplicateJob = (
     | ObjectBackfillJob
     | UnavailableDriveJob
     | MaintenanceJob
+    | MarkerJob
     | RelinkJob
 )
 
@@ -131,6 +134,7 @@ class ObjectReplicator:
     memory: A directory for state that survives a restart, or None to keep none.
     catching_up: The backfill for each policy index.
     tracker: None if the reclaim horizon is not maintained.
+    sweeps: The sweep of damage markers for each policy index.
     """
 
     engines: Engines
@@ -149,6 +153,7 @@ class ObjectReplicator:
     name: str = "object-replicator"
     fs: Fs = field(default_factory=Fs)
     tracker: HorizonTracker | None = None
+    sweeps: Mapping[int, MarkerSweep] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         self._scope = PassScope()
@@ -196,6 +201,7 @@ class ObjectReplicator:
                     yield UnavailableDriveJob(place(device, policy.index), device, str(error))
         yield from later
         yield from self._maintenance_jobs(scope, devices)
+        yield from self._marker_jobs(scope, devices, rings)
         yield from out_of_service(self.threads, self.here, scope, rings.values(), among=devices)
 
     def _relink_jobs(
@@ -219,6 +225,12 @@ class ObjectReplicator:
             if scope.partitions is None and scope.has_policy(policy.index) and policy.has_packed_objects:
                 for device in devices:
                     yield MaintenanceJob(f"{place(device, policy.index)}: maintenance", device, policy.index)
+
+    def _marker_jobs(self, scope: PassScope, devices: Sequence[str], rings: Mapping[int, Ring]) -> Iterator[MarkerJob]:
+        for (index, ring), device in product(rings.items(), devices):
+            markers = DriveDirectories(f"{self.devices.root}/{device}").markers(self.fs, index)
+            if index in self.sweeps and scope.partitions is None and scope.has_policy(index) and markers.exist():
+                yield MarkerJob(f"{place(device, index)}: markers", device, index, ring, self.here.id_of(ring, device))
 
     def further_jobs(self) -> Iterator[ReplicateJob]:
         while self._changed:
@@ -288,6 +300,8 @@ class ObjectReplicator:
             return job.run(self.engines[job.policy_index], self.fs, self.threads, self.clock)
         if isinstance(job, MaintenanceJob):
             return job.run(self.engines[job.policy_index], self.threads, self.clock)
+        if isinstance(job, MarkerJob):
+            return job.run(self.sweeps[job.policy_index])
         if isinstance(job, ObjectBackfillJob):
             return job.run(self.catching_up[job.policy_index], self.threads)
         if isinstance(job, DigestExchangeJob):

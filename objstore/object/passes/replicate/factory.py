@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import logging
+from functools import partial
 
 from objstore.config.settings import reads
 from objstore.consistency.sync_state import SyncStateStore
-from objstore.core.policy import policy_directory
 from objstore.daemon.context import DaemonContext
 from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import current_traffic
@@ -15,13 +15,18 @@ from objstore.object.passes.replicate.daemon import HandoffOptions, ObjectReplic
 from objstore.object.passes.replicate.settings import ObjectReplicatorSettings
 from objstore.object.passes.replicate.transfer import ObjectTransfers
 from objstore.peers.exchange import BackendCaller
-from objstore.peers.node_client import NodeClient, Timeouts
+from objstore.peers.failure import NodeFailure
+from objstore.peers.node_client import Headers, NodeClient, Reply, Timeouts
 from objstore.peers.object_replication import ReplicateCalls
 from objstore.replication.backfill import Backfill
 from objstore.replication.horizon import horizon_tracker
+from objstore.replication.losses.carry import LossCarrier
+from objstore.replication.losses.local import local_losses
+from objstore.replication.losses.sweep import MarkerSweep
 from objstore.replication.objects.rsync import RsyncPush
 from objstore.replication.objects.ssync_sender import SsyncSender
 from objstore.replication.rsync_module import is_installed
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.green_fs import GreenFs
 from objstore.runtime.net.interfaces import local_addresses
@@ -63,15 +68,13 @@ def factory(surroundings: DaemonContext[ObjectReplicatorSettings]) -> ObjectRepl
         clock=surroundings.clock,
     )
 
-    def backfill_for(policy_index: int) -> Backfill:
-        datadir = policy_directory("objects", policy_index)
-        sync_states = SyncStateStore(
-            devices.root, settings.recon_directory, datadir, surroundings.clock, settings.reclaim_age
-        )
-        return Backfill(
-            sync_states, fs, surroundings.clock, lambda node, *arguments: calls.catch_up(node, policy_index, *arguments)
-        )
-
+    backfills, sweeps, clock, age_s = {}, {}, surroundings.clock, settings.reclaim_age
+    for policy in cluster.policies:
+        index, local = policy.index, partial(local_losses, engines[policy.index], devices, fs, policy.index)
+        states = SyncStateStore(devices.root, settings.recon_directory, policy.directory("objects"), clock, age_s)
+        carry = LossCarrier(local, calls, threads)
+        backfills[index] = Backfill(states, fs, clock, partial(_request_backfill, calls, index), carry=carry)
+        sweeps[index] = MarkerSweep(local, states, calls, threads, fs, clock, policy.erasure, cluster.is_strong, age_s)
     return ObjectReplicator(
         engines,
         devices,
@@ -85,9 +88,16 @@ def factory(surroundings: DaemonContext[ObjectReplicatorSettings]) -> ObjectRepl
         HandoffOptions(settings.handoffs_first, settings.handoff_delete),
         fs=fs,
         memory=settings.recon_directory,
-        catching_up={policy.index: backfill_for(policy.index) for policy in cluster.policies},
+        catching_up=backfills,
         tracker=tracker,
+        sweeps=sweeps,
     )
+
+
+def _request_backfill(
+    calls: ReplicateCalls, policy_index: int, node: ReplicaLocation, partition: int, headers: Headers, body: bytes
+) -> Reply | NodeFailure:
+    return calls.catch_up(node, policy_index, partition, headers, body)
 
 
 def _rsync(settings: ObjectReplicatorSettings, cluster: str) -> RsyncPush | None:
