@@ -19,17 +19,12 @@ class OpenFault(NamedTuple):
     broken: set[Broken]
 
 
-_WRITES = " in (volume|object file|metadata file):"
 _AS_IF_NEVER_WRITTEN = {Broken.FALSE_404, Broken.FALSE_REFUSAL, Broken.WRONG_LISTING, Broken.WEAKER_PROTECTION}
 _AS_BEFORE = {Broken.OLD_DATA, Broken.WRONG_DATA}
 _UNREPORTED = {Broken.CHECK_OK, Broken.STATUS_OK}
 
 OPEN_FAULTS = (
     # Beyond tolerance
-    OpenFault(
-        "A write that is lost or in quarantine counts as never made, even a lock, a pin or a register.",
-        False, _WRITES, {*_AS_IF_NEVER_WRITTEN, *_AS_BEFORE, Broken.STATUS_OK},
-    ),
     OpenFault(
         "An account's database that is lost or in quarantine counts as never created.",
         False, " in account database:", {*_AS_IF_NEVER_WRITTEN - {Broken.FALSE_REFUSAL}, Broken.STATUS_OK},
@@ -63,10 +58,6 @@ OPEN_FAULTS = (
     OpenFault(
         "A replica with an invalid timestamp responds with 500, and is never replaced.",
         True, "flipped bit in container database: stat row", {Broken.NOT_REPAIRED},
-    ),
-    OpenFault(
-        "An unreadable write is not taken for damage, so it stays, and ends the check of its drive.",
-        True, "read error in (volume|object file):", {Broken.NOT_REPAIRED},
     ),
     OpenFault(
         "The start ends if it cannot read this file, although it does without a missing one.",
