@@ -35,6 +35,7 @@ from typing import Any, ParamSpec, TypeVar
 
 from objstore.core.errors import (
     Corrupt,
+    Damaged,
     DeviceUnavailable,
     DomainError,
     DriveFull,
@@ -42,6 +43,7 @@ from objstore.core.errors import (
     LockTimeout,
     NotFound,
 )
+from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.db.connection import (
     BUSY_TIMEOUT_S,
     CACHE_KIB,
@@ -62,7 +64,10 @@ from objstore.db.connection import (
 from objstore.db.kind import DatabaseKind
 from objstore.db.live_copy import keep_journal
 from objstore.db.location import Location, device_path_of
+from objstore.db.lost_rows import mark_lost_rows
 from objstore.db.pending import records as pending
+from objstore.db.pending.codec import with_checksums
+from objstore.db.pending.contents import read_contents
 from objstore.db.pending.group_commit import AppendGroups
 from objstore.db.pending.tail import Tail, Tails
 from objstore.db.quarantine import quarantine
@@ -126,9 +131,11 @@ class Databases:
         *,
         idle_connections: int = IDLE_CONNECTIONS,
         prefers_repair: bool = False,
+        stored_format: int = 4,
     ) -> None:
         """`fs` performs file changes, from the event loop and from native threads. Tests pass one that fails."""
         self.kind = kind
+        self.stored_format = stored_format
         self.logger = logger
         self.fs = fs or GreenFs()
         self._evicted: deque[Handle] = deque()
@@ -306,7 +313,7 @@ class Database:
                 if records is None:
                     raise _NeedsWrite(is_old=False)
                 if records:
-                    _append_at(shared.fs, location, kept, records)
+                    _append_at(shared, location, kept, records)
                 return value
 
             return self._preview(change, synced_bytes, used)
@@ -360,7 +367,7 @@ class Database:
             )
             try:
                 # If the caller is killed, the handle stays with the thread that still uses it.
-                value, skipped = shared.threads.run(
+                value, quarantined = shared.threads.run(
                     self.location.device_path, self._transact, handle, pending_data, function
                 )
             except (Exception, sqlite3.Warning) as error:
@@ -371,8 +378,8 @@ class Database:
             shared.close_evicted()
             if pending_data:
                 self._forget(pending_data)
-        if skipped:
-            shared.logger.error("path=%r records=%d: unreadable pending rows skipped", handle.path, skipped)
+        if quarantined:
+            shared.logger.error("path=%r quarantined=%r: pending rows are damaged", handle.path, quarantined)
         return value
 
     def append(self, records: Sequence[bytes], *, is_batch: bool = False) -> None:
@@ -626,11 +633,14 @@ class Database:
             if pending_bytes:
                 with shared.fs.lock(location.lock_path, GIVE_WAY_S):
                     data = pending.read_durable(shared.fs, location.pending_path, synced_bytes or 0)
-            rows, skipped = pending.parse(data, kind.parse_row)
-            if synced_bytes is not None and (skipped or kind.is_costly(connection, rows)):
+            found = read_contents(data, kind.parse_row)
+            is_irregular = found.torn_count or found.damaged_count
+            if synced_bytes is not None and (is_irregular or kind.is_costly(connection, found.rows)):
                 raise _NeedsWrite(is_old=False)
-            if rows:
-                kind.merge_rows(connection, rows)
+            if found.damaged_count:  # The drive has had no space for the marker.
+                raise Damaged("The listing")
+            if found.rows:
+                kind.merge_rows(connection, found.rows)
             self._previewed_bytes += 0 if synced_bytes is None else len(data) + _PREVIEW_COST_BYTES
             value = function(handle)
             connection.rollback()
@@ -683,13 +693,13 @@ class Database:
         for path in self.location.files():
             self.shared.handles.forget(path)
 
-    def _transact(self, handle: Handle, pending_data: bytes, function: Callable[[Connection], T]) -> tuple[T, int]:
-        """Completes the open transaction. Returns the function's result and the number of unreadable records."""
+    def _transact(self, handle: Handle, pending_data: bytes, function: Callable[[Connection], T]) -> tuple[T, str]:
+        """Completes the open transaction. Returns the function's result and that of _catch_up()."""
         connection = handle.connection
         connection.execute(f"PRAGMA cache_size = -{WRITE_CACHE_KIB}")
         try:
             keep_journal(connection, handle.path)
-            skipped = self._catch_up(handle, pending_data)
+            quarantined = self._catch_up(handle, pending_data)
             value = function(connection)
             retry_while_busy(lambda: connection.execute("COMMIT"), time.sleep)
         except BaseException:
@@ -701,17 +711,18 @@ class Database:
         if self.shared.syncs_directory:
             self.shared.fs.sync_directory(self.location.directory)
         self.location.note_change()
-        return value, skipped
+        return value, quarantined
 
-    def _catch_up(self, handle: Handle, pending_data: bytes) -> int:
-        """Migrates the schema and merges the pending rows. Returns the number of unreadable records."""
+    def _catch_up(self, handle: Handle, pending_data: bytes) -> str:
+        """Migrates the schema and merges the pending rows. Returns the path in quarantine of damaged ones, or ""."""
         connection, kind = handle.connection, self.shared.kind
         if not handle.is_checked and kind.needs_migration(connection):
             kind.migrate(connection)
-        rows, skipped = pending.parse(pending_data, kind.parse_row)
-        if rows:
-            kind.merge_rows(connection, rows)
-        return skipped
+        found = read_contents(pending_data, kind.parse_row)
+        kept = mark_lost_rows(self.shared.fs, self.location, pending_data, ".pending") if found.damaged_count else ""
+        if found.rows:
+            kind.merge_rows(connection, found.rows)
+        return kept
 
     def _create(self, fill: Callable[[int, str], None]) -> bool:
         fs, location = self.shared.fs, self.location
@@ -760,7 +771,7 @@ def _append(database: Database, records: Sequence[bytes]) -> None:
     """Writes one batch of records to one database's pending file, on behalf of AppendGroups."""
     shared, location = database.shared, database.location
     with _holding_tail(shared, location) as kept:
-        size_bytes = shared.threads.run_batch(location.device_path, _append_at, shared.fs, location, kept, records)
+        size_bytes = shared.threads.run_batch(location.device_path, _append_at, shared, location, kept, records)
     if size_bytes > pending.PENDING_CAP_BYTES:
         _merge_later(database)
 
@@ -787,8 +798,11 @@ def _holding_tail(shared: Databases, location: Location) -> Iterator[list[Tail]]
         shared.gates.leave(location.directory)
 
 
-def _append_at(fs: Fs, location: Location, kept: list[Tail], records: Sequence[bytes]) -> int:
+def _append_at(shared: Databases, location: Location, kept: list[Tail], records: Sequence[bytes]) -> int:
     """Returns the new size of the pending file. `kept` is as in _holding_tail(). Raises NotFound."""
+    fs = shared.fs
+    if shared.stored_format >= CHECKSUMS_FORMAT:
+        records = with_checksums(records)
     for _ in range(REOPENED_MAX):
         tail = kept.pop() if kept else Tail.open(fs, location)
         try:

@@ -82,7 +82,9 @@ class DatabaseServer:
             policies=cluster.policies,
             limits=cluster.limits,
             devices=GuardedDevices(settings.devices, settings.mount_check),
-            databases=Databases(kind, logger, prefers_repair=cluster.prefers_repair),
+            databases=Databases(
+                kind, logger, prefers_repair=cluster.prefers_repair, stored_format=cluster.stored_format
+            ),
             clock=clock,
             leases=leases.create(),
             votes=SyncStateStore(settings.devices, settings.recon_cache_path, kind.datadir, clock),

@@ -51,7 +51,10 @@ def stored_queues(site):
     paths = [path for path in site.cluster.directory.root.rglob("containers/*/*/*/*") if path.is_file()]
     # The pending files are read first, so that a row that is merged meanwhile is found in its database.
     records = [each for path in paths if path.suffix == ".pending" for each in path.read_bytes().split(b":")]
-    contents = [*map(base64.b64decode, records), *(path.read_bytes() for path in paths if path.exists())]
+    contents = [
+        *(base64.b64decode(each[1:-9] if each[:1] == b"\x1c" else each) for each in records),
+        *(path.read_bytes() for path in paths if path.exists()),
+    ]
     return b"".join(content for content in contents if b"application/x-event" in content)
 
 

@@ -6,7 +6,6 @@ import json
 import os
 import re
 import sqlite3
-from base64 import b64decode
 from collections.abc import Iterator
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
@@ -16,6 +15,7 @@ from typing import NamedTuple
 from zlib import crc32
 
 from objstore.core import pickles
+from objstore.db.pending.codec import items_of
 from objstore.runtime.checksum import crc32c
 from objstore.storage.packed import records
 from objstore.storage.packed.records import HEADER, HEADER_BYTES
@@ -180,7 +180,7 @@ def _removes(record: LogRecord, name: str) -> bool:
 def pending_records(data: bytes) -> Iterator[tuple[int, int, tuple]]:
     for record in re.finditer(rb":([^:]+)", data):
         with suppress(Exception):  # The record is damaged.
-            yield *record.span(), tuple(pickles.loads(b64decode(record[1])))
+            yield *record.span(), tuple(items_of(record[1]))
 
 
 def _database(path: Path) -> DatabaseContents:

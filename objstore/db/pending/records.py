@@ -1,6 +1,6 @@
 """The format of the pending file, which holds rows that are durable but not yet in their database.
 
-`<hash>.db.pending` is in the database's directory. Each record is `:` and the base64 of a pickled tuple (protocol 2):
+`<hash>.db.pending` is in the database's directory. Each record (codec.py) holds one tuple:
 
     container  (name, created_at, size, content_type, etag, deleted, policy, content type time, meta time)   6 to 9
     account    (name, put, delete, object_count, bytes_used, deleted, policy)                                 6 or 7
@@ -15,21 +15,22 @@ Writers append (tail.py) under flock on the directory's `.lock`. A merge has the
    `:` characters, each of which is an empty record.
 
 After a crash between steps 2 and 3, the same records are merged twice, which is harmless. A record that a crash has
-truncated was never acknowledged. It is skipped, and the next record stays readable because it begins with `:`.
+truncated was never acknowledged, and is skipped. Before step 2, other unreadable records (contents.py) give the replica
+a damage marker (db/lost_rows.py).
 """
 
 from __future__ import annotations
 
-import base64
-import binascii
+import errno
 import os
 import re
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from objstore.core import pickles
-from objstore.core.timestamp import InvalidTimestamp, decode
+from objstore.core.timestamp import decode
 from objstore.db.merge import ContainerRow, ObjectRow, encoded_times
+from objstore.db.pending import codec
+from objstore.db.pending.contents import read_contents
 from objstore.runtime.disk.fs import Fs
 
 PENDING_CAP_BYTES = 131072
@@ -45,13 +46,15 @@ have to reopen it would cost more than reading the padding again.
 Row = TypeVar("Row")
 _LATER_ITEMS = (0, None, None)
 """The default values of the optional items at the end of a container's record."""
+_BLOCK_BYTES = 4096
+_BAD_BLOCK = frozenset({errno.EIO, errno.EBADMSG})
 _INTEGER_MAX = (1 << 63) - 1
 _PLAIN_TIME = re.compile(r"[0-9]{10}\.[0-9]{5}\Z")
 
 
 def record_of(items: tuple[Any, ...]) -> bytes:
-    """Encodes one tuple as a record."""
-    return b":" + base64.b64encode(pickles.dumps(items))
+    """Encodes one tuple as a plain record."""
+    return codec.plain_record(items)
 
 
 def object_record(row: ObjectRow, content_type_time: str | None = None, meta_time: str | None = None) -> bytes:
@@ -104,16 +107,8 @@ def container_row(items: tuple[Any, ...]) -> ContainerRow:
 
 def parse(data: bytes, to_row: Callable[[tuple[Any, ...]], Row]) -> tuple[list[Row], int]:
     """Returns the rows in order of arrival, and the number of unreadable records."""
-    rows, skipped = [], 0
-    for text in data.lstrip(b":").split(b":"):  # Each byte of leading padding would be a piece of its own.
-        if not text:
-            continue
-        try:
-            items = pickles.loads(base64.b64decode(text, validate=True), encoding="utf-8")
-            rows.append(to_row(items))
-        except (binascii.Error, pickles.UnsafePickle, InvalidTimestamp, ValueError, TypeError):
-            skipped += 1
-    return rows, skipped
+    found = read_contents(data, to_row)
+    return found.rows, found.torn_count + found.damaged_count
 
 
 def read(path: str) -> bytes:
@@ -123,6 +118,32 @@ def read(path: str) -> bytes:
             return file.read()
     except FileNotFoundError:
         return b""
+    except OSError as error:
+        return _read_around(path, error)
+
+
+def _read_around(path: str, cause: OSError) -> bytes:
+    """Reads a file again after an error. A block that still fails is replaced by bytes that no record has."""
+    if cause.errno not in _BAD_BLOCK:
+        raise cause
+    fd, blocks = os.open(path, os.O_RDONLY), []
+    try:
+        size_bytes = os.fstat(fd).st_size
+        for offset in range(0, size_bytes, _BLOCK_BYTES):
+            try:
+                blocks.append(os.pread(fd, _BLOCK_BYTES, offset))
+            except OSError as error:
+                if error.errno not in _BAD_BLOCK:
+                    raise
+                blocks.append(b"\xff" * min(_BLOCK_BYTES, size_bytes - offset))
+    finally:
+        os.close(fd)
+    return b"".join(blocks)
+
+
+def has_checksums(path: str) -> bool:
+    """Returns whether a pending file must be merged before stored_format can be lowered below CHECKSUMS_FORMAT."""
+    return codec.has_checksums(read(path))
 
 
 def read_durable(fs: Fs, path: str, synced_bytes: int) -> bytes:
@@ -135,7 +156,10 @@ def read_durable(fs: Fs, path: str, synced_bytes: int) -> bytes:
     except FileNotFoundError:
         return b""
     try:
-        data = fs.rest(fd)
+        try:
+            data = fs.rest(fd)
+        except OSError as error:
+            data = _read_around(path, error)
         if data and len(data) != synced_bytes:
             fs.sync_data(fd)
         return data

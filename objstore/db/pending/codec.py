@@ -1,0 +1,104 @@
+"""The encoding of pending records, whichever file holds them. Pure. See doc/formats/databases.md.
+
+    plain          ":" base64                          Swift's form
+    checksummed    ":" 0x1c base64 crc 0x1f            crc is the CRC-32 of the base64 text, as 8 hex digits
+
+The base64 text is that of a pickled tuple. It never contains a delimiter, so a reader finds the next record after any
+damage, and no object's name can imitate a record. No single flipped bit turns 0x1c or 0x1f into another byte of a
+record, and a plain record has neither, so a damaged record with a checksum never passes for a plain one.
+"""
+
+from __future__ import annotations
+
+import base64
+import pickletools
+import re
+from collections.abc import Iterable
+from typing import Any
+from zlib import crc32
+
+from objstore.core import pickles
+
+SEPARATOR = b":"
+_START, _END = b"\x1c", b"\x1f"
+_CRC_DIGITS = 8
+_TEXT = rb"[A-Za-z0-9+/=]*"
+_CHECKSUMMED = re.compile(_START + _TEXT + _END)
+_is_text = re.compile(_TEXT).fullmatch
+_PICKLE_STARTS = (b"gAIo", b"gAJY")
+"""The base64 of protocol 2 and of a long tuple's mark, or of a short tuple's first text."""
+_OPCODE_BYTES = dict(
+    zip(b"\x80(XTU\x8aJMKN\x88\x89qht\x87", (2, 1, 5, 5, 2, 2, 5, 3, 2, 1, 1, 1, 2, 2, 1, 1), strict=True)
+)
+"""The opcodes of a tuple of texts, integers and None, and their sizes with the argument or with its length."""
+_HAVE_LENGTH = b"XTU\x8a"
+_PICKLE_END = re.compile(rb"[t\x87]q.\.\Z", re.DOTALL)
+
+
+def plain_record(items: tuple[Any, ...]) -> bytes:
+    return SEPARATOR + base64.b64encode(pickles.dumps(items))
+
+
+def with_checksums(records: Iterable[bytes]) -> list[bytes]:
+    """Converts plain records."""
+    return [b":\x1c%b%08x\x1f" % (text := record[1:], crc32(text)) for record in records]
+
+
+def has_checksums(data: bytes) -> bool:
+    """Returns whether there is a record that releases up to 0.5 and Swift would skip."""
+    return _START in data
+
+
+def items_of(piece: bytes) -> Any:
+    """Returns the tuple of a record of either form, given without its separator. Raises ValueError."""
+    if piece.startswith(_START):
+        text = piece[1 : -_CRC_DIGITS - 1]
+        if not piece.endswith(b"%08x\x1f" % crc32(text)):
+            raise ValueError("the checksum does not match")
+        pickled = base64.b64decode(text, validate=True)
+    else:
+        _check_memo(pickled := base64.b64decode(piece, validate=True))
+    return pickles.loads(pickled, encoding="utf-8")
+
+
+def embedded_records(piece: bytes) -> list[bytes]:
+    """Returns what may be records with checksums in an unreadable piece, which damage to a separator has joined."""
+    return _CHECKSUMMED.findall(piece)
+
+
+def is_beginning(piece: bytes) -> bool:
+    """Returns whether an unreadable piece is the beginning of a record whose end was never written."""
+    if piece.startswith(_START):
+        return bool(_is_text(piece[1:]))
+    if not _is_text(piece) or not any(piece[:4] == start[: len(piece)] for start in _PICKLE_STARTS):
+        return False
+    if b"=" in piece:
+        return piece.index(b"=") == len(piece) - 1 and len(piece) % 4 == 3  # The second "=" is missing.
+    pickled = base64.b64decode(piece[: len(piece) // 4 * 4])
+    return not _PICKLE_END.search(pickled) and _walk(pickled) >= len(pickled)
+
+
+def is_ending(piece: bytes) -> bool:
+    """Returns whether an unreadable piece is the end of a record whose beginning has been overwritten."""
+    if piece.endswith(_END):
+        return bool(_is_text(piece[:-1]))
+    # A whole record with one damaged byte still has three of the four first characters.
+    is_whole = any(sum(map(int.__eq__, piece, start)) >= len(start) - 1 for start in _PICKLE_STARTS)
+    has_damaged_separator = piece[1:].startswith(_PICKLE_STARTS)
+    return bool(_is_text(piece)) and not is_whole and not has_damaged_separator
+
+
+def _walk(pickled: bytes) -> int:
+    """Returns the offset after the opcodes with which our tuples begin. It is beyond the end if one is incomplete."""
+    at, end = 0, len(pickled)
+    while at < end and (size := _OPCODE_BYTES.get(opcode := pickled[at])):
+        at += size + int.from_bytes(pickled[at + 1 : at + size], "little") if opcode in _HAVE_LENGTH else size
+    return at
+
+
+def _check_memo(pickled: bytes) -> None:
+    """Raises ValueError for a large index into the memo, for which the unpickler would allocate up to 64 GiB."""
+    if pickled[_walk(pickled) :] != b".":
+        for opcode, index, _ in pickletools.genops(pickled):
+            if opcode.name.endswith("PUT") and int(index or 0) > len(pickled):
+                raise ValueError(f"the pickle has the index {index}")
