@@ -25,10 +25,9 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TypeVar
-from urllib.parse import quote
 
 from objstore.db import listing_row
-from objstore.db.sql import Connection
+from objstore.db.sql import WRONG_CHECKSUM, Connection
 from objstore.runtime.host.thread_speed import thread_speed
 
 T = TypeVar("T")
@@ -57,10 +56,9 @@ _PACED_STEPS = 50_000
 _PAUSES_S = (0.001, 0.002, 0.005, 0.01, 0.025, 0.05)
 _BUSY = frozenset({sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED})
 _BROKEN = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB})
-_BROKEN_IO = frozenset(
-    {sqlite3.SQLITE_IOERR, sqlite3.SQLITE_IOERR_READ, sqlite3.SQLITE_IOERR_SHORT_READ, sqlite3.SQLITE_IOERR_CORRUPTFS}
-)
-"""Read errors. Errors about locks, memory and missing journals do not indicate that the file is damaged."""
+_BROKEN_IO = frozenset({WRONG_CHECKSUM, sqlite3.SQLITE_IOERR_SHORT_READ})
+"""Other I/O errors do not indicate that the file is damaged."""
+_READ_FAILURES = frozenset({sqlite3.SQLITE_IOERR, sqlite3.SQLITE_IOERR_READ, sqlite3.SQLITE_IOERR_CORRUPTFS})
 
 _WRITE_FAILURES = frozenset(
     {
@@ -95,10 +93,7 @@ def connect(path: str, *, create: bool = False) -> Connection:
 
     A missing file is created only if `create` is true. Raises sqlite3.Error.
     """
-    mode = "rwc" if create else "rw"
-    connection = sqlite3.connect(
-        f"file:{quote(path)}?mode={mode}", uri=True, timeout=0, isolation_level=None, check_same_thread=False
-    )
+    connection = Connection(path, "rwc" if create else "rw")
     try:
         connection.execute("PRAGMA synchronous = EXTRA")
         connection.execute("PRAGMA temp_store = MEMORY")
@@ -152,14 +147,15 @@ def keep_changes_in_memory(connection: Connection) -> None:
 
 @functools.cache
 def leaves_directory_unsynced() -> bool:
-    """Returns whether SQLite was built with SQLITE_DISABLE_DIRSYNC, as it is on RHEL, Rocky and Fedora.
+    """Returns whether SQLite was built with SQLITE_DISABLE_DIRSYNC.
 
-    In that case the caller has to sync the database's directory after a commit, or the journal may reappear.
+    The wheels of APSW are not, but RHEL and Fedora build their own packages so. In that case the caller has to sync
+    the database's directory after a commit, or the journal may reappear.
 
     Such a build also omits the directory sync when it creates the journal. That is harmless: SQLite syncs the journal
     itself, and ext4, XFS and Btrfs make the name of a new file durable together with the file.
     """
-    connection = sqlite3.connect(":memory:")
+    connection = Connection(":memory:")
     try:
         return ("DISABLE_DIRSYNC",) in connection.execute("PRAGMA compile_options").fetchall()
     finally:
@@ -191,6 +187,11 @@ def is_write_failure(error: sqlite3.Error) -> bool:
     return _code(error) in _WRITE_FAILURES
 
 
+def is_read_failure(error: sqlite3.Error) -> bool:
+    """Returns whether the drive has failed a read. The next attempt may succeed."""
+    return _code(error) in _READ_FAILURES
+
+
 def is_full(error: sqlite3.Error) -> bool:
     return _code(error) == sqlite3.SQLITE_FULL
 
@@ -205,7 +206,7 @@ def is_missing(error: sqlite3.Error) -> bool:
 
 
 def is_corrupt(error: sqlite3.Error) -> bool:
-    """Returns whether the file is malformed, is not a database, is unreadable, or lacks its tables."""
+    """Returns whether the file is malformed, is not a database, has a wrong checksum, or lacks its tables."""
     code = _code(error)
     if code & 0xFF in _BROKEN or code in _BROKEN_IO:
         return True
@@ -253,6 +254,8 @@ class Handle:
             assert mode == "delete"
             self.is_volatile = False
         connection.execute("BEGIN IMMEDIATE")
+        if isinstance(connection, Connection):  # A program for an earlier release may have passed one of sqlite3.
+            connection.check_reserved_bytes()
 
     def is_current(self) -> bool:
         """Returns whether the path still refers to the file that was opened."""

@@ -57,6 +57,7 @@ from objstore.db.connection import (
     is_corrupt,
     is_full,
     is_missing,
+    is_read_failure,
     is_write_failure,
     leaves_directory_unsynced,
     retry_while_busy,
@@ -111,6 +112,14 @@ REMEMBERED = 4096
 
 class MissingStat(Exception):
     """The database has no stat row. Read functions raise this, and Database converts it to Corrupt."""
+
+
+class ReadFailed(Damaged):
+    """The drive has failed a read of a database. Only the auditor decides that this is permanent."""
+
+    def __init__(self, path: str, reason: str) -> None:
+        super().__init__("A listing")
+        self.path, self.reason = path, reason
 
 
 class _NeedsWrite(Exception):
@@ -405,7 +414,7 @@ class Database:
 
         Raises InsufficientStorage or OSError.
         """
-        return self.create_file(lambda fd, path: _fill(path, initialize))
+        return self.create_file(lambda fd, path: _fill(path, initialize, self.shared.stored_format))
 
     def create_file(self, fill: Callable[[int, str], None]) -> bool:
         """Works like create(). fill() gets the descriptor and the path of an empty file, in a native thread."""
@@ -508,6 +517,9 @@ class Database:
         if isinstance(error, sqlite3.Error):
             if is_corrupt(error):
                 return self.quarantine(path, str(error))
+            if is_read_failure(error):
+                self.shared.logger.error("path=%r problem=%s: the database cannot be read", path, error)
+                return ReadFailed(path, str(error))
             if is_missing(error) and not self.read_in_thread(_exists, path):
                 return NotFound(self.location.hash)
             # Without a free inode, SQLite reports only that it cannot open its journal.
@@ -754,12 +766,14 @@ def _exists(path: str) -> bool:
     return True
 
 
-def _fill(path: str, initialize: Callable[[Connection], None]) -> None:
+def _fill(path: str, initialize: Callable[[Connection], None], stored_format: int) -> None:
     """Initializes a new file without a journal. The file still has a temporary name, so no reader can find it."""
     connection = connect(path)
     try:
         connection.execute("PRAGMA synchronous = OFF")
         connection.execute("PRAGMA journal_mode = MEMORY")
+        if stored_format >= CHECKSUMS_FORMAT:
+            connection.enable_checksums()
         connection.execute("BEGIN IMMEDIATE")
         initialize(connection)
         connection.execute("COMMIT")
