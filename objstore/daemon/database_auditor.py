@@ -1,8 +1,9 @@
 """The auditor of account and container databases, which reads each database in full and quarantines corrupt ones.
 
-Each job audits one database. Counts and indexes that disagree with the rows are repaired in place. Any other damage
-that SQLite finds causes immediate quarantine, after which replication restores a good replica. A healthy database that
-is mostly free pages is vacuumed. account/passes/audit.py and container/passes/audit.py use this module.
+Each job audits one database (db/maintenance/audit.py). What can be derived from intact rows is repaired in place. Other
+damage causes quarantine, after which replication restores a good replica (db/maintenance/repair.py). A healthy database
+gets sums if the cluster has no page checksums (db/sums.py), and is vacuumed if it is mostly free pages.
+account/passes/audit.py and container/passes/audit.py use this module.
 
 An interrupted audit resumes after the last database that it has saved, and ends in time (audit_cycle.py).
 """
@@ -20,6 +21,7 @@ from functools import partial
 
 from objstore.config.settings import decimal, setting
 from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NotFound
+from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.daemon.audit_cycle import AuditCycle, AuditCycles, ScanCursor, by_due_time
 from objstore.daemon.audit_record import DAY_S, VERIFY_DAYS
 from objstore.daemon.database_formats import FormatUpkeep
@@ -29,21 +31,13 @@ from objstore.daemon.recon import QUARANTINED_ITEMS
 from objstore.daemon.settings import AuditorSettings, Rate
 from objstore.db import attributes, on_disk
 from objstore.db.connection import Busy, identity_of, is_read_failure
-from objstore.db.database import Database, Databases, MissingStat, ReadFailed
+from objstore.db.database import Database, Databases, ReadFailed
 from objstore.db.live_copy import is_large
 from objstore.db.location import Location
 from objstore.db.maintenance import unreadable
-from objstore.db.maintenance.audit import (
-    READING_SHARE,
-    DatabaseAuditResult,
-    audit_in_place,
-    has_healthy_copy,
-    miscount,
-    recount,
-    reindex,
-)
+from objstore.db.maintenance.audit import READING_SHARE, DatabaseAuditResult, audit_in_place, has_healthy_copy
+from objstore.db.maintenance.repair import extend_sums, merge_before_audit, repair
 from objstore.db.maintenance.vacuum import vacuum
-from objstore.db.sql import Connection
 from objstore.runtime import green
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
@@ -85,7 +79,10 @@ class _DriveScan:
 
 @dataclass(slots=True)
 class DatabaseAuditor:
-    """The Pass of the account auditor and the container auditor. `verify_s` is verify_days in seconds."""
+    """The Pass of the account auditor and the container auditor. `verify_s` is verify_days in seconds.
+
+    has_peers: Returns whether a database has more than one replica.
+    """
 
     name: str
     databases: Databases
@@ -95,6 +92,7 @@ class DatabaseAuditor:
     verify_s: float = VERIFY_DAYS * DAY_S
     clock: Clock = field(default_factory=SystemClock)
     formats: FormatUpkeep | None = None
+    has_peers: Callable[[], bool] = lambda: True
     _set_aside: int = field(default=0, init=False)
     _cycles: AuditCycles = field(init=False)
     _scans: dict[str, _DriveScan] = field(default_factory=dict, init=False)
@@ -221,23 +219,27 @@ class DatabaseAuditor:
 
     def _audit(self, database: Database, job: DatabaseAuditJob) -> Counts:
         location = database.location
-        database.read(self._check_stat)  # This also merges pending rows and migrates old tables.
-        for path in database.files():
+        failure, files = merge_before_audit(database), database.files()
+        is_forced = job.is_forced or failure is not None
+        for path in files:
             key = database.read_in_thread(key_if_large, path)
-            if key and not job.is_forced and (passed_s := database.read_in_thread(_recent_pass_s, path, key)):
+            if key and not is_forced and (passed_s := database.read_in_thread(_recent_pass_s, path, key)):
                 if (scan := self._scans.get(job.device)) is not None:
                     scan.cycle.note_verified_at(passed_s)
                 continue
             is_healthy = key and self._has_healthy_copy(path, location)
             found = DatabaseAuditResult() if is_healthy else self._inspect(path, location)
-            if found.damage:
-                return self._repair(database, path, found.damage)
-            if found.miscount:
-                return self._recount(database, path, found.miscount)
+            if found.problem:
+                name = repair(database, path, found, has_peers=self.has_peers())
+                return {name: 1, FAILURES: 1} if name else {FAILURES: 1}
+            if path == files[-1] and failure is None and self.databases.stored_format < CHECKSUMS_FORMAT:
+                extend_sums(database)
             if key:
                 self.databases.threads.run_short(location.device_path, note_pass, path, key)
                 if vacuum(database):
                     return {"passed": 1, "vacuumed": 1}
+        if failure is not None:
+            raise failure
         return {"passed": 1}
 
     def _has_healthy_copy(self, path: str, location: Location) -> bool:
@@ -262,38 +264,6 @@ class DatabaseAuditor:
         if drive is None or drive.outages == outages:
             self.pace.charge(ended, ended - started)
         return found
-
-    def _check_stat(self, connection: Connection) -> None:
-        if connection.execute(f"SELECT 1 FROM {self.databases.kind.stat_table}").fetchone() is None:
-            raise MissingStat
-
-    def _repair(self, database: Database, path: str, damage: str) -> Counts:
-        """Rebuilds damaged indexes from the rows, and quarantines the database if any damage remains."""
-        if path == database.current():
-            # An open handle may have cached old pages, but the state on disk is what matters.
-            database.read_in_thread(self.databases.handles.forget, path)
-            left = database.write(lambda connection: reindex(connection, self.databases.kind))
-            if not left:
-                self.logger.error("path=%r reason=%r: rebuilt a damaged index", path, damage)
-                return {"reindexed": 1, FAILURES: 1}
-            damage = f"{damage}; {left}"
-        raise database.quarantine(path, damage)
-
-    def _recount(self, database: Database, path: str, reason: str) -> Counts:
-        datadir = database.location.datadir
-
-        def change(connection: Connection) -> str:
-            # Check again under the lock, because the file may have been replaced.
-            reason = miscount(connection, datadir)
-            if reason:
-                recount(connection, datadir)
-            return reason
-
-        if path != database.current():
-            return {FAILURES: 1}
-        if database.write(change):
-            self.logger.error("path=%r reason=%r: corrected wrong counts", path, reason)
-        return {"recounted": 1, FAILURES: 1}
 
 
 def key_if_large(path: str) -> str:

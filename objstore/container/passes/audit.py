@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from functools import partial
 
 from objstore.config.settings import reads
 from objstore.daemon.context import DaemonContext
@@ -10,6 +11,7 @@ from objstore.daemon.database_auditor import ContainerAuditorSettings, DatabaseA
 from objstore.daemon.database_formats import FormatUpkeep
 from objstore.db.container.broker import KIND
 from objstore.db.database import Databases
+from objstore.inventory.audits import has_peers
 from objstore.inventory.formats import PeerConfirmation
 
 
@@ -18,6 +20,7 @@ def factory(surroundings: DaemonContext[ContainerAuditorSettings]) -> DatabaseAu
     logger = logging.getLogger(f"objstore.{surroundings.name}")
     cluster, verify_s = surroundings.cluster, surroundings.settings.verify_s
     databases = Databases(KIND, logger, stored_format=cluster.stored_format)
+    confirmation = PeerConfirmation.of(cluster, KIND.server)
     return DatabaseAuditor(
         surroundings.name,
         databases,
@@ -25,5 +28,6 @@ def factory(surroundings: DaemonContext[ContainerAuditorSettings]) -> DatabaseAu
         logger,
         verify_s=verify_s,
         clock=surroundings.clock,
-        formats=FormatUpkeep(PeerConfirmation.of(cluster, KIND.server)),
+        formats=FormatUpkeep(confirmation),
+        has_peers=partial(has_peers, confirmation.ring),
     )

@@ -1,11 +1,13 @@
-"""Audit and repair of one database: checks that the file is intact and that its counts match its rows.
+"""Audit and repair of one database file. audit() gives the verdict.
 
 All functions block and are meant for native threads.
 
-Triggers maintain the counts, so a difference indicates damage or a bug. The rows are authoritative, and recount()
-derives the counts from them, and also a bucket's current rows (container/current.py). An index that does not match its
-table hides objects from listings. If the replication hash, which covers every row, proves that the table is complete,
-reindex() rebuilds the index.
+An audit runs SQLite's integrity check, compares the schema (expected_schema.py), validates the values and recomputes
+the hash and the sums (validation.py), and compares the counts and a bucket's current rows with the rows. A statement
+that fails because of the file's contents shows damage too.
+
+The rows are authoritative for all that is derived from them. recount() derives the counts and the current rows. If the
+hash and the sums confirm the rows, reindex() also creates the indexes, views and triggers again.
 """
 
 from __future__ import annotations
@@ -14,19 +16,23 @@ import os
 import sqlite3
 import time
 import uuid
+from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass
 
-from objstore.db.account.schema import NO_HASH
-from objstore.db.connection import chexor, connect, is_corrupt, pace, read_transaction, retry_while_busy
+from objstore.db import sums
+from objstore.db.connection import connect, is_corrupt, pace, read_transaction, retry_while_busy
 from objstore.db.container import current
 from objstore.db.file_copy import has_room_for_copy, snapshot
 from objstore.db.kind import DatabaseKind
 from objstore.db.live_copy import is_large
 from objstore.db.location import ACCOUNTS
+from objstore.db.maintenance import damaged_rows, validation
 from objstore.db.maintenance.check import problem_in
+from objstore.db.maintenance.expected_schema import create_derived, drop_derived, is_old, schema_problem
 from objstore.db.merge import ContainerRow, ObjectRow
 from objstore.db.sql import Connection
+from objstore.db.sync_points import INCOMING, OUTGOING
 from objstore.runtime.concurrency.background_steps import MachineLoad
 
 Usage = dict[int, tuple[int, ...]]
@@ -47,11 +53,9 @@ _COUNTED = {
     ),
 }
 _TOTALS = "SELECT container_count, object_count, bytes_used FROM account_stat"
-_HASHED = {
-    True: "SELECT name, put_timestamp || '-' || delete_timestamp || '-' || object_count || '-' || bytes_used "
-    "FROM container NOT INDEXED",
-    False: "SELECT name, created_at FROM object NOT INDEXED",
-}
+_FAILED_STATEMENT = frozenset(
+    {sqlite3.SQLITE_ERROR, sqlite3.SQLITE_CONSTRAINT, sqlite3.SQLITE_MISMATCH, sqlite3.SQLITE_TOOBIG}
+)
 _DUPLICATES = (
     "SELECT {columns} FROM {table} AS one NOT INDEXED WHERE EXISTS (SELECT 1 FROM {table} AS other "
     "WHERE other.deleted IN (0, 1) AND other.name = one.name AND other.ROWID != one.ROWID) ORDER BY ROWID"
@@ -62,12 +66,17 @@ _DUPLICATES = (
 class DatabaseAuditResult:
     """The result of an audit. Both fields are empty if the database is healthy.
 
-    damage: The reason why the file has to be taken out of service.
+    damage: The reason why the file has to be rebuilt or taken out of service.
     miscount: A description of the counts that are wrong.
     """
 
     damage: str = ""
     miscount: str = ""
+
+    @property
+    def problem(self) -> str:
+        """It is "" only if the file has passed every check."""
+        return self.damage or self.miscount
 
 
 def audit(path: str, datadir: str) -> DatabaseAuditResult:
@@ -92,7 +101,7 @@ def has_healthy_copy(path: str, datadir: str) -> bool:
             os.unlink(copy)  # A process that is stopped during the long check leaves no file.
             load = MachineLoad()
             pace(connection, lambda: READING_SHARE * load.working_share())
-            return not problem_in(connection) and not miscount(connection, datadir)
+            return not verify(connection, datadir).problem
     except (OSError, sqlite3.Error):
         return False
     finally:
@@ -103,35 +112,54 @@ def has_healthy_copy(path: str, datadir: str) -> bool:
 def audit_in_place(path: str, datadir: str) -> DatabaseAuditResult:
     """Works like audit(), but makes the writers wait."""
     try:
-        connection = retry_while_busy(lambda: connect(path), time.sleep)
-        try:
-            # Writers have to wait for each of these checks, so the checks run in separate transactions.
-            damage = retry_while_busy(lambda: problem_in(connection), time.sleep)
-            if damage:
-                return DatabaseAuditResult(damage=damage)
-            return DatabaseAuditResult(
-                miscount=retry_while_busy(lambda: _miscount_now(connection, datadir), time.sleep)
-            )
-        finally:
-            connection.close()
+        with closing(retry_while_busy(lambda: connect(path), time.sleep)) as connection:
+            return verify(connection, datadir)
     except sqlite3.Error as error:
-        if is_corrupt(error):
+        if shows_damage(error):
             return DatabaseAuditResult(damage=str(error))
         raise
 
 
-def _miscount_now(connection: Connection, datadir: str) -> str:
-    # Without one transaction, a row that arrives between the queries would look like a miscount.
-    with read_transaction(connection):
-        return miscount(connection, datadir)
+def verify(connection: Connection, datadir: str) -> DatabaseAuditResult:
+    """Works like audit() on an open connection, but also raises the errors for which shows_damage() is true.
+
+    Writers have to wait for each check, so the checks run in separate transactions unless the caller has begun one.
+    """
+
+    def result_of(check: Callable[[Connection, str], object]) -> str:
+        def attempt() -> object:
+            with read_transaction(connection):
+                return check(connection, datadir)
+
+        return str(retry_while_busy(attempt, time.sleep) or "")
+
+    if (damage := retry_while_busy(lambda: problem_in(connection), time.sleep)) or result_of(is_old):
+        return DatabaseAuditResult(damage=damage)
+    for check in (schema_problem, validation.settings_problem, _rows_problem, validation.bookkeeping_problem):
+        if damage := result_of(check):
+            return DatabaseAuditResult(damage=damage)
+    return DatabaseAuditResult(miscount=result_of(miscount))
+
+
+def shows_damage(error: sqlite3.Error) -> bool:
+    """Returns whether one of our statements has failed because of what the file contains."""
+    return is_corrupt(error) or (getattr(error, "sqlite_errorcode", None) or 0) & 0xFF in _FAILED_STATEMENT
+
+
+def _rows_problem(connection: Connection, datadir: str) -> str:
+    return validation.rows_problem(connection, datadir, has_sums=sums.exist(connection))
 
 
 def miscount(connection: Connection, datadir: str) -> str:
-    """Describes the first count that differs from the rows. Returns "" if all counts are correct."""
+    """Describes the first count or current row that differs from the rows. Returns "" if all are correct."""
+    return _wrong_count(connection, datadir) or (current.mismatch(connection) if current.is_derived(connection) else "")
+
+
+def _wrong_count(connection: Connection, datadir: str) -> str:
     is_account = datadir == ACCOUNTS
     rows, stats, _ = _COUNTED[is_account]
     counted, stored = _counted(connection, *rows), _usage(connection, stats)
-    for index in sorted(counted.keys() | stored.keys()):
+    for index in sorted(counted.keys() | stored.keys(), key=str):
         zeros = (0,) * (3 if is_account else 2)
         if counted.get(index, zeros) != stored.get(index, zeros):
             return f"policy {index}: {stored.get(index)} kept, {counted.get(index)} counted"
@@ -139,7 +167,7 @@ def miscount(connection: Connection, datadir: str) -> str:
         kept = tuple(value or 0 for value in connection.execute(_TOTALS).fetchone() or ())
         if kept != _total(counted):
             return f"account: {kept} kept, {_total(counted)} counted"
-    return current.mismatch(connection) if current.is_derived(connection) else ""
+    return ""
 
 
 def recount(connection: Connection, datadir: str) -> None:
@@ -159,23 +187,73 @@ def recount(connection: Connection, datadir: str) -> None:
         current.derive(connection)
 
 
-def reindex(connection: Connection, kind: DatabaseKind) -> str:
-    """Rebuilds the indexes of a damaged file, inside a transaction. Returns the remaining problem, or ""."""
-    if _hash_of_rows(connection, kind) != connection.execute(f"SELECT hash FROM {kind.stat_table}").fetchone()[0]:
-        return "rows are missing"
+def reindex(connection: Connection, kind: DatabaseKind, give_up: Callable[[bytes], None] | None = None) -> str:
+    """Rebuilds all that is derived in a damaged file, inside a transaction. Returns the remaining problem, or "".
+
+    Nothing is changed if a problem remains.
+
+    give_up: With it, damaged rows are no obstacle. Those that can be found are removed, and it is called with them.
+    """
+    datadir = kind.datadir
+    if problem := schema_problem(connection, datadir, of_tables=True) or validation.settings_problem(
+        connection, datadir
+    ):
+        return problem
+    has_sums = sums.exist(connection)
+    # A damaged index is read only if that is necessary, because SQLite refuses all changes after such an error.
+    is_confirmed = not _doubt_about_rows(connection, datadir, has_sums)
+    entries = [] if is_confirmed else damaged_rows.differing_entries(connection, datadir)
+    connection.execute("SAVEPOINT rebuild")
     connection.execute("REINDEX")
+    drop_derived(connection)
+    removed = None
+    if (problem := _restore_rows(connection, datadir, entries, has_sums)) and give_up is not None:
+        row_ids = [*validation.invalid_rows(connection, datadir), *(each.row_id for each in entries)]
+        problem, removed = "", damaged_rows.remove_rows(connection, datadir, row_ids)
+    if not problem:
+        _derive(connection, kind, has_sums)
+        problem = verify(connection, datadir).problem
+    if problem:
+        connection.execute("ROLLBACK TO rebuild")
+    elif give_up is not None and removed is not None:
+        give_up(removed)
+    return problem
+
+
+def _restore_rows(connection: Connection, datadir: str, entries: list[damaged_rows.IndexEntry], has_sums: bool) -> str:
+    """Returns "" if the rows are confirmed, either as they are or with the values that the index has for them."""
+    if not entries:  # Wrong counts alone do not refute the rows.
+        return validation.rows_problem(connection, datadir, has_sums=has_sums, is_exact=False)
+    connection.execute("SAVEPOINT restore")
+    damaged_rows.adopt_entries(connection, datadir, entries)
+    if problem := _doubt_about_rows(connection, datadir, has_sums):
+        connection.execute("ROLLBACK TO restore")
+    return problem
+
+
+def _doubt_about_rows(connection: Connection, datadir: str, has_sums: bool) -> str:
+    """Without sums, only the counts show which of two deletion flags is right."""
+    problem = validation.rows_problem(connection, datadir, has_sums=has_sums, is_exact=False)
+    return problem or _wrong_count(connection, datadir)
+
+
+def _derive(connection: Connection, kind: DatabaseKind, has_sums: bool) -> None:
+    """Completes a database that has only its tables."""
+    datadir, table = kind.datadir, validation.ROW_TABLES[kind.datadir]
+    connection.execute(f"UPDATE {kind.stat_table} SET hash = ?", (validation.hash_of_rows(connection, datadir),))
+    if not validation.has_valid_sync_points(connection):
+        for points in (INCOMING, OUTGOING):
+            connection.execute(f"DELETE FROM {points}")
+    if validation.sequence_problem(connection, datadir):
+        connection.execute("DELETE FROM sqlite_sequence WHERE name = ? OR typeof(seq) != 'integer'", (table,))
+        connection.execute(f"INSERT INTO sqlite_sequence SELECT ?, max(ROWID) FROM {table} HAVING count(*)", (table,))
+    create_derived(connection, datadir)
+    recount(connection, datadir)
+    if has_sums:
+        sums.create(connection, datadir)
     _merge_duplicates(connection, kind)
     if current.is_derived(connection):
-        current.derive(connection)  # The triggers have relied on the damaged index.
-    return problem_in(connection)
-
-
-def _hash_of_rows(connection: Connection, kind: DatabaseKind) -> str:
-    """Computes the replication hash that the triggers would have produced for the existing rows."""
-    found = NO_HASH
-    for name, text in connection.execute(_HASHED[kind.datadir == ACCOUNTS]):
-        found = chexor(found, name, text)
-    return found
+        current.derive(connection)  # The duplicates have misled the triggers.
 
 
 def _merge_duplicates(connection: Connection, kind: DatabaseKind) -> None:
