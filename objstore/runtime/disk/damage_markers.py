@@ -45,6 +45,9 @@ class DamageMarkers:
         """Returns the sorted names of the markers of one hash."""
         return _names(self._directory(hash_hex)) if self.exist() else []
 
+    def path(self, hash_hex: str, name: str) -> str:
+        return f"{self._directory(hash_hex)}/{name}"
+
     def with_prefix_of(self, hash_hex: str) -> dict[str, list[str]]:
         """Returns the names of the markers of each hash that has the same prefix."""
         if not self.exist():
