@@ -18,7 +18,7 @@ from objstore.authz.policy.actions import LOCK_ACTIONS, SWIFT_ACL_ACTIONS
 from objstore.authz.request_parser import visible_container, visible_path
 from objstore.authz.swift_acl import ContainerAcl, parse
 from objstore.core.activity.access_log import LOGGING_SYSMETA
-from objstore.core.errors import InvalidName
+from objstore.core.errors import Damaged, InvalidName
 from objstore.core.info import ContainerInfo
 from objstore.core.names import text_of
 from objstore.http.status import HTTPStatus
@@ -35,6 +35,7 @@ from objstore.http.wsgi.environ import (
     InfoService,
     client_path_of,
 )
+from objstore.http.wsgi.errors import damaged
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.request_notes import REQUEST_NOTES, RequestNotes, notes_of
 from objstore.http.wsgi.response import Response, page
@@ -82,6 +83,8 @@ def _denial(request: Request, acl: str | None, info: ContainerInfo | None, is_pr
         refused = bucket_rules.denial_by_session(request, policy, principal)
         if refused is not None:
             return refused
+    if info is not None and info.is_damaged:  # Its ACL and its policy are unknown.
+        return damaged(Damaged("The bucket"))
     access = _access_settings(environ, info)
     if principal is not None:
         return _denial_of_principal(request, principal, access, acl)

@@ -6,7 +6,7 @@ recorded with the database (report_state.py). If a report is lost, because a wor
 down, the record still differs, and the updater finds the container. No task runs while nothing changes.
 
 Like the updater, this module does not report a container on a handoff. It may be stale, and the account cannot tell
-older counts from newer ones.
+older counts from newer ones. The same goes for an incomplete replica (db/damage.py).
 """
 
 from __future__ import annotations
@@ -142,6 +142,8 @@ class CountReporter:
             began_s = green.monotonic()
             with self._logging_errors(path):
                 if not self._is_closed and not self._is_handoff(path.device, int(path.partition)):
+                    if broker.database.loss():
+                        continue
                     if needs_report(info := summarized_stat(broker) or self._forward_and_read(path, broker)):
                         due[broker] = path, info
             self._rest(green.monotonic() - began_s)

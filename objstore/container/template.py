@@ -18,6 +18,7 @@ from objstore.db.container import schema
 from objstore.db.container.broker import ContainerBroker, ContainerStat, insert_stat, new_replica_id
 from objstore.db.location import CONTAINERS
 from objstore.db.replication.summary import read_overview, store
+from objstore.db.saved_settings import settings_of_stat
 from objstore.db.sql import Connection
 
 CAN_COPY = hasattr(Connection, "serialize")
@@ -57,7 +58,7 @@ class ContainerTemplate:
             broker.database.shared.fs.write(fd, image)
             store(path, os.fstat(fd).st_ino, overview)
 
-        return overview.stat if broker.database.create_file(fill) else None
+        return overview.stat if broker.database.create_file(fill, settings_of_stat(overview.stat, -1)) else None
 
     @cached_property
     def _connection(self) -> Connection:

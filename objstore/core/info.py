@@ -27,6 +27,7 @@ class AccountInfo:
     meta, sysmeta: The metadata by lower-case name, without its prefix.
     policy_usage: The counts under the keys <policy>-bytes-used, -object-count and -container-count, where <policy> is
     the policy's name in lower case.
+    is_damaged, lacks_rows: As in ContainerInfo.
     """
 
     status: int
@@ -37,6 +38,8 @@ class AccountInfo:
     sysmeta: Mapping[str, str] = field(default_factory=lambda: _EMPTY)
     really_exists: bool = True
     policy_usage: Mapping[str, int] = field(default_factory=lambda: _UNUSED)
+    is_damaged: bool = False
+    lacks_rows: bool = False
 
     @property
     def exists(self) -> bool:
@@ -54,6 +57,8 @@ class ContainerInfo:
     shard_generation: The generation of its shard ranges, which sorts as text, or "" unless objstore has sharded it.
     entry_count: All live rows, including noncurrent versions and delete markers. It is at least object_count.
     is_unused: All replicas have responded, and none has a database of this name.
+    is_damaged: The status is 503, because too many replicas have lost the database.
+    lacks_rows: The settings are known, but too many replicas have lost rows. The counts then mean nothing.
     """
 
     status: int
@@ -73,6 +78,8 @@ class ContainerInfo:
     shard_generation: str = ""
     entry_count: int = 0
     is_unused: bool = field(default=False, compare=False)
+    is_damaged: bool = False
+    lacks_rows: bool = False
 
     def __post_init__(self) -> None:
         if self.entry_count < self.object_count:

@@ -14,6 +14,7 @@ The account and container brokers are built on this module. It keeps these rules
 - A *preview* merges the pending rows in a transaction that is rolled back, so it writes nothing. It serves a view while
   few rows are pending, and any query on a full drive. A logged change is a preview whose effect is appended as records.
 - If SQLite or a missing stat row shows that a database is damaged, it is quarantined at once and Corrupt is raised.
+- Every change of the settings is then written to their second copy (db/second_copy.py), without a sync.
 - While a partition power is raised, a database may be in the partition of another power, and may move at any time
   (replication/databases/relocation.py). An instance from Databases.at() that finds no file follows it, and tries again.
 - The event loop only queues work and waits for it. Every system call runs in a thread of the drive
@@ -42,6 +43,8 @@ from objstore.core.errors import (
     LockTimeout,
     NotFound,
 )
+from objstore.core.stored_formats import CHECKSUMS_FORMAT
+from objstore.db import damage, second_copy
 from objstore.db.connection import (
     BUSY_TIMEOUT_S,
     CACHE_KIB,
@@ -66,6 +69,7 @@ from objstore.db.pending import records as pending
 from objstore.db.pending.group_commit import AppendGroups
 from objstore.db.pending.tail import Tail, Tails
 from objstore.db.quarantine import quarantine
+from objstore.db.second_copy import SavedSettings
 from objstore.db.sql import Connection
 from objstore.runtime import green
 from objstore.runtime.concurrency.background_steps import REPAIR_FLOOR, BackgroundSteps
@@ -99,6 +103,7 @@ PREVIEW_BYTES_MAX = 8192
 PREVIEWS_PER_MERGE_BYTES = 24_576
 """A merge starts in the background when previews have read this much, and have thus cost about as much as it will."""
 _PREVIEW_COST_BYTES = 512
+_LOST = damage.Loss.SETTINGS
 
 REMEMBERED = 4096
 """The number of Database objects that a process caches."""
@@ -126,9 +131,11 @@ class Databases:
         *,
         idle_connections: int = IDLE_CONNECTIONS,
         prefers_repair: bool = False,
+        stored_format: int = 4,
     ) -> None:
         """`fs` performs file changes, from the event loop and from native threads. Tests pass one that fails."""
         self.kind = kind
+        self.stored_format = stored_format
         self.logger = logger
         self.fs = fs or GreenFs()
         self._evicted: deque[Handle] = deque()
@@ -144,6 +151,11 @@ class Databases:
         self.syncs_directory = leaves_directory_unsynced()
         self._known: dict[tuple[str, str, str], Database] = {}
         IDLE_RESOURCES.add(self)
+
+    @property
+    def creates_copies(self) -> bool:
+        """Whether databases gain a second copy of their settings. Every process updates those that exist."""
+        return self.stored_format >= CHECKSUMS_FORMAT
 
     def at(self, device_path: str, partition: str, hash_hex: str) -> Database:
         """Returns the database in this partition or, if there is none, in its partition under another power."""
@@ -177,7 +189,9 @@ class Databases:
 class Database:
     """A database that may or may not exist. An instance is cheap to create and keeps no file open."""
 
-    __slots__ = ("shared", "location", "derived", "_follows", "_key", "_begun", "_merged", "_previewed_bytes")
+    __slots__ = (
+        "shared", "location", "derived", "verified", "_follows", "_key", "_begun", "_merged", "_previewed_bytes",
+    )  # fmt: skip
 
     def __init__(self, shared: Databases, location: Location, *, follows: bool = False) -> None:
         self._follows = follows
@@ -186,6 +200,8 @@ class Database:
         self.location = location
         # An immutable value that the broker has computed from the rows, and checks before it uses it again.
         self.derived: Any = None
+        # The signature of the file when it last agreed with the second copy of its settings (db/losses.py).
+        self.verified: tuple[str, int, int, int] | None = None
         # The number of transactions that this instance has begun, and that of the last one which it has committed.
         self._begun = self._merged = 0
         self._previewed_bytes = 0
@@ -210,6 +226,10 @@ class Database:
         """Calls Location.current() in a thread of the drive."""
         files = self.files()
         return files[-1] if files else None
+
+    def loss(self) -> damage.Loss:
+        """Returns what the replica's markers say. Unlike losses.inspect(), this looks for no unmarked loss."""
+        return self.read_in_thread(damage.loss_of, self.shared.fs, self.location)
 
     def read_in_thread(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Calls a function that only reads from the database's drive, in one of the drive's threads."""
@@ -291,11 +311,14 @@ class Database:
                 return self._query(call, None, False)
         return self._query(call, None, True)
 
-    def log(self, function: Callable[[Connection], tuple[T, Sequence[bytes] | None]]) -> T:
+    def log(
+        self, function: Callable[[Connection], tuple[T, Sequence[bytes] | None]], *, changes_settings: bool = False
+    ) -> T:
         """Works like write(), but usually makes the change durable by an append, with one sync instead of five.
 
         function: Returns its result, and the pending records whose merge has the same effect as the function. If it
         returns None for these, or if a merge is due, it is called again in a transaction that is committed.
+        changes_settings: Whether the records must also reach the second copy.
         """
         shared, location = self.shared, self.location
         synced_bytes = shared.tails.synced_bytes(location)
@@ -307,6 +330,10 @@ class Database:
                     raise _NeedsWrite(is_old=False)
                 if records:
                     _append_at(shared.fs, location, kept, records)
+                if records and changes_settings and (saved := second_copy.read(shared.fs, location)) is not None:
+                    if (settings := shared.kind.read_settings(handle.connection, saved)) is not None:
+                        # The ROWIDs of a preview are not committed.
+                        self.update_copy(settings._replace(id=saved.id, max_row=saved.max_row))
                 return value
 
             return self._preview(change, synced_bytes, used)
@@ -398,13 +425,20 @@ class Database:
 
         Raises InsufficientStorage or OSError.
         """
-        return self.create_file(lambda fd, path: _fill(path, initialize))
+        is_created = self.create_file(lambda fd, path: _fill(path, initialize))
+        if is_created and self.shared.creates_copies:
+            with suppress(NotFound, LockTimeout, InsufficientStorage):
+                self.write(lambda connection: None)  # It writes the second copy.
+        return is_created
 
-    def create_file(self, fill: Callable[[int, str], None]) -> bool:
-        """Works like create(). fill() gets the descriptor and the path of an empty file, in a native thread."""
+    def create_file(self, fill: Callable[[int, str], None], settings: SavedSettings | None = None) -> bool:
+        """Works like create(). fill() gets the descriptor and the path of an empty file, in a native thread.
+
+        settings: Those of the file, for their second copy.
+        """
         with self.shared.gates.held(self.location.directory, LOCK_TIMEOUT_S), disk_errors(self.location.device):
             try:
-                return self.shared.threads.run_short(self.location.device_path, self._create, fill)
+                return self.shared.threads.run_short(self.location.device_path, self._create, fill, settings)
             except Exception as error:  # Every error is translated and raised again.
                 raise self._translate_error(error, self.location.new_path) from error
 
@@ -577,6 +611,13 @@ class Database:
 
     # The following methods run in a native thread.
 
+    def update_copy(self, settings: SavedSettings) -> None:
+        """Writes durable settings to their second copy, unless the database has been removed or moved since."""
+        fs, location = self.shared.fs, self.location
+        with suppress(FileNotFoundError), fs.lock(location.lock_path, LOCK_TIMEOUT_S):
+            if location.files():
+                second_copy.update(fs, location, settings)
+
     def _read(
         self,
         function: Callable[[Handle], T],
@@ -689,8 +730,11 @@ class Database:
         connection.execute(f"PRAGMA cache_size = -{WRITE_CACHE_KIB}")
         try:
             keep_journal(connection, handle.path)
+            saved = self._check_rows(connection)
             skipped = self._catch_up(handle, pending_data)
             value = function(connection)
+            has_copy = saved is not None or self.shared.creates_copies
+            settings = self.shared.kind.read_settings(connection, saved) if has_copy else None
             retry_while_busy(lambda: connection.execute("COMMIT"), time.sleep)
         except BaseException:
             if connection.in_transaction:
@@ -701,7 +745,18 @@ class Database:
         if self.shared.syncs_directory:
             self.shared.fs.sync_directory(self.location.directory)
         self.location.note_change()
+        if settings is not None and settings != saved:
+            self.update_copy(settings)
         return value, skipped
+
+    def _check_rows(self, connection: Connection) -> SavedSettings | None:
+        """Returns the second copy, and marks a file that is older, before new rows could hide that."""
+        fs, location = self.shared.fs, self.location
+        saved = second_copy.read(fs, location)
+        settings = saved and self.shared.kind.read_settings(connection, saved)
+        if saved and settings and not settings.has_rows_of(saved) and damage.loss_of(fs, location) is not _LOST:
+            damage.mark(fs, location, _LOST)
+        return saved
 
     def _catch_up(self, handle: Handle, pending_data: bytes) -> int:
         """Migrates the schema and merges the pending rows. Returns the number of unreadable records."""
@@ -713,7 +768,7 @@ class Database:
             kind.merge_rows(connection, rows)
         return skipped
 
-    def _create(self, fill: Callable[[int, str], None]) -> bool:
+    def _create(self, fill: Callable[[int, str], None], settings: SavedSettings | None) -> bool:
         fs, location = self.shared.fs, self.location
         changed = fs.create_directories(location.directory)
         fd, temporary = fs.open_temporary(location.directory, suffix=".db.tmp")
@@ -727,7 +782,11 @@ class Database:
             with fs.lock(location.lock_path, LOCK_TIMEOUT_S):
                 if location.current() is not None or (self._follows and location.elsewhere()):
                     return False
+                if second_copy.has_vanished(location) and not damage.marker_times(fs, location):
+                    damage.mark(fs, location, damage.Loss.SETTINGS)  # The new file must not hide that.
                 fs.rename_durable(temporary, location.new_path)
+                if settings is not None and self.shared.creates_copies:
+                    second_copy.update(fs, location, settings)
         finally:
             fs.unlink(temporary)
         location.note_change()

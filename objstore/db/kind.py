@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from objstore.db.second_copy import SavedSettings
 from objstore.db.sql import Connection
 
 
@@ -21,6 +22,7 @@ class DatabaseKind:
     needs_migration: Returns whether tables or columns of newer releases are missing.
     migrate: Adds those tables and columns inside an open transaction.
     is_costly: Returns whether a merge of these rows has to read the whole table.
+    read_settings: Returns what the second copy should hold, given what it holds.
     """
 
     datadir: str
@@ -31,3 +33,4 @@ class DatabaseKind:
     needs_migration: Callable[[Connection], bool]
     migrate: Callable[[Connection], None]
     is_costly: Callable[[Connection, Sequence[Any]], bool] = lambda connection, rows: False
+    read_settings: Callable[[Connection, SavedSettings | None], SavedSettings | None] = lambda connection, known: None

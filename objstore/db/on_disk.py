@@ -103,6 +103,10 @@ def contents_of(signatures: Iterable[tuple[Location, FileSignature | None]]) -> 
     return hashlib.blake2b(repr(seen).encode(), digest_size=16).digest()
 
 
+def is_hash(name: str) -> bool:
+    return _HASH.fullmatch(name) is not None
+
+
 def _is_partition(name: str) -> bool:
     return name.isascii() and name.isdigit() and (name == "0" or name[0] != "0")
 

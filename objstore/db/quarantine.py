@@ -1,7 +1,7 @@
 """Quarantine of a corrupt database: its directory moves to <device>/quarantined/, where no server reads it.
 
-Nothing is deleted, so an operator can inspect the files. Replication then restores a complete copy. See
-doc/formats/databases.md.
+Nothing is deleted, so an operator can inspect the files. The replica stays incomplete (db/damage.py) until it has been
+restored. See doc/formats/databases.md.
 """
 
 from __future__ import annotations
@@ -10,12 +10,16 @@ import errno
 import os
 import uuid
 
+from objstore.db import damage
 from objstore.db.location import Location
 from objstore.runtime.disk.fs import Fs
 
 
 def quarantine(fs: Fs, location: Location) -> str | None:
     """Moves a database's directory durably. Returns the new path, or None if another process has already moved it."""
+    if not os.path.isdir(location.directory):
+        return None
+    damage.mark(fs, location, damage.Loss.SETTINGS)
     target_parent = f"{location.device_path}/quarantined/{location.datadir}"
     fs.make_directories(target_parent)
     target = f"{target_parent}/{location.hash}"

@@ -24,6 +24,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
 from objstore.db.database import Database, Databases
 from objstore.db.kind import DatabaseKind
+from objstore.dbserver.incomplete import guarded
 from objstore.dbserver.settings import DatabaseServerSettings
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.dispatch import BackendApp, Handler
@@ -82,7 +83,9 @@ class DatabaseServer:
             policies=cluster.policies,
             limits=cluster.limits,
             devices=GuardedDevices(settings.devices, settings.mount_check),
-            databases=Databases(kind, logger, prefers_repair=cluster.prefers_repair),
+            databases=Databases(
+                kind, logger, prefers_repair=cluster.prefers_repair, stored_format=cluster.stored_format
+            ),
             clock=clock,
             leases=leases.create(),
             votes=SyncStateStore(settings.devices, settings.recon_cache_path, kind.datadir, clock),
@@ -133,21 +136,19 @@ class DatabaseServer:
         own_handlers = {**(own_handlers or {}), PROBE: DriveProbeHandler(self.devices, self.settings.fallocate_reserve)}
         app = BackendApp(
             self.databases.kind.server,
-            {
-                method: self._with_sync_state(method, self._with_leases(method, handler))
-                for method, handler in handlers.items()
-            },
+            {method: self._wrapped(method, handler) for method, handler in handlers.items()},
             {"REPLICATE": replicate},
-            own_handlers={
-                method: self._with_sync_state(method, self._with_leases(method, handler))
-                for method, handler in own_handlers.items()
-            },
+            own_handlers={method: self._wrapped(method, handler) for method, handler in own_handlers.items()},
             replication_server=self.settings.replication_server,
             logger=self.databases.logger,
         )
         app.resources.callback(self.devices.close)
         app.resources.callback(self.databases.close)
         return app
+
+    def _wrapped(self, method: str, handler: Handler) -> Handler:
+        complete = guarded(method, handler, self.databases.kind.datadir, self.database)
+        return self._with_sync_state(method, self._with_leases(method, complete))
 
     def _with_sync_state(self, method: str, handler: Handler) -> Handler:
         """Wraps a handler so that it reports whether this replica is in sync, and the primaries

@@ -20,10 +20,10 @@ from urllib.parse import quote
 
 from objstore.config.boot import settings_for
 from objstore.config.settings import Settings, reads, setting, text
-from objstore.core.errors import BadRequest, BodyTooLarge, ClientDisconnected, ClientTooSlow
+from objstore.core.errors import BadRequest, BodyTooLarge, ClientDisconnected, ClientTooSlow, Damaged
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import TRANSACTION_ID, Environ, StartResponse, WSGIApp
-from objstore.http.wsgi.errors import status_of
+from objstore.http.wsgi.errors import damaged, status_of
 from objstore.http.wsgi.response import Response, page, plain
 
 _EXTRA_LENGTH = 32
@@ -81,6 +81,8 @@ class CatchErrors:
         return digits[:_ID_DIGITS]
 
     def _error_response(self, error: Exception, environ: Environ) -> Response:
+        if isinstance(error, Damaged):
+            return damaged(error)
         if isinstance(error, _CLIENTS_FAULT):
             return page(status_of(error) or HTTPStatus.BAD_REQUEST, str(error))
         self._logger.exception(

@@ -6,6 +6,7 @@ hidden versions container and the parts of its S3 multipart uploads.
 
 from __future__ import annotations
 
+from objstore.core.errors import Damaged
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.core.quota import CONTAINER_QUOTA, NO_QUOTA, QuotaAllowance, QuotaUsage, limit_of
@@ -18,16 +19,19 @@ SOURCE = "QUOTA"
 
 
 def remaining_quota(environ: Environ, account: str, container: str) -> QuotaAllowance:
-    """Returns the remaining quota of a container, from fresh usage. Usage is not fetched if it has no quota."""
+    """Returns the remaining quota of a container, from fresh usage. Usage is not fetched if it has no quota.
+
+    Raises Damaged if the usage is unknown.
+    """
     infos: InfoService = environ[INFO]
     meta = infos.container(environ, account, container).meta
     max_bytes, max_objects = limit_of(meta, "quota-bytes"), limit_of(meta, "quota-count")
     if max_bytes is None and max_objects is None:
         return NO_QUOTA
-    info = infos.container(environ, account, container, fresh=True)
+    info = _counted(infos.container(environ, account, container, fresh=True))
     used_bytes, used_count = info.bytes_used, info.entry_count
     if info.sysmeta.get("versions-container"):
-        hidden = infos.container(environ, account, versions_container(container), fresh=True)
+        hidden = _counted(infos.container(environ, account, versions_container(container), fresh=True))
         used_bytes += hidden.bytes_used
         # Most objects are symlinks to a version in the hidden container, and the pair counts as one object.
         used_count = max(used_count, hidden.object_count)
@@ -37,9 +41,10 @@ def remaining_quota(environ: Environ, account: str, container: str) -> QuotaAllo
 
 
 def hidden_bytes(environ: Environ, path: ClientPath, *, fresh: bool) -> int:
-    """Returns the size of a bucket's uploads in progress and of the parts of its objects."""
+    """Returns the size of a bucket's uploads in progress and of the parts of its objects. Raises Damaged."""
     infos: InfoService = environ[INFO]
-    return infos.container(environ, path.account or "", hidden_container(path.container or ""), fresh=fresh).bytes_used
+    hidden = infos.container(environ, path.account or "", hidden_container(path.container or ""), fresh=fresh)
+    return _counted(hidden).bytes_used
 
 
 def freed_by_upload(app: WSGIApp, environ: Environ, info: ContainerInfo) -> QuotaUsage:
@@ -52,6 +57,12 @@ def freed_by_upload(app: WSGIApp, environ: Environ, info: ContainerInfo) -> Quot
         response = _head(app, environ, "symlink=get")
     size = response.headers.get("content-length", "")
     return QuotaUsage(int(size), 1) if response.is_success and size.isdigit() else QuotaUsage()
+
+
+def _counted(info: ContainerInfo) -> ContainerInfo:
+    if info.is_damaged or info.lacks_rows:
+        raise Damaged("The bucket's listing")
+    return info
 
 
 def _head(app: WSGIApp, environ: Environ, query: str) -> SubResponse:

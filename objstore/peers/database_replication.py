@@ -198,6 +198,12 @@ class DatabasePeers:
         """Makes the peer merge its rows into the file in its tmp/, which then replaces its database."""
         return self._execute(place, ["rsync_then_merge", temporary, final_name], FILE_TIMEOUT_S)
 
+    def mark_incomplete(
+        self, place: DatabaseLocation, *, has_settings: bool, if_missing: bool
+    ) -> CallSucceeded | DatabaseMissing | NodeFailure:
+        """Gives the peer a damage marker. With if_missing, a peer that has the database gets none."""
+        return self._execute(place, ["mark_incomplete", has_settings, if_missing])
+
     def turn(self, place: DatabaseLocation, size_bytes: int = 0) -> AbstractContextManager[bool]:
         """Returns a context manager that holds the turn for sending a large file to the peer's drive.
 

@@ -47,6 +47,7 @@ from objstore.http.wsgi.environ import (
 )
 from objstore.http.wsgi.events import EVENTS
 from objstore.http.wsgi.free_space import lacks_space
+from objstore.http.wsgi.met_damage import met_damage
 from objstore.http.wsgi.moves import MOVES
 from objstore.http.wsgi.readiness import READINESS
 from objstore.http.wsgi.replication_targets import REPLICATION_TARGETS
@@ -208,6 +209,7 @@ class ProxyApp:
 
         def enter(environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
             lacks_space.set(False)
+            met_damage.set(None)
             environ[INFO] = infos
             environ[DELETIONS] = deletions
             environ[EVIDENCE] = evidence

@@ -10,6 +10,9 @@ lease (wire/consistency/lease.py), and a change is acknowledged only after the l
 
 A fetch reads from a quorum of the primaries and uses the newest response. Every acknowledged write has reached one of
 them, so no request sees an ACL that was revoked before it began.
+
+If too many replicas are incomplete (wire/incomplete.py), a second fetch asks only for the settings. Requests that need
+no rows thus continue while a database is rebuilt.
 """
 
 from __future__ import annotations
@@ -21,6 +24,7 @@ from functools import partial
 from urllib.parse import unquote
 
 from objstore.core.entries import ENTRIES_FORMAT, names_entry, stored_name
+from objstore.core.errors import Damaged
 from objstore.core.events.watchers import WATCHED, marks_in
 from objstore.core.http.headers import is_true
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
@@ -29,8 +33,9 @@ from objstore.core.policy import Policy
 from objstore.core.stubs import without_stub
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import LINK_TARGET, VERSION_ID
-from objstore.http.status import HTTPStatus
+from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import TRANSACTION_ID, Environ
+from objstore.http.wsgi.met_damage import met_damage
 from objstore.http.wsgi.request import Request
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy import lock_servers as servers
@@ -53,8 +58,9 @@ from objstore.wire import account_info, container_info
 from objstore.wire.account_update import AccountUpdate
 from objstore.wire.consistency.lease import ABSENT_S, LEASE_S, seconds_leased
 from objstore.wire.container_change import ABANDONED_S
+from objstore.wire.incomplete import LACKS_ROWS, NEEDS_NO_ROWS
 from objstore.wire.object_read import CHANGED
-from objstore.wire.request import RESERVED_TOO, of_policy
+from objstore.wire.request import DAMAGED, RESERVED_TOO, of_policy
 
 MACHINE_LIFE_S = 5.0
 """A change made through another node is seen within this time."""
@@ -105,10 +111,12 @@ class InfoCache:
             life_s = self._services.settings.recheck_account_existence
             found = self._fetched(name, partial(self._fetch_account, environ, account), life_s, fresh)
         assert isinstance(found, AccountInfo)
+        if found.is_damaged:
+            met_damage.set(Damaged("The account"))
         return found
 
     def container(self, environ: Environ, account: str, container: str, *, fresh: bool = False) -> ContainerInfo:
-        """Returns the container's info, which is 404 if its account does not exist.
+        """Returns the container's info, which is 404 if its account is deleted.
 
         fresh: Bypasses the cache, whose object and byte counts are soon outdated.
         """
@@ -119,6 +127,10 @@ class InfoCache:
                 found = self._await_decision(environ, account, container)
         if not account.startswith(self._system_prefix):
             owner = self._cached(f"/{account}", environ) or self.account(environ, account)
+            if owner.status == HTTPStatus.NOT_FOUND and found.exists and self.is_strong:
+                # A deleted account outlasts its containers, so this one has vanished without a marker.
+                met_damage.set(Damaged("The account"))
+                return ContainerInfo(HTTPStatus.SERVICE_UNAVAILABLE, is_damaged=True)
             if owner.status in _CACHED:
                 return ContainerInfo(status=HTTPStatus.NOT_FOUND)
             if WATCHED in owner.sysmeta and (marks := marks_in(owner.sysmeta, self._services.clock.now().seconds)):
@@ -138,6 +150,8 @@ class InfoCache:
             fetch = partial(self.container_now, environ, account, container)
             found = self._fetched(name, fetch, life_s, fresh, creator)
         assert isinstance(found, ContainerInfo)
+        if found.is_damaged:
+            met_damage.set(Damaged("The bucket"))
         return found
 
     def container_with_rows(self, environ: Environ, account: str, container: str) -> ContainerInfo:
@@ -454,6 +468,13 @@ class InfoCache:
         read = services.read_database(
             place, request, with_rows=with_rows, answers_required=required, use_replication=replicated
         )
+        if read.is_damaged:
+            if not with_rows and NEEDS_NO_ROWS not in more:
+                status, found = self._head(environ, place, query, more=[*more, NEEDS_NO_ROWS])
+                if is_success(status):
+                    return status, {**found, LACKS_ROWS: "yes"}
+            services.note_damage(place)
+            return read.status, {DAMAGED: "yes"}
         if read.winner is None:
             is_unused = isinstance(read, DatabaseQuorumRead) and read.has_found_no_database
             return read.status, read.heads.get(read.status, {}) | ({container_info.UNUSED: "yes"} if is_unused else {})

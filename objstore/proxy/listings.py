@@ -115,6 +115,8 @@ def _fetch_by_quorum(services: Services, request: Request, place: RingLocation, 
         if isinstance(read, DatabaseQuorumRead) and read.is_unrepaired:
             return _fetch_unrepaired(services, request, place, backend)
         if read.winner is None:
+            if read.is_damaged:
+                services.note_damage(place)
             status = read.status
             kept = {name: value for name, value in read.heads.get(status, {}).items() if name.startswith("x-")}
             return failure(status, kept)

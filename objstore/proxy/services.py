@@ -20,11 +20,12 @@ from objstore.config.cluster import Cluster
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.joint_quorum import replica_slots_of
 from objstore.consistency.quorum import majority, required_replicas
-from objstore.core.errors import UnknownPolicy
+from objstore.core.errors import Damaged, UnknownPolicy
 from objstore.core.http.headers import is_true, title
 from objstore.core.names import SHARDS_PREFIX, quoted
 from objstore.core.policy import ErasureScheme, Policy
 from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.met_damage import met_damage
 from objstore.peers.exchange import BackendCaller, BackendRequest, LocalReader, Pool
 from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.proxy.nodes.error_limit import ErrorLimiter
@@ -47,6 +48,7 @@ from objstore.wire.consistency.lease import LEASE_S, LESSEE
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.consistency.times import TIMES, WANTS_DIGEST
 from objstore.wire.expiry_queue import ExpiryQueue
+from objstore.wire.incomplete import NEEDS_NO_ROWS
 
 _LOCATIONS_CACHED = 1024
 REPLICATED = "replication"
@@ -276,6 +278,10 @@ class Services:
             answers_required = majority(len(place.primaries))
         return self.read(place, request, answers_required=answers_required, use_replication=use_replication)
 
+    def note_damage(self, place: RingLocation) -> None:
+        """Makes a database whose read is_damaged the cause of the request's 503."""
+        met_damage.set(Damaged("The account" if place.ring is self.rings.account.current else "The bucket"))
+
     def counted_members(self, place: RingLocation) -> Sequence[ReplicaLocation]:
         """Returns the members of a database whose rows count.
 
@@ -295,7 +301,7 @@ class Services:
 
     def _read_members(self, place: RingLocation) -> None:
         started_s = self.clock.monotonic()
-        read = self.read_database(place, BackendRequest("HEAD", place.path, [("Host", "localhost")]))
+        read = self.read_database(place, BackendRequest("HEAD", place.path, [("Host", "localhost"), NEEDS_NO_ROWS]))
         if read.winner is not None:
             read.winner.discard()
         if len(self._refreshed_s) >= _LOCATIONS_CACHED:
@@ -321,7 +327,7 @@ class Services:
 
     def _in_sync_of_pair(self, place: RingLocation) -> Set[int]:
         """Queries both members of a database's shared slot, and returns the indexes of those that are in sync."""
-        calls = self.primary_calls(place, BackendRequest(TIMES, place.path, []), use_replication=False)
+        calls = self.primary_calls(place, BackendRequest(TIMES, place.path, [NEEDS_NO_ROWS]), use_replication=False)
         in_sync = InSyncReplicas(calls.seats)
         try:
             for member in sorted(calls.seats.pair):

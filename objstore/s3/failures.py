@@ -5,10 +5,11 @@ from __future__ import annotations
 import logging
 
 from objstore.core.activity.redaction import abbreviated
-from objstore.core.errors import BadRequest, BodyTooLarge, ClientDisconnected, ClientTooSlow
+from objstore.core.errors import BadRequest, BodyTooLarge, ClientDisconnected, ClientTooSlow, Damaged, RetryNeeded
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.met_damage import met_damage
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
 from objstore.s3.protocol.documents import document
@@ -52,8 +53,11 @@ def s3_error_of(environ: Environ, error: Exception) -> S3Error:
 
 
 def _shown_error(environ: Environ, error: Exception) -> S3Error:
+    if isinstance(error, Damaged | RetryNeeded):
+        return S3Error("ServiceUnavailable", str(error))
     if isinstance(error, S3Error):
-        return error
+        cause = met_damage.get() if error.code == "ServiceUnavailable" else None
+        return error if cause is None else S3Error(error.code, str(cause), error.fields, error.headers)
     if isinstance(error, ClientDisconnected | ClientTooSlow):
         return S3Error("RequestTimeout")
     if isinstance(error, BodyTooLarge):

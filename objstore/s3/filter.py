@@ -17,6 +17,7 @@ from typing import Any
 from objstore.authz.access_keys import AccessKeys, CombinedAccessKeys, is_signed
 from objstore.config.boot import settings_for
 from objstore.config.settings import reads
+from objstore.core.errors import Damaged, RetryNeeded
 from objstore.core.http.headers import NO_ROUTE, lowered, title
 from objstore.core.memo import by_name
 from objstore.core.snapshots import parse_alias
@@ -104,7 +105,7 @@ class S3:
         names: BucketNames | None = environ.get(keys.BUCKET_NAMES)
         # With domain_remap the host may name an account, and the path one of its containers that is a bucket as well.
         is_ambiguous = capabilities.is_registered("domain_remap") or _may_be_for_endpoint(environ)
-        if bucket is not None or (not is_ambiguous and names is not None and names.owner(environ, name) is not None):
+        if bucket is not None or (not is_ambiguous and names is not None and _has_owner(names, environ, name)):
             return self._serve(environ, start_response, bucket)
         return self._serve_if_unrouted(environ, start_response, None)
 
@@ -300,3 +301,11 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
         **({} if settings.website_domain else {"websites": False}),
     )
     return lambda app: S3(app, settings)
+
+
+def _has_owner(names: BucketNames, environ: Environ, bucket: str) -> bool:
+    """Returns False if that is unknown. The S3 operation then reports it, unless another filter has the path."""
+    try:
+        return names.owner(environ, bucket) is not None
+    except (Damaged, RetryNeeded):
+        return False

@@ -9,13 +9,14 @@ for names.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from typing import Any
 
 from objstore.authz import swift_acl
 from objstore.authz.bucket_access import OBJECT_ACL, bucket_access
 from objstore.authz.s3_acl import owner_of, stored_grants
 from objstore.core.bucket_naming import HEADER, Naming
-from objstore.core.errors import InvalidName
+from objstore.core.errors import Damaged, InvalidName, RetryNeeded
 from objstore.core.http.headers import environ_key, title
 from objstore.core.info import ContainerInfo
 from objstore.http.status import is_success
@@ -75,8 +76,9 @@ def claim_for_upload(call: S3Call, stored: Mapping[str, str]) -> None:
     grants = stored_grants(stored[_OBJECT_ACL]) if _OBJECT_ACL in stored else None
     if grants is not None and _needs_name(call, grants.grantees):
         names: BucketNames = call.environ[keys.BUCKET_NAMES]
-        if _is_valid(call.bucket) and names.owner(call.environ, call.bucket) is None:  # Usually a cached result.
-            _claim(call.environ, call.account, call.bucket)
+        with suppress(Damaged, RetryNeeded):
+            if _is_valid(call.bucket) and names.owner(call.environ, call.bucket) is None:  # Usually a cached result.
+                _claim(call.environ, call.account, call.bucket)
 
 
 def _needs_name(call: S3Call, grantees: Iterable[str]) -> bool:

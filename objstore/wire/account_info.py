@@ -22,6 +22,8 @@ from objstore.core.http.headers import is_true, title
 from objstore.core.info import AccountInfo
 from objstore.core.names import wsgi_of
 from objstore.wire.header_values import Header, count, headers_with_prefix
+from objstore.wire.incomplete import LACKS_ROWS
+from objstore.wire.request import DAMAGED
 
 STATUS = "x-account-status"
 DELETED: Mapping[str, str] = {STATUS: "Deleted"}
@@ -57,4 +59,6 @@ def decode(status: int, headers: Mapping[str, str]) -> AccountInfo:
         meta=headers_with_prefix(headers, "x-account-meta-"),
         sysmeta=headers_with_prefix(headers, "x-account-sysmeta-"),
         policy_usage={name: count(headers, f"{_OF_POLICY}{name}") for name in headers_with_prefix(headers, _OF_POLICY)},
+        is_damaged=DAMAGED in headers,
+        lacks_rows=LACKS_ROWS in headers,
     )

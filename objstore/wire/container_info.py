@@ -39,7 +39,8 @@ from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.container_change import POSTED
 from objstore.wire.container_update import UNSHARDED
 from objstore.wire.header_values import count, headers_with_prefix
-from objstore.wire.request import POLICY_INDEX, of_policy
+from objstore.wire.incomplete import LACKS_ROWS
+from objstore.wire.request import DAMAGED, POLICY_INDEX, of_policy
 
 SHARDING_STATE = "x-backend-sharding-state"
 HAS_SHARDS = "x-backend-objstore-has-shards"
@@ -116,6 +117,8 @@ def decode(status: int, headers: Mapping[str, str]) -> ContainerInfo:
         shard_generation=headers.get(SHARD_GENERATION, ""),
         entry_count=count(headers, ENTRY_COUNT),
         is_unused=UNUSED in headers,
+        is_damaged=DAMAGED in headers,
+        lacks_rows=LACKS_ROWS in headers,
     )
 
 

@@ -71,6 +71,7 @@ KINDS = (
     FileKind("container database", _DRIVE + "containers/" + _DATABASE, Scope.DATABASE, 60, structures.of_database),
     FileKind("account database", _DRIVE + "accounts/" + _DATABASE, Scope.DATABASE, 20, structures.of_database),
     FileKind("pending file", _EITHER + _DATABASE + r"\.pending", Scope.DATABASE, 10, structures.of_pending_file),
+    FileKind("copy of settings", _DRIVE + r"settings/(accounts|containers)/[0-9a-f]{32}", Scope.NOTHING, 6),
     # Drives
     FileKind("sync state", _DRIVE + r"votes/(accounts|containers|objects(-\d+)?|new)", Scope.DRIVE, 4),
     FileKind("drive label", _DRIVE + r"identity/[^/]+", Scope.DRIVE, 3),
@@ -79,6 +80,7 @@ KINDS = (
     FileKind("audit position", _DRIVE + r"[^/]+/auditor_status_\w+\.json", Scope.NOTHING, 2),
     FileKind("lock", _DRIVE + r"(.+/)?\.lock(-\w+)?|etc/\.[\w.-]*lock", Scope.NOTHING, 1),
     FileKind("quarantined file", _DRIVE + "quarantined/.+", Scope.NOTHING, 0),  # Only damage creates it.
+    FileKind("damage marker", _DRIVE + "damaged/.+", Scope.NOTHING, 0),  # The same.
     # The directory
     FileKind("ring", r"etc/[^/]+\.ring\.gz", Scope.CLUSTER, 3),
     FileKind("ring builder", r"etc/[^/]+\.builder", Scope.CLUSTER, 1),

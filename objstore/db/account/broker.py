@@ -22,6 +22,7 @@ from objstore.db.location import ACCOUNTS
 from objstore.db.merge import ContainerRow
 from objstore.db.pending import records
 from objstore.db.rows import merge_container_rows
+from objstore.db.saved_settings import read_account_settings
 from objstore.db.sql import Connection
 from objstore.db.stat_times import NEVER, raise_time, valid_deletion
 from objstore.db.walk import Row, walk
@@ -36,6 +37,7 @@ KIND = DatabaseKind(
     merge_rows=merge_container_rows,
     needs_migration=schema.needs_migration,
     migrate=schema.migrate,
+    read_settings=read_account_settings,
 )
 
 _INFO = (

@@ -29,6 +29,7 @@ from objstore.db.location import CONTAINERS, epoch_of
 from objstore.db.merge import ObjectRow, merge_objects
 from objstore.db.pending import records
 from objstore.db.rows import merge_object_rows, merge_policies
+from objstore.db.saved_settings import read_container_settings
 from objstore.db.sql import Connection
 from objstore.db.stat_times import NEVER, raise_time, valid_deletion
 from objstore.db.walk import rows_and_tombstones, walk
@@ -67,6 +68,7 @@ KIND = DatabaseKind(
     needs_migration=schema.needs_migration,
     migrate=schema.migrate,
     is_costly=lambda connection, items: current.are_first_entries(connection, _rows_among(items)),
+    read_settings=read_container_settings,
 )
 
 UNSHARDED = "unsharded"
@@ -511,11 +513,17 @@ class ContainerBroker:
             result = DeleteResult(after.with_counts(0, 0, 0) if is_checked else after, existed, True, closed_at(before))
             return result, _records_of(connection, before, DeletionStep(DELETED, timestamp))
 
-        return self._change(change, may_log=is_final)
+        return self._change(change, may_log=is_final, changes_settings=True)
 
-    def _change(self, change: Callable[[Connection], tuple[T, list[bytes] | None]], *, may_log: bool = True) -> T:
+    def _change(
+        self,
+        change: Callable[[Connection], tuple[T, list[bytes] | None]],
+        *,
+        may_log: bool = True,
+        changes_settings: bool = False,
+    ) -> T:
         if self._may_log and may_log:
-            return self.database.log(change)
+            return self.database.log(change, changes_settings=changes_settings)
         return self.database.write(lambda connection: change(connection)[0])
 
     def add(self, row: ObjectRow, content_type_time: str | None = None, meta_time: str | None = None) -> None:

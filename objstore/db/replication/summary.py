@@ -32,7 +32,9 @@ from objstore.db.location import CONTAINERS, Location
 from objstore.db.maintenance.reclaim import OldestEntries, oldest_entries
 from objstore.db.pending import records
 from objstore.db.replication.outbound import local_state
+from objstore.db.saved_settings import settings_of_stat
 from objstore.db.scanner import UnreadableDatabase, read_file
+from objstore.db.second_copy import SavedSettings
 from objstore.db.sql import Connection
 from objstore.runtime.disk.change_tokens import STABLE_AFTER_S, boot_id
 from objstore.wire.replication.database_summaries import DatabaseSummary
@@ -97,6 +99,15 @@ def committed_stat_of(path: str) -> ContainerStat | None:
     except (UnreadableDatabase, OSError):
         return None
     return found and found.stat
+
+
+def committed_settings_of(path: str) -> SavedSettings | None:
+    """Works like committed_stat_of(), but returns what the second copy of the settings should hold."""
+    try:
+        found = _overview(path, CONTAINERS)
+    except (UnreadableDatabase, OSError):
+        return None
+    return settings_of_stat(found.stat, found.summary.shared.max_row) if found and found.stat else None
 
 
 def merge_pending(database: Database) -> Overview | None:

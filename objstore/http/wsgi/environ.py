@@ -279,7 +279,10 @@ class BucketNames(Protocol):
     free."""
 
     def owner(self, environ: Environ, bucket: str) -> str | None:
-        """Returns the account that owns a name, or None if no owner is known. The result can be a few seconds old."""
+        """Returns the account that owns a name, or None if it has no owner. The result can be a few seconds old.
+
+        Raises Damaged or RetryNeeded if that is unknown.
+        """
 
     def claim(self, environ: Environ, bucket: str, account: str, *, renews: bool = False) -> str | None:
         """Claims a name for an account and returns its owner, which may be a different account.

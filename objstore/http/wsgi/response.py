@@ -13,6 +13,7 @@ from objstore.core.http.headers import cached_title
 from objstore.http.status import HTTPStatus, reason, status_line
 from objstore.http.wsgi.environ import ERRORS, Environ, StartResponse
 from objstore.http.wsgi.free_space import STORE_FULL, lacks_space
+from objstore.http.wsgi.met_damage import met_damage
 
 HTML = "text/html; charset=UTF-8"
 TEXT = "text/plain; charset=utf-8"
@@ -47,6 +48,8 @@ class Response:
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         if self.status == HTTPStatus.SERVICE_UNAVAILABLE and lacks_space.get():
             return page(HTTPStatus.INSUFFICIENT_STORAGE, STORE_FULL)(environ, start_response)
+        if self.status == HTTPStatus.SERVICE_UNAVAILABLE and self.error is None and (cause := met_damage.get()):
+            self._explain(cause)
         if self.error is not None and ERRORS in environ:
             environ[ERRORS].append((self.status, self.error))
         headers = [(cached_title(name), value) for name, value in self.headers.items()]
@@ -57,6 +60,13 @@ class Response:
             body = (body,) if body else ()
         start_response(status_line(self.status), headers)
         return body
+
+    def _explain(self, cause: DomainError) -> None:
+        """Sets the cause, and shows it in place of a general error page."""
+        self.error = cause
+        if self.body and isinstance(self.body, bytes) and self.headers.get("content-type") == HTML:
+            self.body = page(self.status, str(cause)).body
+            self.headers.pop("content-length", None)
 
 
 def plain(status: int, text: str = "", headers: Mapping[str, str] | None = None) -> Response:

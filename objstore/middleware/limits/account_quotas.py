@@ -21,6 +21,7 @@ from objstore.authz.check import is_system_request
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
 from objstore.config.settings import Settings, reads
+from objstore.core.errors import Damaged
 from objstore.core.http.headers import environ_key, header_name, title
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.core.names import ClientPath
@@ -30,6 +31,7 @@ from objstore.core.replicas import SITE_PEER
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi.environ import INFO, RESELLER, Environ, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.errors import damaged
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.middleware.limits.container_quotas import over_quota, upload_refusal
@@ -108,9 +110,11 @@ class AccountQuotas:
             return None  # A bucket's S3 settings, such as its lifecycle rules or its public access block.
         infos = environ[INFO]
         account: AccountInfo = infos.account(environ, path.account)
-        if not account.exists or not _has_quota(account):
+        if not (account.is_damaged or (account.exists and _has_quota(account))):
             return None
         account = infos.account(environ, path.account, fresh=True)
+        if account.is_damaged or account.lacks_rows:
+            return damaged(Damaged("The account"))
         if path.obj is None:
             quota = self._remaining(account, None)
             return (

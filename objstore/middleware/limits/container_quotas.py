@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from objstore.authz.check import denial
 from objstore.config.boot import settings_for
 from objstore.config.settings import Settings, reads
+from objstore.core.errors import Damaged
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.core.quota import EXCEEDED, NO_QUOTA, QuotaAllowance, QuotaExceeded, QuotaUsage, is_settable
@@ -22,6 +23,7 @@ from objstore.core.replicas import SITE_PEER
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi.environ import INFO, QUOTAS, Environ, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.errors import damaged
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page, response_for_error
 from objstore.middleware.limits.quota_body import limit_body_to_quota
@@ -52,7 +54,10 @@ class ContainerQuotas:
         if environ["REQUEST_METHOD"] != "PUT" or environ.get(SITE_PEER):
             return None
         assert path.account is not None and path.container is not None
-        quota = remaining_quota(environ, path.account, path.container)
+        try:
+            quota = remaining_quota(environ, path.account, path.container)
+        except Damaged as error:
+            return damaged(error)
         if quota is NO_QUOTA:
             return None
         return upload_refusal(self._app, environ, environ[INFO].container(environ, path.account, path.container), quota)

@@ -13,6 +13,7 @@ from urllib.parse import unquote
 
 from objstore.config.boot import settings_for
 from objstore.config.settings import Settings, boolean, reads, setting
+from objstore.core.errors import Damaged
 from objstore.core.http.headers import is_true
 from objstore.core.names import ClientPath, text_of
 from objstore.http.status import HTTPStatus
@@ -48,7 +49,10 @@ class ReadOnly:
     def _refuses(self, environ: Environ, account: str, container: str | None) -> bool:
         infos = environ[INFO]
         flag = infos.container(environ, account, container).sysmeta.get(_KEY) if container is not None else None
-        flag = flag or infos.account(environ, account).sysmeta.get(_KEY)
+        if not flag:
+            if (owner := infos.account(environ, account)).is_damaged:
+                raise Damaged("The account")
+            flag = owner.sysmeta.get(_KEY)
         return is_true(flag) if flag else self._is_read_only
 
 

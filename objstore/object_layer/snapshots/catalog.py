@@ -129,7 +129,7 @@ class BucketSnapshots:
         if (found := self._store.container_proof(self._bucket).existence) is not Existence.DELETED:
             raise StoreUnavailable(f"The bucket is missing, but not known to be deleted: {found.value}.")
         # In Swift's format, a bucket whose keys all have delete markers has no rows that could refute a false deletion.
-        if self._store.info(self._published[1]).entry_count:
+        if (versions := self._store.info(self._published[1])).entry_count or versions.lacks_rows:
             raise StoreUnavailable("The bucket seems to be deleted, but it still has versions.")
         return True
 

@@ -22,10 +22,12 @@ from typing import NamedTuple
 
 from objstore.consistency.conflicts import ATTEMPTS
 from objstore.core.entries import ENTRIES_FORMAT
+from objstore.core.errors import Damaged
 from objstore.core.http.headers import title
 from objstore.core.info import ContainerInfo
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi.errors import damaged
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response
 from objstore.proxy.consistency.container_write import ContainerWrites
@@ -162,6 +164,8 @@ class ContainerDeletions:
     def _close(self, request: Request, account: str, container: str) -> _Closed | Response:
         """Closes the container if it is empty. Otherwise the container stays open, and an error is returned."""
         cached = self._infos.container_leased(request.environ, account, container)
+        if cached.lacks_rows:
+            return damaged(Damaged("The bucket's listing"))
         seems_empty = cached.exists and not (cached.entry_count or cached.is_sharded or cached.was_deleted)
         # The servers of earlier releases would close a container with objects, and so delay its writers.
         if_empty = seems_empty and self._infos.services.cluster.stored_format >= ENTRIES_FORMAT

@@ -28,6 +28,7 @@ from objstore.proxy.write.timestamps import timestamp_after, timestamp_of, write
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
 from objstore.wire.consistency.times import LATEST, TIMES, timestamp_in
+from objstore.wire.incomplete import NEEDS_NO_ROWS
 
 
 class DatabaseTimestamp(NamedTuple):
@@ -45,13 +46,15 @@ def choose_timestamp(services: Services, request: Request, place: RingLocation) 
     """Returns the timestamp for a client's change, or None if no majority responds. Raises BadRequest."""
     if request.header("x-timestamp") is not None or not services.settings.is_strong:
         return DatabaseTimestamp(timestamp_of(request, services.clock))
-    query = BackendRequest(TIMES, place.path, trace_headers(request.environ))
+    query = BackendRequest(TIMES, place.path, [NEEDS_NO_ROWS, *trace_headers(request.environ)])
     calls = services.primary_calls(place, query, uses_replication(request.environ))
     try:
         responses = _query_all(calls, place.settings.post_quorum_timeout)
     finally:
         calls.close()
     if responses is None:
+        if calls.has_met_damage:
+            services.note_damage(place)
         return None
     return DatabaseTimestamp(timestamp_after(services.clock, *responses.latest), is_final=not responses.has_unknown)
 

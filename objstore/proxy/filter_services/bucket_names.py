@@ -8,6 +8,9 @@ read finds a claim whose container exists or may still be created.
 
 Usually one round suffices: a claim that every replica stores as the only one (wire/name_claim.py) precedes any other
 claim on all of them, so every other claimant reads it.
+
+A claim outlasts a container whose database has vanished without a marker. If the account still lists that container,
+the name is not free.
 """
 
 from __future__ import annotations
@@ -19,20 +22,28 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from objstore.consistency.joint_quorum import replica_slots_of
-from objstore.core.errors import DomainError
+from objstore.consistency.quorum import quorum_size
+from objstore.core.errors import Damaged, DomainError, RetryNeeded
 from objstore.core.http.headers import title
+from objstore.core.info import ContainerInfo
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
-from objstore.http.status import HTTPStatus
+from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.met_damage import met_damage
+from objstore.http.wsgi.request import Request
+from objstore.peers.exchange import BackendRequest
 from objstore.peers.node_client import NodeClient, Reply
 from objstore.peers.queue_rows import QueueRows, Removal, direct_client
+from objstore.proxy.headers import trace_headers
 from objstore.proxy.info_cache import InfoCache
+from objstore.proxy.listings import fetch
 from objstore.proxy.services import Services
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire.consistency.times import WANTS_DIGEST
 from objstore.wire.container_update import EMPTY_ETAG, ContainerUpdate
+from objstore.wire.request import DAMAGED
 
 ACCOUNT = ".buckets"
 ROW_TYPE = "application/x-bucket-name"
@@ -89,6 +100,8 @@ class ClaimedNames:
         try:
             found = self._valid_claims(environ, bucket, self._claims(bucket, is_majority=False))
         except _TooFew:
+            if known.owner is None:
+                raise met_damage.get() or RetryNeeded("The table of bucket names is unavailable. Try again.") from None
             return known.owner
         return self._remember(bucket, min(found).account if found else None, generation)
 
@@ -96,6 +109,9 @@ class ClaimedNames:
         try:
             found = self._claimed(environ, bucket, account, renews)
         except _TooFew:
+            return None
+        except Damaged as error:
+            met_damage.set(error)
             return None
         return self._remember(bucket, found, self._changed(bucket))
 
@@ -189,18 +205,39 @@ class ClaimedNames:
         responses = [reply for reply in replies if isinstance(reply, Reply)]
         usable = [reply for reply in responses if reply.is_success or reply.status == 404]
         responded = {reply.node.index or 0 for reply in usable}
-        if not usable or (is_majority and not replica_slots_of(nodes).is_majority(responded)):
+        slots, rows = replica_slots_of(nodes), _rows_of(reply for reply in usable if reply.is_success)
+        # Half of the replicas include one with every claim. Fewer cannot show that there is none.
+        is_enough = bool(rows) or len(slots.touched(responded)) >= quorum_size(slots.count)
+        if not (slots.is_majority(responded) if is_majority else is_enough):
+            if any(DAMAGED in reply.headers for reply in responses):
+                met_damage.set(Damaged("The table of bucket names"))
             raise _TooFew(f"{len(usable)} of {len(nodes)} servers responded to the listing of {container} with {query}")
-        return _rows_of(reply for reply in usable if reply.is_success)
+        return rows
 
     def _valid_claims(self, environ: Environ, bucket: str, claims: list[_Claim]) -> list[_Claim]:
-        """Returns the claims whose container exists or may still be created."""
+        """Returns the claims whose container exists or may still be created. Raises Damaged or _TooFew."""
         oldest = Timestamp(self._services.clock.now().ticks - int(_CREATION_S * 100_000)).isoformat
-        return [
-            claim
-            for claim in claims
-            if claim.at > oldest or self._infos.container(environ, claim.account, bucket, fresh=True).status != 404
-        ]
+        return [claim for claim in claims if claim.at > oldest or self._may_exist(environ, claim.account, bucket)]
+
+    def _may_exist(self, environ: Environ, account: str, bucket: str) -> bool:
+        """Raises Damaged if no replica has the container, although its account lists it. Raises _TooFew."""
+        info = self._infos.container(environ, account, bucket, fresh=True)
+        if _has_no_database(info) and self._is_listed(environ, account, bucket):
+            info = self._infos.container(environ, account, bucket, fresh=True)  # It may just have been created.
+            if _has_no_database(info):
+                raise Damaged("The bucket")
+        return info.status != HTTPStatus.NOT_FOUND
+
+    def _is_listed(self, environ: Environ, account: str, bucket: str) -> bool:
+        place, request = self._services.account_place(account), Request({"REQUEST_METHOD": "GET", "PATH_INFO": ""})
+        target = f"{place.path}?format=json&limit=1&prefix={quoted(bucket)}"
+        headers = [("Host", "localhost"), *trace_headers(environ)]
+        response = fetch(self._services, request, place, BackendRequest("GET", target, headers))
+        if response.status == HTTPStatus.NOT_FOUND:
+            return False
+        if not is_success(response.status) or not isinstance(response.body, bytes):
+            raise _TooFew(f"the listing of {account} has the status {response.status}")
+        return any(row["name"] == bucket for row in json.loads(response.body or b"[]"))
 
     def _withdraw(self, bucket: str, account: str, at: Timestamp | None = None) -> None:
         removal = Removal(f"{bucket}/{account}", self._services.clock.now() if at is None else at)
@@ -212,6 +249,10 @@ class ClaimedNames:
         life_s = _UNKNOWN_S if owner is None else _KNOWN_S
         self._known[bucket] = _Known(owner, self._services.clock.monotonic() + life_s, generation)
         return owner
+
+
+def _has_no_database(info: ContainerInfo) -> bool:
+    return info.status == HTTPStatus.NOT_FOUND and not info.was_deleted
 
 
 def _rows_of(listings: Iterable[Reply]) -> dict[str, str]:

@@ -10,14 +10,15 @@ from objstore.authz.check import denial, is_owner
 from objstore.authz.exports import ExportedRead, export_denial
 from objstore.authz.iam.principal import represented_user, user_in
 from objstore.core.constraints import check_metadata, check_name
-from objstore.core.errors import BadRequest
+from objstore.core.errors import BadRequest, Damaged
 from objstore.core.http.headers import environ_key, title
 from objstore.core.names import RESERVED, ClientPath, quoted, text_of, wsgi_of
 from objstore.core.policy import Policy
 from objstore.core.uploads import bucket_of
 from objstore.core.usage import CREATOR_SYSMETA
 from objstore.http.status import HTTPStatus, is_success
-from objstore.http.wsgi.environ import AUTHORIZE_OVERRIDE, REMOTE_USER, RESELLER, Environ
+from objstore.http.wsgi.environ import AUTHORIZE_OVERRIDE, REMOTE_USER, RESELLER, S3_REQUEST, Environ
+from objstore.http.wsgi.errors import damaged
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page, plain
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
@@ -27,6 +28,7 @@ from objstore.proxy.handlers import locked_deletions
 from objstore.proxy.handlers.accounts import AccountHandlers
 from objstore.proxy.headers import hide_owner_headers, kept_headers
 from objstore.proxy.info_cache import InfoCache
+from objstore.proxy.listings import listing
 from objstore.proxy.responses import failure, write_response
 from objstore.proxy.services import Services
 from objstore.proxy.shards.deletion import deletion_refusal
@@ -34,7 +36,8 @@ from objstore.proxy.shards.listing import container_listing
 from objstore.proxy.write.timestamps import timestamp_after, timestamp_of
 from objstore.proxy.write.update_targets import Headers
 from objstore.wire import account_info, container_change
-from objstore.wire.container_info import SHARD_GENERATION, is_sharded, last_modified, was_deleted
+from objstore.wire.container_info import ENTRY_COUNT, SHARD_GENERATION, is_sharded, last_modified, usage, was_deleted
+from objstore.wire.incomplete import NEEDS_NO_ROWS
 from objstore.wire.request import POLICY_INDEX
 
 _ACLS = (("x-container-read", False), ("x-container-write", True))
@@ -65,6 +68,8 @@ class ContainerHandlers:
             return denied
         if info.status == HTTPStatus.NOT_FOUND:
             return self._for_client(request, failure(HTTPStatus.NOT_FOUND))
+        if info.lacks_rows and request.method == "HEAD" and S3_REQUEST in request.environ:
+            return self._for_client(request, self._settings_only(request, account, container))
         response = container_listing(self._services, request, f"{account}/{container}", info)
         if self._services.settings.is_strong and is_success(response.status) and was_deleted(response.headers):
             # The container was deleted but still has rows, so its existence is not decided yet.
@@ -74,6 +79,15 @@ class ContainerHandlers:
                 return self._for_client(request, failure(info.status if is_gone else HTTPStatus.SERVICE_UNAVAILABLE))
             response = container_listing(self._services, request, f"{account}/{container}", info)
         return self._for_client(request, response)
+
+    def _settings_only(self, request: Request, account: str, container: str) -> Response:
+        """Responds to a HEAD without the counts. S3 needs none to find a bucket, or to read its settings."""
+        response = listing(
+            self._services, request, self._services.container_place(account, container), 0, [NEEDS_NO_ROWS]
+        )
+        for name in (*usage(0, 0), ENTRY_COUNT):
+            response.headers.pop(name, None)
+        return response
 
     def _for_client(self, request: Request, response: Response) -> Response:
         """Prepares a response for the client: adds the policy's name and hides what only the owner may see."""
@@ -280,8 +294,14 @@ class ContainerHandlers:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         # The hidden container of multipart parts is not counted.
         most = 0 if bucket_of(container) else settings.max_containers_per_account
-        if most and info.container_count >= most and account not in settings.max_containers_whitelist:
+        if (
+            most
+            and (info.lacks_rows or info.container_count >= most)
+            and account not in settings.max_containers_whitelist
+        ):
             if not self._infos.container(environ, account, container).exists:
+                if info.lacks_rows:
+                    return damaged(Damaged("The account's listing"))
                 return plain(HTTPStatus.FORBIDDEN, f"Reached container limit of {most}")
         return None
 

@@ -10,7 +10,7 @@ from objstore.http.status import TOO_MANY_BACKEND_REQUESTS, HTTPStatus
 from objstore.proxy.nodes.error_limit import ErrorLimiter
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.net.listen import format_address
-from objstore.wire.request import DRIVE_FULL
+from objstore.wire.request import DAMAGED, DRIVE_FULL
 
 
 class FaultLog:
@@ -52,9 +52,9 @@ class FaultLog:
 
         507 means that the drive is missing or failing, so it is error-limited at once, unless the headers say that it
         is only full. 529 means that the server is healthy but overloaded; the server logs that itself, and it does not
-        count as an error.
+        count as an error. Nor does a response about damage, which concerns only the requested data.
         """
-        if status == TOO_MANY_BACKEND_REQUESTS:
+        if status == TOO_MANY_BACKEND_REQUESTS or DAMAGED in headers:
             return
         if DRIVE_FULL in headers:
             if self._errors.note_full(node):

@@ -18,6 +18,9 @@ responded. The exception is that all members have responded, because all survivi
 A cluster with an erasure-coded policy must serve reads with half of a database's replicas gone, for example with two of
 four nodes (consistency/fault_tolerance.py). If no majority responds there, half of the replicas suffice, because they
 include a member of every majority that has acknowledged a change or will revoke a lease.
+
+An incomplete replica (wire/incomplete.py) responds with 503, and counts as a failure even if all others respond. Half
+of the replicas suffice then too, so that damage to one of two replicas stays invisible.
 """
 
 from __future__ import annotations
@@ -66,6 +69,11 @@ class DatabaseQuorumRead:
         """Whether all members have responded, and none has the database."""
         return list(self._digests.values()) == [NO_DATABASE] * len(self._calls.nodes) and not self.is_unknown
 
+    @property
+    def is_damaged(self) -> bool:
+        """Whether the read has failed, and has met an incomplete replica."""
+        return self._calls.has_met_damage and self.status == HTTPStatus.SERVICE_UNAVAILABLE
+
     def run(self) -> None:
         calls = self._calls
         needed = self._needed
@@ -102,7 +110,8 @@ class DatabaseQuorumRead:
     def _is_sufficient(self, counted: Collection[int]) -> bool:
         """Returns whether these members decide the read, once no further member can respond."""
         seats = self._calls.seats
-        is_half = self._accepts_half and len(seats.touched(counted)) >= quorum_size(seats.count)
+        accepts_half = self._accepts_half or self._calls.has_met_damage
+        is_half = accepts_half and len(seats.touched(counted)) >= quorum_size(seats.count)
         return is_half or self._is_majority(counted)
 
     def _collect_responses(self) -> None:

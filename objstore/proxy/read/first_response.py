@@ -21,6 +21,7 @@ from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.wire.consistency.times import PRIMARIES, STALE, primaries_in, timestamp_in
 from objstore.wire.object_read import CHANGED
+from objstore.wire.request import DAMAGED
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +55,7 @@ class FirstResponseRead:
     ) -> None:
         """strong_count: With strong consistency, the number of primaries in this proxy's ring."""
         self._strong_count = strong_count
-        self._needs_more_replicas = False
+        self._needs_more_replicas = self._has_met_damage = False
         self._caller = caller
         self._faults = faults
         self._times = times
@@ -69,16 +70,26 @@ class FirstResponseRead:
     @property
     def status(self) -> int:
         """The final status, which is the winner's if there is one."""
+        if self.is_damaged:
+            return HTTPStatus.SERVICE_UNAVAILABLE
         if self.winner is not None:
             assert self.winner.head is not None
             return self.winner.head.status
         return self.plan.final()
+
+    @property
+    def is_damaged(self) -> bool:
+        """Whether a primary has lost the data, and no other has it. Neither a handoff nor a 404 can then be trusted."""
+        return self._has_met_damage and (self.winner is None or self.winner.node.index is None)
 
     def run(self, whom: ReadCandidates, at_once: int = 1) -> BackendExchange | None:
         """Runs the read. at_once is the number of initial requests: all primaries if the newest copy is wanted."""
         self._query(whom.nodes, at_once)
         if self.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             self._query(iter(whom.doubtful), at_once)
+        if self.is_damaged:
+            self._let_go(self.winner)
+            self.winner = None
         return self.winner
 
     def _query(self, nodes: Iterator[ReplicaLocation], at_once: int) -> None:
@@ -141,7 +152,8 @@ class FirstResponseRead:
         if self._timings is not None:
             self._timings.record(node, green.monotonic() - exchange.started_s)
         if head.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
-            self._faults.refused(node, head.status)
+            self._has_met_damage |= DAMAGED in head.headers and not is_handoff
+            self._faults.refused(node, head.status, head.headers)
         elif self._strong_count and self._refutes_ring(node, head.headers):
             self._faults.outdated_ring(node)
         else:

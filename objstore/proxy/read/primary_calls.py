@@ -29,11 +29,12 @@ from objstore.wire.consistency.lease import LESSEE
 from objstore.wire.consistency.promise import PROMISE
 from objstore.wire.consistency.times import SPREAD, TIMES, TO, devices_in
 from objstore.wire.entries import KEY_HEAD, is_agreed_head, is_whole_key
-from objstore.wire.request import POLICY_INDEX, TRANSACTION
+from objstore.wire.incomplete import ACCEPTS_LOSS
+from objstore.wire.request import DAMAGED, POLICY_INDEX, TRANSACTION
 
 RETRY_S = 600.0
 """How long a server that does not support TIMES gets a HEAD instead."""
-_KEPT = (title(POLICY_INDEX), title(TRANSACTION), title(LESSEE))
+_KEPT = (title(POLICY_INDEX), title(TRANSACTION), title(LESSEE), title(ACCEPTS_LOSS))
 _UNRESPONSIVE_FACTOR = 4
 
 
@@ -88,7 +89,7 @@ class PrimaryCalls:
         self.seats = replica_slots_of(primaries)
         self._waiting = deque(primaries)
         self.active: list[BackendExchange] = []
-        self.has_postponed_repair = False
+        self.has_postponed_repair = self.has_met_damage = False
         self.key_heads: set[str] | None = set() if request.method != PROMISE and is_whole_key(request.path) else None
         """The heads in the responses to a read of a whole key. Once they differ, no request is sent or answered."""
 
@@ -165,6 +166,7 @@ class PrimaryCalls:
             self._context.faults.failed(exchange.node, exchange.failure)
             return False
         if exchange.head.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            self.has_met_damage |= DAMAGED in exchange.head.headers
             self._context.faults.refused(exchange.node, exchange.head.status, exchange.head.headers)
             self.let_go(exchange)
             return False

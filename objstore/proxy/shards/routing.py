@@ -23,6 +23,7 @@ from objstore.ring.model import ReplicaLocation
 from objstore.runtime.concurrency.single_flight import FlightAborted
 from objstore.wire import shard_range, shard_routes
 from objstore.wire.container_info import SHARD_GENERATION
+from objstore.wire.incomplete import NEEDS_NO_ROWS
 from objstore.wire.shard_routes import ShardRoutes
 
 _EVEN_IF_DELETED = ("X-Backend-Override-Deleted", "true")
@@ -41,7 +42,7 @@ def routes_of(services: Services, request: Request, root: str, generation: str) 
 
 def _fetch(services: Services, request: Request, root: str) -> ShardRoutes:
     place, replicated = services.container_place(*root.split("/")), uses_replication(request.environ)
-    headers = listing_headers(services, request, [shard_range.OF_RANGES, _EVEN_IF_DELETED])
+    headers = listing_headers(services, request, [shard_range.OF_RANGES, _EVEN_IF_DELETED, NEEDS_NO_ROWS])
     backend = BackendRequest("GET", place.path + shard_routes.QUERY, headers)
     read = services.read_database(
         place, backend, answers_required=services.read_quorum(place), use_replication=replicated
@@ -61,7 +62,7 @@ def _is_established(
     services: Services, place: RingLocation, routes: ShardRoutes, holder: ReplicaLocation, replicated: bool
 ) -> bool:
     """Returns whether every later quorum read finds the generation of the routes, which `holder` has."""
-    request, holders = BackendRequest("HEAD", place.path, [("Host", "localhost")]), {holder}
+    request, holders = BackendRequest("HEAD", place.path, [("Host", "localhost"), NEEDS_NO_ROWS]), {holder}
     with closing(services.primary_calls(place, request, replicated)) as calls:
         calls.send_all(request)
         while calls.active and not services.is_row_quorum(place, holders):

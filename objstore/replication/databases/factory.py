@@ -42,7 +42,8 @@ def make_replicator(
     logger = logging.getLogger(f"objstore.{surroundings.name}")
     peers = DatabasePeers(ConnectionPool(), conn_timeout_s=settings.conn_timeout, node_timeout_s=settings.node_timeout)
     ip, port = surroundings.address
-    databases, clock = Databases(kind, logger, prefers_repair=cluster.prefers_repair), surroundings.clock
+    databases = Databases(kind, logger, prefers_repair=cluster.prefers_repair, stored_format=cluster.stored_format)
+    clock = surroundings.clock
     sync_states = SyncStateStore(
         surroundings.devices.root, settings.recon_directory, kind.datadir, clock, settings.reclaim_age
     )
@@ -64,7 +65,9 @@ def make_replicator(
         kindred=kindred(lambda: reloading.current),
         clock=surroundings.clock,
         logger=logger,
-        options=DatabaseReplicationOptions(settings.reclaim_age, settings.handoffs_only, settings.handoff_delete),
+        options=DatabaseReplicationOptions(
+            settings.reclaim_age, settings.handoffs_only, settings.handoff_delete, cluster.is_strong
+        ),
         memory=settings.recon_directory,
         catching_up=Backfill(sync_states, databases.fs, clock, peers.catch_up),
         tracker=horizon_tracker(surroundings, kind.server, settings.reclaim_age, settings.conn_timeout),

@@ -5,22 +5,26 @@ TIMES returns the digest of a database, and SPREAD pushes the database to other 
 that is far behind is repaired in the background, while the proxy uses the others.
 
 Backfill pushes all databases of some partitions to a replica that may have lost data (wire/consistency/backfill.py).
+An incomplete replica cannot do that alone (healing.py).
 """
 
 from __future__ import annotations
 
 import logging
 import sqlite3
+from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from objstore.core.errors import BadRequest, DomainError, NotFound
+from objstore.core.errors import BadRequest, Damaged, DomainError, NotFound
 from objstore.core.names import BackendPath
+from objstore.core.part_power import partition_at
 from objstore.core.timestamp import ZERO
+from objstore.db import losses, on_disk, second_copy
 from objstore.db import metadata as meta
-from objstore.db import on_disk
 from objstore.db.database import Database
+from objstore.db.location import Location
 from objstore.db.replication import outbound
 from objstore.dbserver.server import DatabaseServer, digest_of, latest_timestamp
 from objstore.http.client.api import ConnectionPool
@@ -30,12 +34,14 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.peers.database_replication import DatabaseLocation, DatabasePeers
 from objstore.replication.databases.file_transfer import DatabaseFileSender
+from objstore.replication.databases.healing import DatabaseHealer, Refill
 from objstore.replication.databases.plan import PeerStatus
 from objstore.replication.databases.sender import DatabaseSender
 from objstore.replication.databases.summaries import SummaryReader
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.concurrency.stalls import unless_stalled
+from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.wire.consistency import backfill
 from objstore.wire.consistency.times import (
     DIGEST,
@@ -43,6 +49,7 @@ from objstore.wire.consistency.times import (
     LATEST,
     NO_DATABASE,
     SPREAD,
+    STALE_HEADERS,
     TIMES,
     TO,
     URGENT,
@@ -152,38 +159,84 @@ class DatabaseRepairHandlers:
         power = stated_power(request.header)
         if power is None:
             power = 0 if ring is None else ring.part_power
+        if (hash_hex := request.header(backfill.DATABASE)) is not None:
+            return unless_stalled(partial(self._refill, device_path, partitions[0], hash_hex, target), check)
+        databases = self.node.databases
+        copied = databases.threads.run(device_path, _copies_by_partition, device_path, databases.kind.datadir, power)
         for partition in partitions:
             node = self.node.ring.established_primary(partition, target, power)
             if node is not None and unless_stalled(
-                partial(self._push_partition, node, device_path, partition, power, until_s), check
+                partial(self._push_partition, node, device_path, partition, power, copied[partition], until_s), check
             ):
                 done.append(partition)
             if green.monotonic() > until_s:
                 break
-        return Response(HTTPStatus.OK, {"content-type": backfill.CONTENT_TYPE}, backfill.encode(done))
+        return _confirming(done)
+
+    def _refill(self, device_path: str, partition: int, hash_hex: str, target: int) -> Response:
+        """Pushes one database to an incomplete replica. Raises BadRequest or Damaged."""
+        if not on_disk.is_hash(hash_hex):
+            raise BadRequest(f"{backfill.DATABASE}: expected a hash")
+        database, nodes = self.node.databases.at(device_path, str(partition), hash_hex), self.node.ring.drives([target])
+        # A replica that finishes its backfill during the push must not vouch for what it has read before.
+        is_in_sync = database.read_in_thread(self.node.votes.covers, database.location.device, hash_hex)
+        if losses.inspect(database):
+            raise Damaged("The database")
+        if not is_in_sync:
+            return Response(HTTPStatus.CONFLICT, STALE_HEADERS)
+        is_pushed = bool(nodes) and self._push_whole(database, nodes[0], partition)
+        return _confirming([partition] if is_pushed and not losses.inspect(database) else [])
 
     def _push_partition(
-        self, node: ReplicaLocation, device_path: str, partition: int, power: int, until_s: float
+        self, node: ReplicaLocation, device_path: str, partition: int, power: int, copied: Iterable[str], until_s: float
     ) -> bool:
-        """Pushes a partition's databases to a replica, and returns whether it now has all of them."""
-        databases = self.node.databases
-        found = on_disk.locations_under_any_power(device_path, databases.kind.datadir, partition, power)
-        for location in databases.threads.run(device_path, lambda: list(found)):
-            database = Database(databases, location, follows=True)
-            try:
-                if green.monotonic() > until_s:
-                    return False
-                if (
-                    self._push_database(database, self._state(database), node, str(partition))
-                    is not PeerStatus.CONFIRMED
-                ):
-                    return False
-            except NotFound:
-                continue
-            except (DomainError, OSError, sqlite3.Error) as error:
-                _log.warning("hash=%s device=%r problem=%s: backfill failed", location.hash, location.device, error)
-                return False
-        return True
+        """Pushes a partition's databases to a replica, and returns whether it now has all of them.
+
+        copied: The partition's databases that have a second copy of their settings, and may have vanished.
+        """
+        databases, datadir = self.node.databases, self.node.databases.kind.datadir
+
+        def find() -> list[Location]:
+            found = list(on_disk.locations_under_any_power(device_path, datadir, partition, power))
+            # The markers are listed last, because a database gets its marker before it leaves.
+            marked = filter(on_disk.is_hash, DamageMarkers(databases.fs, device_path, datadir).hashes())
+            known = {*copied, *(name for name in marked if partition_at(name, power) == partition)}
+            gone = known - {each.hash for each in found}
+            return [*found, *(Location(device_path, datadir, str(partition), name) for name in sorted(gone))]
+
+        return all(
+            green.monotonic() <= until_s
+            and self._backfill(Database(databases, location, follows=True), node, partition)
+            for location in databases.threads.run(device_path, find)
+        )
+
+    def _backfill(self, database: Database, node: ReplicaLocation, partition: int) -> bool:
+        """Returns whether a stale replica has received all that this one has acknowledged, or else its marker."""
+        try:
+            if not (loss := losses.inspect(database)):
+                return self._push_whole(database, node, partition) and not losses.inspect(database)
+            result = DatabaseHealer(self.sender.peers).backfill(database, loss, self.node.ring.current, node)
+        except (DomainError, OSError, sqlite3.Error) as error:
+            _log.warning("hash=%s problem=%s: backfill failed", database.location.hash, error)
+            return False
+        if result is Refill.NO_SOURCE:
+            return self._push_whole(database, node, partition, is_peer_marked=True)
+        return result is Refill.COMPLETE
+
+    def _push_whole(
+        self, database: Database, node: ReplicaLocation, partition: int, *, is_peer_marked: bool = False
+    ) -> bool:
+        """Returns whether a replica now has all that this one has. That is also true if there is no database."""
+        try:
+            state = self._state(database)
+            fate = self._push_database(database, state, node, str(partition), is_peer_marked=is_peer_marked)
+        except NotFound:
+            return True
+        except (DomainError, OSError, sqlite3.Error) as error:
+            location = database.location
+            _log.warning("hash=%s device=%r problem=%s: backfill failed", location.hash, location.device, error)
+            return False
+        return fate is PeerStatus.CONFIRMED
 
     def _push_database(
         self,
@@ -194,6 +247,7 @@ class DatabaseRepairHandlers:
         *,
         is_for_read: bool = False,
         is_urgent: bool = False,
+        is_peer_marked: bool = False,
     ) -> PeerStatus:
         """Pushes one database to a replica, and returns the replica's state.
 
@@ -203,7 +257,13 @@ class DatabaseRepairHandlers:
         for _ in range(_ROUNDS_MAX):
             # The peer may have lost rows since the last push, so use its own sync point instead of ours.
             report = self.sender.send(
-                database, state, place, is_handoff=True, is_urgent=is_urgent, is_awaited=is_for_read
+                database,
+                state,
+                place,
+                is_handoff=True,
+                is_urgent=is_urgent,
+                is_awaited=is_for_read,
+                is_peer_marked=is_peer_marked,
             )
             # The shards have all acknowledged rows of a retired database.
             if report.has_ranges_only and (is_for_read or state.managed.is_retired):
@@ -223,3 +283,14 @@ class DatabaseRepairHandlers:
         datadir = database.location.datadir
         database.flush()
         return database.read(lambda connection: outbound.local_state(connection, datadir))
+
+
+def _copies_by_partition(device_path: str, datadir: str, power: int) -> defaultdict[int, list[str]]:
+    found = defaultdict(list)
+    for name in filter(on_disk.is_hash, second_copy.hashes(device_path, datadir)):
+        found[partition_at(name, power)].append(name)
+    return found
+
+
+def _confirming(partitions: Iterable[int]) -> Response:
+    return Response(HTTPStatus.OK, {"content-type": backfill.CONTENT_TYPE}, backfill.encode(partitions))

@@ -19,10 +19,11 @@ from objstore.core.errors import BadRequest, BodyTooLarge, NotFound
 from objstore.core.hashing import HashSecrets
 from objstore.core.names import text_of
 from objstore.core.timestamp import Timestamp
+from objstore.db import losses, on_disk
 from objstore.db import metadata as meta
-from objstore.db import on_disk
 from objstore.db.container import shards
 from objstore.db.container.broker import ContainerBroker
+from objstore.db.damage import Loss
 from objstore.db.database import Database, Databases
 from objstore.db.location import ACCOUNTS
 from objstore.db.maintenance.check import received_file_problem
@@ -116,6 +117,7 @@ def _stamps(
 
 def _sync(database: Database, arguments: list[Any], now: Timestamp) -> Response:
     remote = _remote_state(arguments)
+    losses.inspect(database)
     state = ContainerBroker(database).state().sharding if database.location.datadir != ACCOUNTS else ""
     datadir = database.location.datadir
     if database.read(lambda connection: inbound.is_behind(connection, datadir, remote)):
@@ -174,10 +176,12 @@ def _merge_syncs(database: Database, arguments: list[Any], now: Timestamp) -> Re
 
 def _complete_rsync(database: Database, arguments: list[Any], now: Timestamp) -> Response:
     received, final_name = _received_file(database, arguments)
+    losses.inspect(database)  # The file must not hide that the database has vanished.
     if not inbound.install(database, received, final_name):
         if database.exists:  # Another replica was first, so no later request would remove the file.
             database.shared.threads.run(database.location.device_path, database.shared.fs.unlink, received)
         return _missing()
+    losses.inspect(database)  # It writes the second copy.
     _update_sync_link(database)
     return plain(HTTPStatus.NO_CONTENT)
 
@@ -189,6 +193,7 @@ def _rsync_then_merge(database: Database, arguments: list[Any], now: Timestamp) 
         return _missing()
     if not inbound.install_merged(database, received, now.internal):
         return _missing()
+    losses.inspect(database)
     _update_sync_link(database)
     return plain(HTTPStatus.NO_CONTENT)
 
@@ -208,6 +213,15 @@ def _get_shard_ranges(database: Database, arguments: list[Any], now: Timestamp) 
     return Response(HTTPStatus.OK, {"content-type": "application/json"}, body)
 
 
+def _mark_incomplete(database: Database, arguments: list[Any], now: Timestamp) -> Response:
+    has_settings, if_missing = _arguments(arguments, 2)
+    if not (isinstance(has_settings, bool) and isinstance(if_missing, bool)):
+        raise BadRequest("expected two booleans")
+    if not (if_missing and database.exists):
+        losses.inherit(database, Loss.ROWS if has_settings else Loss.SETTINGS)
+    return plain(HTTPStatus.NO_CONTENT)
+
+
 def _update_sync_link(database: Database) -> None:
     """Updates the container sync link, because replication may have enabled or disabled container sync."""
     if database.location.datadir != ACCOUNTS:
@@ -223,6 +237,7 @@ _OPERATIONS: dict[str, Operation] = {
     "rsync_then_merge": _rsync_then_merge,
     "merge_shard_ranges": _merge_shard_ranges,
     "get_shard_ranges": _get_shard_ranges,
+    "mark_incomplete": _mark_incomplete,
 }
 _INSTALLERS = frozenset({"complete_rsync", "rsync_then_merge"})
 _CONTAINERS_ONLY = frozenset({"offer_items", "merge_shard_ranges", "get_shard_ranges"})

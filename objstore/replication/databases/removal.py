@@ -11,6 +11,7 @@ from __future__ import annotations
 import os
 import time
 
+from objstore.db import second_copy
 from objstore.db.connection import connect, retry_while_busy
 from objstore.db.database import Database
 from objstore.db.location import Location
@@ -42,6 +43,7 @@ def remove_unchanged(database: Database, fingerprint: tuple[object, ...]) -> boo
                 return False
         finally:
             connection.close()
+        second_copy.remove(fs, location)
         fs.unlink(files[0])
         fs.sync_directory(location.directory)
         _remove_directories(fs, location)

@@ -16,6 +16,9 @@ Every database on a handoff is visited. A visit does the following:
 - A database that was deleted long ago is removed once no other replica has newer data. It is never sent to a replica
   that has already removed it.
 
+Every pass also tries to heal the incomplete replicas (healing.py), and a daily survey finds those that have vanished
+(survey.py).
+
 A peer that is down or sends an invalid response counts as a failure, and is retried in the next pass. See
 doc/formats/rings.md and doc/formats/databases.md.
 """
@@ -23,6 +26,7 @@ doc/formats/rings.md and doc/formats/databases.md.
 from __future__ import annotations
 
 import logging
+import math
 import sqlite3
 from collections import Counter, deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -36,9 +40,10 @@ from typing import Protocol
 from objstore.consistency.sync_state import STALE_PARTITIONS
 from objstore.core.change_tokens import UNSTABLE
 from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NotFound
+from objstore.core.part_power import partition_at
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.pass_ import DEFERRED, FAILURES, Counts, PassJob, PassReport, PassScope
-from objstore.db import on_disk
+from objstore.db import losses, on_disk
 from objstore.db.database import Database, Databases
 from objstore.db.location import Location
 from objstore.db.maintenance.reclaim import Cutoffs, reclaim
@@ -48,16 +53,19 @@ from objstore.db.sql import Connection
 from objstore.peers.database_replication import DatabaseLocation
 from objstore.replication.backfill import Backfill, StalePartitions
 from objstore.replication.databases.comparison import PartitionProgress, SummaryComparison
+from objstore.replication.databases.healing import DatabaseHealer
 from objstore.replication.databases.plan import PeerStatus, may_reclaim, may_remove_handoff
 from objstore.replication.databases.relocation import relocate, unmoved
 from objstore.replication.databases.removal import remove_empty, remove_old_copies, remove_unchanged
 from objstore.replication.databases.sender import DatabaseSender, SendResult
+from objstore.replication.databases.survey import SURVEY_INTERVAL_S, unmatched
 from objstore.replication.horizon import HorizonTracker
 from objstore.replication.in_sync_cache import LIFE_S, InSyncCache
 from objstore.replication.scrub import Scrubber
 from objstore.ring.local import has_local_device_named, local_devices
 from objstore.ring.model import Device, ReplicaLocation, Ring
 from objstore.runtime.clock import Clock
+from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.drive_layout import is_record_due, write_layout
 from objstore.storage.reclaim import retention_s
@@ -75,6 +83,7 @@ empty: Empty directories removed.
 _CALLS_PER_DATABASE = 5
 """The number of system calls that the scrubber is charged for one database."""
 _MOVED_AT_A_TIME = 100
+_INSPECTED_AT_A_TIME = 20
 HANDOFFS_MAX = 1
 """The number of handoffs that receive a database in one pass, in place of one primary whose drive is unavailable."""
 
@@ -134,8 +143,16 @@ class DatabaseLayoutJob(PassJob):
     path: str
 
 
+@dataclass(frozen=True, slots=True)
+class DatabaseHealingJob(PassJob):
+    """The inspection of databases that have markers or do not match their second copies, and their healing."""
+
+    locations: tuple[Location, ...]
+
+
 ReplicateJob = (
     DatabaseJob
+    | DatabaseHealingJob
     | DatabaseSummaryJob
     | DatabaseTokenCheckJob
     | DatabaseBackfillJob
@@ -151,11 +168,13 @@ class DatabaseReplicationOptions:
     reclaim_age_s: The time for which deletions are remembered.
     handoffs_only: Whether to skip databases for which this drive is a primary.
     handoff_delete: The number of primaries that must confirm a handoff's database before it is removed. 0 means all.
+    is_strong: Whether the cluster has strong consistency.
     """
 
     reclaim_age_s: float = 604800.0
     handoffs_only: bool = False
     handoff_delete: int = 0
+    is_strong: bool = True
 
 
 class ReplicationHooks(Protocol):
@@ -203,6 +222,7 @@ class DatabaseReplicator:
     tracker: HorizonTracker | None = None
     _agreements: dict[str, InSyncCache] = field(default_factory=dict, init=False)
     _cached_ring: Ring | None = field(default=None, init=False)
+    _surveyed_s: dict[str, float] = field(default_factory=dict, init=False)
     _is_once: bool = field(default=False, init=False)
     _scrubber: Scrubber[bool] = field(init=False)
     _comparison: SummaryComparison = field(init=False)
@@ -250,6 +270,7 @@ class DatabaseReplicator:
         datadir, here = self.databases.kind.datadir, local_devices(ring, self.addresses, self.port).get(device)
         if scope.partitions is None and is_record_due(path, datadir, ring.power_state):
             yield DatabaseLayoutJob(f"{device}/{datadir}: layout", device, path)
+        yield from self._healing_jobs(ring, device, path, scope)
         if here is not None:
             yield from self._backfill_jobs(ring, device, here.id)
         found = [partition for partition in on_disk.partitions(path, datadir) if scope.has_partition(partition)]
@@ -277,6 +298,19 @@ class DatabaseReplicator:
             # All partitions are busy. A pass without any job would hold up a ring change (health/convergence.py).
             yield DatabaseTokenCheckJob(f"{device}/{datadir}: unchanged", device, path, (), ())
         yield from self._summary_jobs(device, path, others)
+
+    def _healing_jobs(self, ring: Ring, device: str, path: str, scope: PassScope) -> Iterator[DatabaseHealingJob]:
+        datadir, now_s = self.databases.kind.datadir, self.clock.monotonic()
+        marked = list(filter(on_disk.is_hash, DamageMarkers(self.databases.fs, path, datadir).hashes()))
+        for name in marked:
+            if scope.has_partition(partition := partition_at(name, ring.part_power)):
+                location = Location(path, datadir, str(partition), name)
+                yield DatabaseHealingJob(f"{device}/{datadir}/{partition}/{name}: healing", device, (location,))
+        if scope.partitions is None and now_s - self._surveyed_s.get(device, -math.inf) >= SURVEY_INTERVAL_S:
+            found = (each for each in unmatched(self.databases, path, ring.part_power) if each.hash not in marked)
+            while some := tuple(islice(found, _INSPECTED_AT_A_TIME)):
+                yield DatabaseHealingJob(f"{device}/{datadir}/{some[0].partition}/{some[0].hash}: survey", device, some)
+            self._surveyed_s[device] = now_s
 
     def _summary_jobs(self, device: str, path: str, partitions: Sequence[int]) -> Iterator[DatabaseSummaryJob]:
         for start in range(0, len(partitions), PARTITIONS_MAX):
@@ -336,6 +370,8 @@ class DatabaseReplicator:
             return self._compare_summaries(job)
         if isinstance(job, DatabaseBackfillJob):
             return self._backfill(job)
+        if isinstance(job, DatabaseHealingJob):
+            return self._heal(job)
         if isinstance(job, DatabaseLayoutJob):
             return self._lay_out(job)
         stamps: list[tuple[ReplicaLocation, bytes]] = []
@@ -356,6 +392,24 @@ class DatabaseReplicator:
         except OSError as error:
             self.logger.warning("job=%r problem=%r: backfill failed", job.key, str(error))
             return {STALE_PARTITIONS: len(job.lacking.partitions), FAILURES: 1}
+
+    def _heal(self, job: DatabaseHealingJob) -> Counts:
+        """A replica that stays incomplete is no failure, which would hold up ring changes for ever."""
+        ring, counts = self.ring(), Counter[str]()
+        if not (named := local_devices(ring, self.addresses, self.port)):
+            return {DEFERRED: 1}  # The server's address has changed during the pass.
+        healer, here = DatabaseHealer(self.sender.peers, self.options.is_strong), named.get(job.device)
+        for location in job.locations:
+            database = Database(self.databases, location, follows=True)
+            try:
+                if losses.inspect(database):
+                    counts[
+                        "healed" if healer.heal(database, ring, None if here is None else here.id) else "incomplete"
+                    ] += 1
+            except (DomainError, OSError, sqlite3.Error) as error:
+                self.logger.warning("hash=%s device=%r problem=%s: not healed", location.hash, job.device, error)
+                counts[FAILURES] += 1
+        return dict(counts)
 
     def _lay_out(self, job: DatabaseLayoutJob) -> Counts:
         """Moves all of a drive's databases to the ring's power, and reports that to the ring coordinator."""
@@ -476,6 +530,7 @@ class DatabaseReplicator:
         location, now = database.location, self.clock.now()
         left_s, age_s = now.seconds - self.options.reclaim_age_s, self._age_s(now)
         self.databases.threads.run(location.device_path, remove_old_copies, self.databases.fs, location, left_s)
+        losses.inspect(database)
         if not database.exists:
             if remove_empty(database):
                 counts["empty"] += 1
@@ -576,7 +631,7 @@ class DatabaseReplicator:
 
     def _is_reclaimable(self, database: Database, state: LocalState, before: Timestamp) -> bool:
         """Returns whether the database was deleted so long ago that it may be reclaimed."""
-        if not _is_deleted_before(state, before):
+        if not _is_deleted_before(state, before) or database.loss():
             return False
         datadir = database.location.datadir
         return database.read(

@@ -56,6 +56,7 @@ from objstore.replication.databases.plan import (
 )
 from objstore.runtime.clock import Clock
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
+from objstore.wire.incomplete import NEEDS_NOTHING
 from objstore.wire.request import of_policy
 
 _REMOVED = "the peer's database was removed during the exchange"
@@ -143,6 +144,7 @@ class DatabaseSender:
         is_urgent: bool = False,
         is_awaited: bool = False,
         reclaimed_before: Timestamp = ZERO,
+        is_peer_marked: bool = False,
     ) -> SendResult:
         """Brings the peer up to `state`, which the caller has just read from the database.
 
@@ -151,8 +153,11 @@ class DatabaseSender:
         is_urgent: Whether to report POSTPONED instead of sending a large file or many rows.
         is_awaited: Whether a client waits, so that a large file is sent without the peer's turn.
         reclaimed_before: The time before which the caller has reclaimed the removals of metadata.
+        is_peer_marked: Whether the peer has a damage marker. An incomplete replica creates the database on no other.
         """
-        exchange = _Exchange(self, database, state, place, is_handoff, is_far, is_urgent, reclaimed_before)
+        exchange = _Exchange(
+            self, database, state, place, is_handoff, is_far, is_urgent, reclaimed_before, is_peer_marked
+        )
         # A misplaced block can have the stat row of a deleted database, whose deletion the peers would accept.
         if self.secrets is not None and self.secrets.hash_path(*state.names) != database.location.hash:
             return exchange.failed(f"the database is damaged: its stat row has the names {state.names!r}")
@@ -206,6 +211,7 @@ class _Exchange:
     is_far: bool
     is_urgent: bool
     reclaimed_before: Timestamp
+    is_peer_marked: bool = False
     has_turn: bool = False
     rows: int = 0
     files: int = 0
@@ -254,6 +260,8 @@ class _Exchange:
 
     def _create(self) -> SendResult:
         """Creates the database on a peer that lacks it."""
+        if self.database.loss() and not self.is_peer_marked:
+            return self._report(PeerStatus.ABSENT)
         files = self.database.files()
         if not files:
             return self.failed("the local database was removed during the exchange")
@@ -283,7 +291,7 @@ class _Exchange:
     def _put_headers(self) -> list[tuple[str, str]]:
         put = self.state.put_timestamp
         timestamp = put if Timestamp.parse(put).is_set() else self.state.created_at
-        headers = [("X-Timestamp", timestamp)]
+        headers = [("X-Timestamp", timestamp), NEEDS_NOTHING]
         if self.state.container is not None:
             headers.append(of_policy(self.state.policy_index))
         return headers

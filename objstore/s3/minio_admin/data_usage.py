@@ -77,6 +77,8 @@ def _usage(call: AdminCall, bucket: str) -> BucketTotals:
     response = _send(call, "HEAD", bucket)
     response.discard()
     headers = response.headers
+    if "x-container-object-count" not in headers:  # The bucket's listing is being rebuilt.
+        raise S3Error("ServiceUnavailable")
     size_bytes, count = (int(headers.get(f"x-container-{name}", "0")) for name in ("bytes-used", "object-count"))
     return BucketTotals(
         size_bytes, count, _version_count(call, bucket, count) if "x-versions-enabled" in headers else 0
@@ -87,9 +89,11 @@ def _version_count(call: AdminCall, bucket: str, object_count: int) -> int:
     """Counts versions and delete markers. A large bucket in Swift's format can have uncounted null versions."""
     infos: InfoService = call.environ[INFO]
     if infos.container(call.environ, call.caller.account, bucket).has_entries:
-        return infos.container(call.environ, call.caller.account, bucket, fresh=True).entry_count
+        if (info := infos.container(call.environ, call.caller.account, bucket, fresh=True)).lacks_rows:
+            raise S3Error("ServiceUnavailable")
+        return info.entry_count
     hidden = infos.container(call.environ, call.caller.account, versions_container(bucket), fresh=True)
-    if not hidden.exists and hidden.status not in _GONE:
+    if hidden.lacks_rows or (not hidden.exists and hidden.status not in _GONE):
         raise S3Error("ServiceUnavailable")
     count = max(hidden.object_count, object_count)
     if not 0 < count < _LISTED_VERSIONS_MAX:

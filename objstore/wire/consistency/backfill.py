@@ -14,6 +14,12 @@ This is an extension, and applies to objects, containers and accounts.
 A partition is omitted if it takes longer than one response may, in which case the replicators continue with it, or if
 the server's ring does not yet list the requester as a primary or has another power. The requester then repeats the
 request. Swift's servers and earlier releases mistake it for another request, and respond without this Content-Type.
+
+An incomplete replica of a database (db/damage.py) requests only that database. Release 0.5 sends the whole partition.
+
+    > X-Objstore-Database: <hash>
+
+    < 200 as above; 409 if the server's replica is stale, and 503 with X-Backend-Objstore-Damaged if it is incomplete
 """
 
 from __future__ import annotations
@@ -27,6 +33,7 @@ from objstore.wire.header_values import Header
 from objstore.wire.part_power import power_headers
 
 CONTENT_TYPE = "application/x-objstore-catch-up"
+DATABASE = "x-objstore-database"
 PARTITIONS_MAX = 1000
 BYTES_MAX = PARTITIONS_MAX * 11
 TIME_BUDGET_S = 5.0
@@ -40,6 +47,11 @@ def is_request(header: Header) -> bool:
 def headers_of(device_id: int, power: int | None = None) -> list[tuple[str, str]]:
     """Returns the headers of the request."""
     return [("Content-Type", CONTENT_TYPE), (title(TO), str(device_id)), *power_headers(power)]
+
+
+def database_headers(device_id: int, power: int, hash_hex: str) -> list[tuple[str, str]]:
+    """Returns the headers of the request for one database."""
+    return [*headers_of(device_id, power), (title(DATABASE), hash_hex)]
 
 
 def encode(partitions: Iterable[int]) -> bytes:

@@ -201,7 +201,7 @@ def test_merges_are_spread_while_clients_write_to_a_busy_machine(tmp_path, monke
     reports = CountReporter(None, None, interval_s=2, logger=LOGGER)
 
     def note(name):
-        reports.note(path, Mock(**{"database.location.directory": name}))
+        reports.note(path, Mock(**{"database.location.directory": name, "database.loss.return_value": 0}))
 
     def merge(broker):
         clock.advance(0.05)

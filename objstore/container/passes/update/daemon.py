@@ -45,7 +45,7 @@ from objstore.daemon import recon
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.interleave import interleaved
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
-from objstore.db import on_disk
+from objstore.db import damage, on_disk
 from objstore.db.connection import IDLE_CONNECTIONS_PER_PASS
 from objstore.db.container import acknowledged
 from objstore.db.container.broker import KIND, ContainerBroker, ContainerStat
@@ -200,7 +200,7 @@ class ContainerUpdater:
     def _job_of(self, device: str, location: Location) -> ReportContainer | None:
         """Returns the job for a database, or None if there is no database or no reason to open it."""
         before = file_signature(location)
-        if before is None:
+        if before is None or damage.loss_of(self.databases.fs, location):  # An incomplete replica has wrong counts.
             return None
         if self.seen.predates_clean_pass(location, before):
             self._remember(device, location, before, self.clock.now().seconds)

@@ -27,6 +27,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.internal_client import ListingFailed, rows_of
+from objstore.http.wsgi.met_damage import met_damage
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, bad_request, page, plain, response_for_error
 from objstore.http.wsgi.subrequest import call
@@ -333,6 +334,8 @@ class ContainerVersions:
     def _hidden_bytes(self, environ: Environ, path: ClientPath) -> int:
         response = call(self._app, internal_environ(environ, "HEAD", _hidden_path(path)))
         response.discard()
+        if response.status == HTTPStatus.SERVICE_UNAVAILABLE and (cause := met_damage.get()) is not None:
+            raise cause
         text = response.headers.get("x-container-bytes-used", "")
         return int(text) if response.is_success and text.isdigit() else 0
 

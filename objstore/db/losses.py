@@ -1,0 +1,219 @@
+"""Finds what a replica of a database has lost, restores its settings from the second copy, and ends its markers.
+
+Servers and replicators call inspect() before they rely on a replica. These functions run on the event loop, and raise
+the errors of Database. See doc/decisions/0084-lost-databases.md.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import Any, TypeVar
+
+from objstore.core.errors import Corrupt, InsufficientStorage, NotFound
+from objstore.core.timestamp import Timestamp
+from objstore.db import damage, second_copy
+from objstore.db import metadata as meta
+from objstore.db.account import broker as account
+from objstore.db.connection import read_transaction
+from objstore.db.container import broker as container
+from objstore.db.container import shards
+from objstore.db.damage import Loss, MarkerTimes
+from objstore.db.database import LOCK_TIMEOUT_S, Database
+from objstore.db.location import ACCOUNTS, Location
+from objstore.db.replication import inbound
+from objstore.db.second_copy import SavedSettings
+from objstore.db.sql import Connection
+from objstore.runtime.disk.errors import disk_errors
+from objstore.wire.replication.replicate_database import DatabaseState
+from objstore.wire.shard_range import ShardRange
+
+T = TypeVar("T")
+_Signature = tuple[str, int, int, int]
+"""The path, inode, size and modification time of a database's current file."""
+
+
+def inspect(database: Database) -> Loss:
+    """Returns what a replica may lack, after it has been compared with its second copy.
+
+    A replica that has vanished or is older than its copy gets a marker. Lost settings are restored from a valid copy,
+    and a copy that is missing, damaged or outdated is written again. While the file stays the same, this costs two
+    system calls.
+    """
+    loss, unverified = database.read_in_thread(_look, database)
+    if unverified is not None:
+        with suppress(NotFound, Corrupt):
+            if loss is not Loss.SETTINGS and _compare(database):
+                database.verified = unverified
+        loss = database.loss()
+    if loss is Loss.SETTINGS:
+        with suppress(NotFound, Corrupt, InsufficientStorage):
+            _restore(database)
+        loss = database.loss()
+    return loss
+
+
+def mark(database: Database, loss: Loss) -> None:
+    """Durably records that a replica may lack what it has acknowledged. It need not have a file."""
+    _on_drive(database, damage.mark, database.shared.fs, database.location, loss)
+
+
+def inherit(database: Database, loss: Loss) -> None:
+    """Marks a replica for the loss of the one whose place it takes. Its own copy cannot vouch for lost settings."""
+    fs = database.shared.fs
+
+    def change(location: Location) -> None:
+        with fs.lock(location.lock_path, LOCK_TIMEOUT_S):
+            second_copy.remove(fs, location)
+            damage.mark(fs, location, loss)
+
+    if loss is Loss.SETTINGS and database.exists:
+        _on_drive(database, change, database.location)
+    else:
+        mark(database, loss)
+
+
+def marker_times(database: Database) -> MarkerTimes:
+    """Returns the markers of a replica, with the time of each loss. See end_loss()."""
+    return database.read_in_thread(damage.marker_times, database.shared.fs, database.location)
+
+
+def end_loss(database: Database, times: MarkerTimes | None = None) -> bool:
+    """Declares a replica complete again, by removing its markers. Returns False if it has had another loss meanwhile.
+
+    Call inspect() and then marker_times() before a repair. Then give the replica all that it may lack, through ordinary
+    requests, and pass those times here. Without them, all markers end, as they must when an operator accepts the loss.
+
+    A replica with Loss.ROWS has a file with its settings, and accepts rows. With Loss.SETTINGS, it may have no file. A
+    PUT with the header of wire/incomplete.py creates one. If it still has none here, it says 404 from now on.
+
+    Each replica has its own markers. One that stays incomplete heals by itself once enough of the others are complete.
+    """
+    fs, times = database.shared.fs, marker_times(database) if times is None else times
+    path = database.current()
+
+    def end(location: Location) -> bool:
+        if second_copy.has_vanished(location):
+            second_copy.remove(fs, location)
+        if not damage.end_markers(fs, location, times):
+            return False
+        if path is not None:
+            with suppress(FileNotFoundError):
+                os.utime(path)  # The updater has skipped the file, and must now report it.
+        location.note_change()
+        return True
+
+    return _on_drive(database, end, database.location) and inspect(database) is Loss.NONE
+
+
+def _look(database: Database) -> tuple[Loss, _Signature | None]:
+    """Returns the loss, and the signature of a file that has yet to be compared. Runs in a native thread."""
+    shared, location, verified = database.shared, database.location, database.verified
+    signature = None
+    is_verified = verified is not None and _signature(verified[0]) == verified
+    if not is_verified and (shared.creates_copies or second_copy.exists(location)):
+        if (path := location.current()) is not None:
+            signature = _signature(path)
+        elif second_copy.has_vanished(location) and not damage.marker_times(shared.fs, location):
+            damage.mark(shared.fs, location, Loss.SETTINGS)
+    return damage.loss_of(shared.fs, location), signature
+
+
+def _signature(path: str) -> _Signature | None:
+    try:
+        status = os.stat(path)
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+    return path, status.st_ino, status.st_size, status.st_mtime_ns
+
+
+def _compare(database: Database) -> bool:
+    """Updates the copy, or marks a database that lacks what the copy has. Returns False in the second case."""
+    fs, read_settings = database.shared.fs, database.shared.kind.read_settings
+
+    def read(connection: Connection) -> tuple[SavedSettings | None, SavedSettings | None]:
+        saved = second_copy.read(fs, database.location)  # It must be read first, because it is written last.
+        with read_transaction(connection):
+            return saved, read_settings(connection, saved)
+
+    def read_with_pending(connection: Connection, files: Sequence[str]) -> SavedSettings | None:
+        with read_transaction(connection):
+            return read_settings(connection, saved)
+
+    saved, committed = database.read(read, fresh=False)
+    if committed is None or committed == saved:
+        return committed is not None
+    # The deletion of a container may be pending.
+    if (latest := database.view(read_with_pending, is_complete=True)) is None or latest.id != committed.id:
+        return False
+    latest = latest._replace(max_row=committed.max_row)
+    if saved is None or latest.covers(saved):
+        if latest != saved:
+            _on_drive(database, database.update_copy, latest)
+        return True
+    if latest.id != saved.id and database.read_in_thread(second_copy.has_twin, database.location):
+        return True
+    database.shared.logger.error("path=%r: the database is older than its settings' copy", database.location.directory)
+    mark(database, Loss.SETTINGS)
+    return False
+
+
+def _restore(database: Database) -> None:
+    """Gives a replica the settings of a valid copy. It then lacks only rows."""
+    fs, datadir, times = database.shared.fs, database.location.datadir, marker_times(database)
+    saved = database.read_in_thread(second_copy.read, fs, database.location)
+    if saved is None or not times:
+        return
+    # An older file would assign ROWIDs again that the other replicas have passed, so every file gets a new ID.
+    new_id = container.new_replica_id(database)
+
+    def merge(connection: Connection) -> None:
+        found = database.shared.kind.read_settings(connection, saved)
+        if found is None or found[:2] != saved[:2]:
+            raise ValueError("the stat row belongs to another database")
+        connection.execute(f"UPDATE {database.shared.kind.stat_table} SET id = ?", (new_id,))
+        _merge(connection, datadir, saved)
+
+    if database.exists or not database.create(lambda connection: _initialize(connection, datadir, saved, new_id)):
+        try:
+            database.write(merge)
+        except (TypeError, ValueError) as error:
+            database.quarantine(database.current() or database.location.new_path, str(error))
+            database.create(lambda connection: _initialize(connection, datadir, saved, new_id))
+    mark(database, Loss.ROWS)
+    name = damage.marker_name(database.location, Loss.SETTINGS)
+    if name in times and _on_drive(database, damage.end_markers, fs, database.location, {name: times[name]}):
+        database.shared.logger.warning(
+            "path=%r: the settings are restored from their copy", database.location.directory
+        )
+    if datadir != ACCOUNTS:
+        container.ContainerBroker(database).update_sync_link()
+
+
+def _initialize(connection: Connection, datadir: str, saved: SavedSettings, new_id: str) -> None:
+    put, created = Timestamp.parse(saved.put_timestamp), Timestamp.parse(saved.created_at)
+    if datadir == ACCOUNTS:
+        account.initialize(connection, saved.account, put, created, new_id, {})
+    else:
+        container.initialize(connection, saved.account, saved.container, put, created, saved.policy_index, new_id, {})
+    _merge(connection, datadir, saved)
+    table = "account_stat" if datadir == ACCOUNTS else "container_info"
+    connection.execute(f"UPDATE {table} SET status_changed_at = ?", (saved.status_changed_at,))
+
+
+def _merge(connection: Connection, datadir: str, saved: SavedSettings) -> None:
+    """Merges the copy like the state of another replica."""
+    times = saved.created_at, saved.put_timestamp, saved.delete_timestamp
+    state = DatabaseState(
+        -1, "", "", *times, meta.parse(saved.metadata), saved.status_changed_at, 0, saved.policy_index
+    )
+    inbound.merge_remote_state(connection, datadir, state, saved.status_changed_at)
+    if saved.ranges:
+        shards.merge_ranges(connection, map(ShardRange._make, json.loads(saved.ranges)))
+
+
+def _on_drive(database: Database, function: Callable[..., T], *arguments: Any) -> T:
+    with disk_errors(database.location.device):
+        return database.shared.threads.run_short(database.location.device_path, function, *arguments)

@@ -1,0 +1,78 @@
+"""Keeps the responses of an incomplete replica (db/damage.py) out of every quorum. See wire/incomplete.py."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from objstore.core.errors import BadRequest, Corrupt, Damaged, NotFound
+from objstore.core.names import BackendPath
+from objstore.db import losses
+from objstore.db.damage import Loss
+from objstore.db.database import Database
+from objstore.db.location import ACCOUNTS
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.dispatch import Handler
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
+from objstore.wire import account_update, shard_range
+from objstore.wire.consistency.times import SPREAD, TIMES
+from objstore.wire.container_change import CLOSED_ITEM
+from objstore.wire.incomplete import ACCEPTS_LOSS, OF_ROWS, OF_SETTINGS
+from objstore.wire.name_claim import CLAIM
+from objstore.wire.row_feed import FEED
+from objstore.wire.sharding import SHARD
+
+_OF_ROWS = frozenset({"UPDATE", account_update.MANY})
+_GUARDED = frozenset({"GET", "HEAD", "PUT", "POST", "DELETE", TIMES, SPREAD, CLAIM, FEED, SHARD, *_OF_ROWS})
+_ACCEPTED = {OF_ROWS: Loss.ROWS, OF_SETTINGS: Loss.SETTINGS}
+
+
+def guarded(method: str, handler: Handler, datadir: str, database_at: Callable[..., Database]) -> Handler:
+    """Wraps a handler so that it raises Damaged if its response could be wrong because of the replica's loss.
+
+    database_at: Returns a database, given a request's path and the database's names.
+    """
+    if method not in _GUARDED:
+        return handler
+    name_count, subject = (1, "The account") if datadir == ACCOUNTS else (2, "The bucket")
+
+    def respond(request: Request) -> Response:
+        try:
+            path: BackendPath = request.backend_path(2 + name_count, 3 + name_count)
+        except BadRequest:
+            return handler(request)
+        names = [name for name in (path.account, path.container, path.obj) if name is not None]
+        accepted = _accepted_loss(request, is_row=len(names) > name_count)
+        # The order of a row's errors is the handler's, and its database is needed only after a failure.
+        database = None if accepted is Loss.SETTINGS else database_at(path, *names[:name_count])
+        if database is not None and losses.inspect(database) > accepted:
+            raise Damaged(subject)
+        try:
+            response = handler(request)
+        except (NotFound, Corrupt):
+            if losses.inspect(database_at(path, *names[:name_count])):
+                raise Damaged(subject) from None
+            raise
+        if response.status == HTTPStatus.NOT_FOUND:
+            if losses.inspect(database_at(path, *names[:name_count])):
+                raise Damaged(subject)
+        elif database is not None and database.loss() > accepted:  # The loss may have occurred during the request.
+            raise Damaged(subject)
+        return response
+
+    return respond
+
+
+def _accepted_loss(request: Request, *, is_row: bool) -> Loss:
+    """Returns the greatest loss with which a replica can still serve a request."""
+    method = request.method
+    if (
+        (is_row and method != CLAIM)
+        or method in _OF_ROWS
+        or (method == "PUT" and shard_range.is_report(request.header))
+    ):
+        return Loss.SETTINGS
+    if (stated := request.header(ACCEPTS_LOSS)) in _ACCEPTED:
+        return _ACCEPTED[stated]
+    # Closing a container is the first step of deleting it.
+    return Loss.ROWS if method == "POST" and not request.header(CLOSED_ITEM.lower()) else Loss.NONE

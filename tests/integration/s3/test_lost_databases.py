@@ -1,0 +1,431 @@
+"""A lost database never looks absent or empty. It heals from its other replicas, or comes back from its second copy."""
+
+import json
+import os
+import shutil
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+import pytest
+
+from objstore.consistency.sync_state import mark_stale
+from objstore.core.timestamp import Timestamp
+from objstore.db import losses, second_copy
+from objstore.db.damage import Loss
+from objstore.db.merge import ObjectRow
+from objstore.proxy.filter_services import bucket_names
+from objstore.replication.databases import healing
+from objstore.runtime.disk.fs import Fs
+from objstore.wire.consistency import backfill
+from tests.integration.s3.test_snapshots import Bucket
+from tests.support.both_apis import Site
+from tests.support.database_replicas import Replicas, run_pass
+from tests.support.iam import OWNER, Iam, allow, deny, policy
+from tests.support.sharder import ShardWorld
+from tests.support.storage_nodes import StorageNodes, eventually
+
+A, B, C = ALL = range(3)
+ACCOUNT = ("AUTH_main",)
+EVERY_FORMAT = pytest.mark.parametrize("number", [4, 6])
+
+
+def zero_header(database):
+    """The file is replaced, as it would be while the servers are stopped, so that no handle has its pages."""
+    path = Path(database.current())
+    data = path.read_bytes()
+    (new := path.with_name("new")).write_bytes(bytes(512) + data[512:])
+    new.rename(path)
+
+
+def quarantine(database):
+    database.quarantine(database.current(), "the auditor has found damage")
+
+
+def empty(database):
+    (new := Path(database.location.directory, "new")).touch()
+    new.rename(database.current())
+
+
+def unlink(database):
+    os.unlink(database.current())
+
+
+def remove_directory(database):
+    shutil.rmtree(database.location.directory)
+
+
+class World:
+    """A bucket with the key `a`, and a policy that denies reads of `secret`. Replicas are given by their positions."""
+
+    def __init__(self, stack, nodes, number):
+        self.stack, self.nodes = stack, nodes
+        self.replicas = {kind: stack.enter_context(closing(Replicas(nodes, kind))) for kind in ("account", "container")}
+        for each in self.replicas.values():
+            each.databases.stored_format = number
+        self.bucket = Bucket(Site(nodes.proxy()), is_versioned=False)
+        self.names = (*ACCOUNT, self.bucket.name)
+        self.bucket.put("a", b"a")
+        self.bucket.put("secret", b"secret")
+        self.deny("secret")
+
+    def deny(self, key):
+        statement = {"Effect": "Deny", "Principal": "*", "Action": "s3:GetObject"}
+        statements = [statement | {"Resource": f"arn:aws:s3:::{self.bucket.name}/{key}"}]
+        body = json.dumps({"Version": "2012-10-17", "Statement": statements}).encode()
+        assert self.bucket("PUT", "?policy", body).status == 204
+
+    def of(self, names):
+        return self.replicas["account" if len(names) == 1 else "container"]
+
+    def database(self, position=A, names=None):
+        return self.of(names or self.names).broker(position, names=names or self.names).database
+
+    def node(self, position, names=None):
+        return self.of(names or self.names).order(names=names or self.names)[0][position]
+
+    def copy(self, position=A):
+        location = self.database(position).location
+        return Path(location.device_path, second_copy.DIRECTORY, location.datadir, location.hash)
+
+    def harm(self, harm, positions=(A,), names=None):
+        """Damages some replicas, and replaces the proxy, which has cached their info."""
+        for position in positions:
+            self.database(position, names).flush()
+            harm(self.database(position, names))
+        self.restart_proxy()
+
+    def restart_proxy(self):
+        self.proxy = self.nodes.proxy()
+        self.bucket.site = Site(self.proxy)
+
+    def replicate(self, positions, names=None):
+        for position in positions:
+            run_pass(self.of(names or self.names).replicator(self.node(position, names).id))
+
+    def add_row(self, key, positions):
+        for position in positions:
+            row = ObjectRow(key, Timestamp.parse("1700000000").internal, 1, "text/plain", "0" * 32, 0, 0)
+            self.replicas["container"].broker(position, names=self.names).add(row)
+
+    def keys(self):
+        reply = self.bucket("GET", "?list-type=2")
+        return reply.texts("Key") if reply.status == 200 else outcome(reply)
+
+    def get(self, key, **more):
+        return outcome(self.bucket("GET", f"/{key}", **more))
+
+    def backfill(self, source, target):
+        """Returns whether the source confirms that the target has everything."""
+        replicas, partition = self.replicas["container"], int(self.database().location.partition)
+        headers = backfill.headers_of(self.node(target).id, replicas.ring.part_power)
+        peers = replicas.replicator(0).sender.peers
+        reply = peers.catch_up(self.node(source), partition, headers, backfill.encode([partition]))
+        return bool(backfill.confirmed([partition], reply.headers, reply.body))
+
+    def replace_drive(self, position):
+        remove_directory(self.database(position))
+        self.copy(position).unlink(missing_ok=True)
+        mark_stale(Fs(), Path(self.database(position).location.device_path))
+
+
+def outcome(reply):
+    return "damaged" if reply.status == 503 and b"is damaged" in reply.body else reply.status
+
+
+@pytest.fixture
+def make(tmp_path, monkeypatch):
+    monkeypatch.setattr(healing, "IN_FLIGHT_S", 0.0)
+    with ExitStack() as stack:
+
+        def make(count, number=6, replicas=3, **settings):
+            nodes = StorageNodes(tmp_path, nodes=count, replicas=replicas, stored_format=number, **settings)
+            return World(stack, stack.enter_context(nodes), number)
+
+        yield make
+
+
+# Tolerated damage
+
+
+@EVERY_FORMAT
+def test_one_lost_replica_is_invisible_and_heals_only_from_both_others(make, number):
+    world = make(3, number, error_suppression_limit="1")
+    world.add_row("b", (A, C))
+    world.harm(quarantine)
+    world.nodes.refuses = lambda kind, node, environ: (kind, node) == ("container", world.node(C).id)
+    world.replicate([B, A])
+    assert world.database().exists and world.database().loss()
+    assert world.keys() == "damaged"
+    world.nodes.refuses = lambda *_: False
+    world.restart_proxy()
+    assert [world.keys() for _ in range(8)] == [["a", "b", "secret"]] * 8
+    assert not world.proxy.app._services.errors.is_limited(world.node(A))
+    assert (world.bucket.put("c", b"c"), world.get("secret")) == ("null", 403)
+    world.replicate([A])
+    assert world.database().loss() is Loss.NONE
+    world.nodes.refuses = lambda kind, node, environ: (kind, node) == ("container", world.node(C).id)
+    assert world.keys() == ["a", "b", "c", "secret"]
+
+
+def test_a_marker_outlasts_the_writes_in_flight_and_a_further_loss(make, monkeypatch):
+    world = make(3)
+    world.harm(unlink)
+    monkeypatch.setattr(healing, "IN_FLIGHT_S", 1e6)
+    world.replicate([A, A])
+    assert world.database().loss() is Loss.ROWS
+    times = losses.marker_times(world.database())
+    losses.mark(world.database(), Loss.ROWS)
+    assert not losses.end_loss(world.database(), times) and world.database().loss()
+
+
+def test_one_of_two_replicas_serves_the_reads(make):
+    world = make(2)
+    world.harm(zero_header)
+    assert (world.keys(), world.bucket.put("b", b"b"), world.keys()) == (["a", "secret"], "null", ["a", "b", "secret"])
+
+
+def test_a_bucket_with_one_lost_replica_can_be_deleted_and_created_again(make):
+    world = make(3)
+    assert [world.bucket("DELETE", f"/{key}").status for key in ("a", "secret")] == [204, 204]
+    world.harm(zero_header)
+    assert [world.bucket(method).status for method in ("DELETE", "HEAD", "PUT")] == [204, 404, 200]
+    world.replicate([A])
+    assert (world.database().loss(), world.keys()) == (Loss.NONE, [])
+
+
+# Beyond tolerance
+
+
+@pytest.mark.parametrize(("count", "lost"), [(1, [A]), (3, [A, B])], ids=["one drive", "two of three"])
+def test_without_a_copy_every_request_names_the_damage(make, count, lost):
+    world = make(count, 5)
+    world.harm(zero_header, lost)
+    for _ in range(2):
+        replies = [world.bucket(*each) for each in [("GET", ""), ("GET", "/a"), ("PUT", "/b"), ("PUT",), ("DELETE",)]]
+        replies += [world.bucket("GET", "/a", who=None), world.bucket.swift("GET", "a")]
+        replies += [world.bucket.site.swift(None, "GET", f"/{world.bucket.name}{key}") for key in ("", "/a")]
+        replies += [world.bucket.site.swift(OWNER, method, f"/{world.bucket.name}") for method in ("PUT", "POST")]
+        assert [outcome(each) for each in replies] == ["damaged"] * len(replies)
+        world.replicate([*range(count), *lost])
+
+
+@pytest.mark.parametrize("harm", [zero_header, empty, unlink, remove_directory])
+def test_a_lost_bucket_comes_back_with_its_settings_but_has_no_listing(make, harm):
+    world = make(1)
+    world.bucket.set_versioning("Enabled")
+    version = world.bucket.put("a", b"second")
+    world.harm(harm)
+    assert (world.get("a"), world.get("secret"), world.get(f"a?versionId={version}")) == (200, 403, 200)
+    assert world.bucket.put("b", b"b") != "null"
+    assert [world.bucket(*each).status for each in [("HEAD",), ("GET", "?policy"), ("DELETE", "/a")]] == [200, 200, 204]
+    world.deny("b")
+    assert world.get("b") == 403
+    assert [world.keys(), outcome(world.bucket("GET", "?versions")), outcome(world.bucket("DELETE"))] == ["damaged"] * 3
+    assert world.bucket.site.swift(OWNER, "HEAD", f"/{world.bucket.name}").status == 503
+    world.replicate([A])
+    assert world.database().loss() is Loss.ROWS
+    assert losses.end_loss(world.database())
+    assert world.keys() == ["b"]
+
+
+def test_a_quota_refuses_uploads_while_the_usage_is_unknown(make):
+    world = make(1)
+    path = f"/{world.bucket.name}"
+    assert world.bucket.site.swift(OWNER, "POST", path, x_container_meta_quota_count="2").status == 204
+    world.harm(unlink)
+    assert (outcome(world.bucket("PUT", "/b", b"b")), world.get("a")) == ("damaged", 200)
+
+
+def test_an_incomplete_replica_reports_no_counts(make):
+    world = make(1)
+    count = lambda: world.bucket.site.swift(OWNER, "HEAD", "").headers["x-account-object-count"]  # noqa: E731
+    eventually(lambda: count() == "2", "the account has the counts")
+    world.harm(unlink)
+    world.bucket.put("b", b"b")
+    other = Bucket(world.bucket.site, is_versioned=False)
+    for key in "wxyz":
+        other.put(key, b"")
+    eventually(lambda: count() == "6", "the account has the counts of the other bucket")
+
+
+def test_a_snapshot_is_neither_listed_nor_sealed_again_without_its_rows(make):
+    world = make(1)
+    world.bucket.set_versioning("Enabled")
+    world.bucket.snapshot()
+    world.harm(zero_header)
+    assert world.bucket("GET", "?list-type=2", at="s").status == 503
+    assert world.bucket("PUT", "?snapshots&name=later").status == 503
+    assert not world.proxy.app.infos.spread_seals({"REQUEST_METHOD": "GET", "PATH_INFO": ""}, *world.names, 1)
+
+
+@pytest.mark.parametrize("change", ["setting", "row"])
+def test_an_older_file_is_incomplete_and_gets_the_later_settings(make, tmp_path, change):
+    world = make(1)
+    shutil.copy(world.database().current(), older := tmp_path / "older")
+    world.deny("a") if change == "setting" else world.bucket.put("b", b"b")
+    world.harm(lambda database: older.rename(database.current()))
+    assert (world.keys(), world.get("a" if change == "setting" else "secret")) == ("damaged", 403)
+
+
+def test_new_rows_do_not_hide_an_older_file(make, tmp_path):
+    world = make(1)
+    shutil.copy(world.database().current(), older := tmp_path / "older")
+    world.bucket.put("b", b"b")
+    world.harm(lambda database: older.rename(database.current()))
+    for key in "cd":
+        world.add_row(key, [A])
+    world.database().flush()
+    assert world.keys() == "damaged"
+
+
+def test_a_deleted_bucket_stays_deleted_and_its_name_becomes_free(make):
+    world = make(1)
+    assert [world.bucket("DELETE", target).status for target in ("/a", "/secret", "")] == [204] * 3
+    remove_directory(world.database())
+    world.restart_proxy()
+    assert world.keys() == "damaged"
+    world.replicate([A])
+    assert (world.keys(), world.bucket("PUT").status, world.keys()) == (404, 200, [])
+
+
+def test_a_lost_root_keeps_its_shards(make):
+    world = make(1)
+    sharder = world.stack.enter_context(closing(ShardWorld(world.nodes)))
+    sharder.split(root := "/".join(world.names), ["m"])
+    shard = tuple(sharder.map(root).listed[0].name.split("/"))
+    world.harm(remove_directory)
+    world.bucket.put("b", b"b")
+    assert losses.end_loss(world.database())
+    assert world.keys() == ["a", "b", "secret"]
+    world.harm(zero_header, names=shard)
+    assert (world.keys(), world.bucket.put("c", b"c")) == ("damaged", "null")
+    assert losses.end_loss(world.database(names=shard))
+    assert world.keys() == ["c", "secret"]
+
+
+def test_the_account_is_the_witness_of_a_bucket_that_has_vanished_without_a_copy(make, monkeypatch):
+    monkeypatch.setattr(bucket_names, "_CREATION_S", 0.0)
+    world = make(1, 5)
+    world.harm(remove_directory)
+    replies = [world.bucket("GET", "/a"), world.bucket("PUT"), world.bucket("PUT", who="alt:owner")]
+    assert [outcome(each) for each in replies] == ["damaged"] * 3
+
+
+def test_a_lost_table_of_names_neither_frees_nor_denies_a_name(make):
+    world = make(1)
+    world.harm(remove_directory, names=(bucket_names.ACCOUNT, bucket_names._place(world.bucket.name)))
+    replies = [world.bucket("GET", "/a", who=None), world.bucket("PUT", who="alt:owner"), world.bucket("GET", "/a")]
+    assert [outcome(each) for each in replies] == ["damaged", "damaged", 200]
+
+
+def test_an_anonymous_request_gets_503_while_the_drives_are_refused(make):
+    world = make(1)
+    world.nodes.unplug(0)
+    world.restart_proxy()
+    assert world.get("a", who=None) == 503
+
+
+# Accounts
+
+
+@pytest.mark.parametrize(
+    ("number", "harm"), [(6, zero_header), (6, remove_directory), (5, zero_header), (5, remove_directory)]
+)
+def test_a_lost_account_keeps_its_buckets_and_its_deny_policies(make, number, harm):
+    world = make(1, number)
+    document = policy(allow("*"), deny("s3:GetObject", f"arn:aws:s3:::{world.bucket.name}/a"))
+    (iam := Iam(world.bucket.site))("CreateUser", UserName="owner")
+    iam("PutUserPolicy", UserName="owner", PolicyName="p", PolicyDocument=document)
+    world.bucket.put("b", b"b")
+    world.harm(harm, names=ACCOUNT)
+    is_witnessed = (number, harm) != (5, remove_directory)
+    assert (world.get("a"), world.get("b")) == ((403, 200) if is_witnessed else ("damaged", "damaged"))
+    created = world.bucket.site.s3(OWNER, "PUT", "/another")
+    assert outcome(created) == ("damaged" if (number, harm) == (5, zero_header) else 200)
+    world.restart_proxy()
+    assert (world.get("a"), world.get("b")) == (403, 200)
+    assert outcome(world.bucket.site.s3(OWNER, "GET", "/")) == ("damaged" if is_witnessed else 200)
+
+
+def test_one_lost_replica_of_an_account_heals(make):
+    world = make(3)
+    world.harm(remove_directory, names=ACCOUNT)
+    assert world.bucket.name.encode() in world.bucket.site.s3(OWNER, "GET", "/").body
+    world.replicate([A], ACCOUNT)
+    database = world.database(names=ACCOUNT)
+    assert (database.loss(), world.of(ACCOUNT).broker(A, names=ACCOUNT).info().container_count) == (Loss.NONE, 1)
+
+
+# Other drives
+
+
+@EVERY_FORMAT
+def test_a_backfill_passes_on_a_marker_that_has_no_source(make, number):
+    world = make(3, number)
+    world.add_row("b", (A, C))
+    world.replace_drive(C)
+    world.harm(quarantine)
+    world.replicate([A])
+    assert not world.database(C).exists
+    assert world.backfill(B, C) and world.backfill(A, C)
+    world.replicate([A, B, C, A])
+    assert [bool(world.database(each).loss()) for each in ALL] == [True, False, True]
+
+
+def test_a_backfill_passes_on_no_marker_that_has_a_source(make):
+    world = make(4, replicas=4)
+    world.replace_drive(C)
+    world.harm(remove_directory)
+    assert world.backfill(A, C)
+    assert (world.database(C).exists, world.database(C).loss()) == (True, Loss.NONE)
+
+
+def test_the_only_replica_takes_its_marker_and_its_settings_to_its_new_drive(make):
+    world = make(2, replicas=1)
+    old, new = world.database(B).location, world.database(A).location
+    Path(old.device_path, second_copy.DIRECTORY, old.datadir).mkdir(parents=True, exist_ok=True)
+    world.harm(remove_directory)
+    world.copy(A).rename(world.copy(B))
+    world.replicate([B, B, B])
+    assert (world.keys(), world.get("a"), world.get("secret")) == ("damaged", 200, 403)
+    assert (old.files(), world.database(B).loss(), world.copy(B).exists()) == ([], Loss.NONE, False)
+    assert second_copy.exists(new)
+
+
+# The second copy
+
+
+@pytest.mark.parametrize("harm", [Path.unlink, Path.touch, "flip", "outdated"])
+def test_the_replicator_rewrites_a_copy_that_is_missing_damaged_or_outdated(make, harm):
+    world = make(1)
+    earlier = world.copy().read_bytes()
+    world.deny("a")
+    world.database().flush()
+    intact = world.copy().read_bytes()
+    world.copy().unlink()
+    if harm is not Path.unlink:
+        world.copy().write_bytes(
+            {"flip": intact.replace(b"Deny", b"Demy", 1) + b"x", "outdated": earlier}.get(harm, b"")
+        )
+    world.replicate([A])
+    assert (world.copy().read_bytes(), world.database().loss()) == (intact, Loss.NONE)
+
+
+def test_a_damaged_copy_is_a_witness_but_restores_nothing(make):
+    world = make(1)
+    world.harm(remove_directory)
+    world.copy().write_bytes(world.copy().read_bytes()[:-9])
+    assert (world.get("secret"), outcome(world.bucket("PUT"))) == ("damaged", "damaged")
+    assert losses.end_loss(world.database()) and not world.copy().exists()
+
+
+def test_earlier_formats_get_no_copies_and_lowering_removes_them(make):
+    world = make(1, 5)
+    drive = world.database().location.device_path
+    world.replicate([A])
+    assert not Path(drive, second_copy.DIRECTORY).exists()
+    world.replicas["container"].databases.stored_format = 6
+    world.replicate([A])
+    assert world.copy().exists()
+    assert second_copy.remove_all(Fs(), drive) == 2  # The other one belongs to the table of names.
+    assert not Path(drive, second_copy.DIRECTORY).exists()
