@@ -53,7 +53,7 @@ def choose_timestamp(services: Services, request: Request, place: RingLocation) 
     finally:
         calls.close()
     if responses is None:
-        if calls.has_met_damage:
+        if calls.damaged:
             services.note_damage(place)
         return None
     return DatabaseTimestamp(timestamp_after(services.clock, *responses.latest), is_final=not responses.has_unknown)

@@ -5,8 +5,10 @@ from __future__ import annotations
 import logging
 from collections.abc import Container
 
+from objstore.core.errors import Damaged
 from objstore.http.client.api import ConnectTimedOut, PeerError, PeerTimedOut
 from objstore.http.status import TOO_MANY_BACKEND_REQUESTS, HTTPStatus
+from objstore.http.wsgi.met_damage import met_damage
 from objstore.proxy.nodes.error_limit import ErrorLimiter
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.net.listen import format_address
@@ -54,6 +56,8 @@ class FaultLog:
         is only full. 529 means that the server is healthy but overloaded; the server logs that itself, and it does not
         count as an error. Nor does a response about damage, which concerns only the requested data.
         """
+        if DAMAGED in headers and met_damage.get() is None:
+            met_damage.set(Damaged("Data that this request needs"))
         if status == TOO_MANY_BACKEND_REQUESTS or DAMAGED in headers:
             return
         if DRIVE_FULL in headers:

@@ -72,7 +72,7 @@ class DatabaseQuorumRead:
     @property
     def is_damaged(self) -> bool:
         """Whether the read has failed, and has met an incomplete replica."""
-        return self._calls.has_met_damage and self.status == HTTPStatus.SERVICE_UNAVAILABLE
+        return bool(self._calls.damaged) and self.status == HTTPStatus.SERVICE_UNAVAILABLE
 
     def run(self) -> None:
         calls = self._calls
@@ -110,7 +110,7 @@ class DatabaseQuorumRead:
     def _is_sufficient(self, counted: Collection[int]) -> bool:
         """Returns whether these members decide the read, once no further member can respond."""
         seats = self._calls.seats
-        accepts_half = self._accepts_half or self._calls.has_met_damage
+        accepts_half = self._accepts_half or bool(self._calls.damaged)
         is_half = accepts_half and len(seats.touched(counted)) >= quorum_size(seats.count)
         return is_half or self._is_majority(counted)
 
