@@ -36,7 +36,7 @@ from tests.sim.new_cluster import CONSISTENCY, ENGINE, STORED_FORMAT, SWIFT_FORM
 from tests.sim.run import AVAILABLE_MIXES, ERASURE_MIXES, JUDGED, MEMORY, MIXES, has_attributes, run_seed  # noqa: E402
 from tests.sim.stores import STORES  # noqa: E402
 from tests.sim.tally import Tally  # noqa: E402
-from tests.sim.troubles import ERASURE_TROUBLES, TROUBLES, troubles_of  # noqa: E402
+from tests.sim.troubles import ALL_TROUBLES, ERASURE_TROUBLES, TROUBLES, troubles_of  # noqa: E402
 from tests.sim.versions import FEATURES  # noqa: E402
 from tests.sim.world import SEGMENT_BYTES  # noqa: E402
 
@@ -126,11 +126,9 @@ def _scheme(text: str) -> ErasureScheme:
 
 
 def _faults(text: str) -> str:
-    unknown = set(troubles_of(text)) - ERASURE_TROUBLES.keys()
+    unknown = set(troubles_of(text)) - ALL_TROUBLES.keys()
     if unknown:
-        raise argparse.ArgumentTypeError(
-            f"unknown: {', '.join(sorted(unknown))}; there are {', '.join(ERASURE_TROUBLES)}"
-        )
+        raise argparse.ArgumentTypeError(f"unknown: {', '.join(sorted(unknown))}; there are {', '.join(ALL_TROUBLES)}")
     return text
 
 
@@ -162,7 +160,7 @@ def _parser() -> argparse.ArgumentParser:
         type=_faults,
         metavar="NAMES",
         help=f"of reads, versions and locks: none, all, a list such as killed,clocks, "
-        f"or how many, which then differ by seed; there are {', '.join(ERASURE_TROUBLES)} "
+        f"or how many, which then differ by seed; there are {', '.join(ALL_TROUBLES)} "
         "(default: none, then each alone)",
     )
     parser.add_argument(

@@ -20,7 +20,7 @@ from objstore.container.account_update import AccountUpdates
 from objstore.container.passes.notify import delivery
 from objstore.container.passes.reconcile.daemon import ContainerReconciler
 from objstore.core.timestamp import ZERO
-from objstore.db import rows
+from objstore.db import damage, rows
 from objstore.db.location import Location
 from objstore.db.pending.tail import Tail
 from objstore.http.wsgi.events import EventQueueError
@@ -40,7 +40,7 @@ from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.read import object_quorum
 from objstore.proxy.write import timestamps
 from objstore.proxy.write.batched_write import BatchedWrite
-from objstore.replication.databases import replicator
+from objstore.replication.databases import healing, replicator
 from objstore.ring import moves
 from objstore.runtime import green
 from objstore.storage import resolve
@@ -327,7 +327,20 @@ def _compaction_copies_nothing() -> None:
     Compaction._move = lambda *_: None
 
 
+def _lost_databases_count() -> None:
+    """A replica that has lost a database responds as if it were complete."""
+    damage.loss_of = lambda fs, location: damage.Loss.NONE
+
+
+def _one_source_heals() -> None:
+    """A database's marker ends as soon as any other replica has pushed its rows."""
+    healing.includes_every_majority = lambda members, drives: bool(drives)
+    healing.IN_FLIGHT_S = 0.0
+
+
 MUTATIONS: dict[str, Callable[[], None]] = {
+    "lost databases count": _lost_databases_count,
+    "one source heals": _one_source_heals,
     "batch unsynced": _batch_unsynced,
     "held rows dropped": _held_rows_dropped,
     "lost records unnoticed": _lost_records_unnoticed,

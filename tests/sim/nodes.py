@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import random
 import shutil
 from collections import Counter
 from pathlib import Path
@@ -18,6 +19,9 @@ from objstore.container.app import app_factory as container_factory
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.runner import Runner, Schedule
+from objstore.db import second_copy
+from objstore.db.location import Location
+from objstore.db.quarantine import quarantine
 from objstore.object.app import app_factory as object_factory
 from objstore.object.passes.replicate.transfer import SmallTransferLimits
 from objstore.proxy.app import app_factory as proxy_factory
@@ -225,6 +229,17 @@ class Node:
         for path in (self.root / disk / f"{kind}s").glob(f"*/*/{hash_hex}"):
             shutil.rmtree(path)
             SimFs.shadow.directory_synced(str(path.parent))
+
+    def damage_databases(self, disk: str, chance: random.Random) -> None:
+        """Quarantines each database of a drive. One with a second copy of its settings may simply vanish instead."""
+        drive = self.root / disk
+        for path in sorted([*drive.glob("accounts/*/*/*"), *drive.glob("containers/*/*/*")]):
+            location = Location(str(drive), path.parts[-4], path.parts[-3], path.name)
+            if second_copy.exists(location) and chance.random() < 0.5:
+                self.lose_database(disk, location.datadir.removesuffix("s"), location.hash)
+            elif location.files():
+                quarantine(SimFs(), location)
+        HOST.trace(f"{self.name}/{disk} loses its databases")
 
     def has_waiting_rows(self, disk: str) -> bool:
         return any((self.root / disk / "async_pending").glob("*/*"))

@@ -51,7 +51,7 @@ class Troubles:
         if "left-behind" in names:
             self._leave_behind()
         for name in names:
-            eventlet.spawn(ERASURE_TROUBLES[name], self, self._chance(name))
+            eventlet.spawn(ALL_TROUBLES[name], self, self._chance(name))
         eventlet.spawn(self._run_daemons)
         if self._world.scheme is not None:
             eventlet.spawn(self._run_reconstructors, self._chance("reconstructors"))
@@ -202,6 +202,25 @@ class Troubles:
         self._block(chance, {(proxy, silent.name) for proxy in proxies})
         self._catch_up()
 
+    def databases_lost(self, chance: random.Random) -> None:
+        """Works like in_turns(), but the victim loses its accounts and containers while its servers run.
+
+        The victim's replicators must not heal them while the only node with some of their rows is cut off.
+        """
+        behind, silent = chance.sample([node for node in self._world.nodes if node is not self.victim], 2)
+        self._begin(chance)
+        self._block(chance, self._links_of(behind))
+        for disk in self.victim.disks:
+            self.victim.damage_databases(disk, chance)
+        eventlet.spawn(self._catch_up)
+        self._block(chance, self._links_of(silent))
+        while not self._is_over:
+            self._catch_up()
+
+    def _links_of(self, node: Node) -> set[tuple[str, str]]:
+        others = [name for name in self._world.directories if name != node.name]
+        return {pair for name in others for pair in ((name, node.name), (node.name, name))}
+
     def moved(self, chance: random.Random) -> None:
         """Distributes new rings that move one replica of some partitions. The nodes receive them at different times."""
         self._begin(chance)
@@ -302,6 +321,8 @@ ERASURE_TROUBLES: dict[str, Trouble] = {
     "rotten": Troubles.rotten,
 }
 """The faults from which a run with erasure coding chooses."""
+ALL_TROUBLES: dict[str, Trouble] = {**ERASURE_TROUBLES, "databases-lost": Troubles.databases_lost}
+"""The faults that a run can name."""
 
 
 def troubles_of(text: str, seed: int = 0, known: Collection[str] = TROUBLES) -> list[str]:
