@@ -36,6 +36,7 @@ from typing import Any, ParamSpec, TypeVar
 
 from objstore.core.errors import (
     Corrupt,
+    Damaged,
     DeviceUnavailable,
     DomainError,
     DriveFull,
@@ -58,6 +59,7 @@ from objstore.db.connection import (
     is_corrupt,
     is_full,
     is_missing,
+    is_read_failure,
     is_write_failure,
     leaves_directory_unsynced,
     retry_while_busy,
@@ -65,7 +67,10 @@ from objstore.db.connection import (
 from objstore.db.kind import DatabaseKind
 from objstore.db.live_copy import keep_journal
 from objstore.db.location import Location, device_path_of
+from objstore.db.lost_rows import mark_lost_rows
 from objstore.db.pending import records as pending
+from objstore.db.pending.codec import with_checksums
+from objstore.db.pending.contents import read_contents
 from objstore.db.pending.group_commit import AppendGroups
 from objstore.db.pending.tail import Tail, Tails
 from objstore.db.quarantine import quarantine
@@ -111,6 +116,14 @@ REMEMBERED = 4096
 
 class MissingStat(Exception):
     """The database has no stat row. Read functions raise this, and Database converts it to Corrupt."""
+
+
+class ReadFailed(Damaged):
+    """The drive has failed a read of a database. Only the auditor decides that this is permanent."""
+
+    def __init__(self, path: str, reason: str) -> None:
+        super().__init__("A listing")
+        self.path, self.reason = path, reason
 
 
 class _NeedsWrite(Exception):
@@ -329,7 +342,7 @@ class Database:
                 if records is None:
                     raise _NeedsWrite(is_old=False)
                 if records:
-                    _append_at(shared.fs, location, kept, records)
+                    _append_at(shared, location, kept, records)
                 if records and changes_settings and (saved := second_copy.read(shared.fs, location)) is not None:
                     if (settings := shared.kind.read_settings(handle.connection, saved)) is not None:
                         # The ROWIDs of a preview are not committed.
@@ -387,7 +400,7 @@ class Database:
             )
             try:
                 # If the caller is killed, the handle stays with the thread that still uses it.
-                value, skipped = shared.threads.run(
+                value, quarantined = shared.threads.run(
                     self.location.device_path, self._transact, handle, pending_data, function
                 )
             except (Exception, sqlite3.Warning) as error:
@@ -398,8 +411,8 @@ class Database:
             shared.close_evicted()
             if pending_data:
                 self._forget(pending_data)
-        if skipped:
-            shared.logger.error("path=%r records=%d: unreadable pending rows skipped", handle.path, skipped)
+        if quarantined:
+            shared.logger.error("path=%r quarantined=%r: pending rows are damaged", handle.path, quarantined)
         return value
 
     def append(self, records: Sequence[bytes], *, is_batch: bool = False) -> None:
@@ -425,7 +438,7 @@ class Database:
 
         Raises InsufficientStorage or OSError.
         """
-        is_created = self.create_file(lambda fd, path: _fill(path, initialize))
+        is_created = self.create_file(lambda fd, path: _fill(path, initialize, self.shared.stored_format))
         if is_created and self.shared.creates_copies:
             with suppress(NotFound, LockTimeout, InsufficientStorage):
                 self.write(lambda connection: None)  # It writes the second copy.
@@ -535,6 +548,9 @@ class Database:
         if isinstance(error, sqlite3.Error):
             if is_corrupt(error):
                 return self.quarantine(path, str(error))
+            if is_read_failure(error):
+                self.shared.logger.error("path=%r problem=%s: the database cannot be read", path, error)
+                return ReadFailed(path, str(error))
             if is_missing(error) and not self.read_in_thread(_exists, path):
                 return NotFound(self.location.hash)
             # Without a free inode, SQLite reports only that it cannot open its journal.
@@ -667,11 +683,14 @@ class Database:
             if pending_bytes:
                 with shared.fs.lock(location.lock_path, GIVE_WAY_S):
                     data = pending.read_durable(shared.fs, location.pending_path, synced_bytes or 0)
-            rows, skipped = pending.parse(data, kind.parse_row)
-            if synced_bytes is not None and (skipped or kind.is_costly(connection, rows)):
+            found = read_contents(data, kind.parse_row)
+            is_irregular = found.torn_count or found.damaged_count
+            if synced_bytes is not None and (is_irregular or kind.is_costly(connection, found.rows)):
                 raise _NeedsWrite(is_old=False)
-            if rows:
-                kind.merge_rows(connection, rows)
+            if found.damaged_count:  # The drive has had no space for the marker.
+                raise Damaged("The listing")
+            if found.rows:
+                kind.merge_rows(connection, found.rows)
             self._previewed_bytes += 0 if synced_bytes is None else len(data) + _PREVIEW_COST_BYTES
             value = function(handle)
             connection.rollback()
@@ -724,14 +743,14 @@ class Database:
         for path in self.location.files():
             self.shared.handles.forget(path)
 
-    def _transact(self, handle: Handle, pending_data: bytes, function: Callable[[Connection], T]) -> tuple[T, int]:
-        """Completes the open transaction. Returns the function's result and the number of unreadable records."""
+    def _transact(self, handle: Handle, pending_data: bytes, function: Callable[[Connection], T]) -> tuple[T, str]:
+        """Completes the open transaction. Returns the function's result and that of _catch_up()."""
         connection = handle.connection
         connection.execute(f"PRAGMA cache_size = -{WRITE_CACHE_KIB}")
         try:
             keep_journal(connection, handle.path)
             saved = self._check_rows(connection)
-            skipped = self._catch_up(handle, pending_data)
+            quarantined = self._catch_up(handle, pending_data)
             value = function(connection)
             has_copy = saved is not None or self.shared.creates_copies
             settings = self.shared.kind.read_settings(connection, saved) if has_copy else None
@@ -747,7 +766,7 @@ class Database:
         self.location.note_change()
         if settings is not None and settings != saved:
             self.update_copy(settings)
-        return value, skipped
+        return value, quarantined
 
     def _check_rows(self, connection: Connection) -> SavedSettings | None:
         """Returns the second copy, and marks a file that is older, before new rows could hide that."""
@@ -758,15 +777,16 @@ class Database:
             damage.mark(fs, location, _LOST)
         return saved
 
-    def _catch_up(self, handle: Handle, pending_data: bytes) -> int:
-        """Migrates the schema and merges the pending rows. Returns the number of unreadable records."""
+    def _catch_up(self, handle: Handle, pending_data: bytes) -> str:
+        """Migrates the schema and merges the pending rows. Returns the path in quarantine of damaged ones, or ""."""
         connection, kind = handle.connection, self.shared.kind
         if not handle.is_checked and kind.needs_migration(connection):
             kind.migrate(connection)
-        rows, skipped = pending.parse(pending_data, kind.parse_row)
-        if rows:
-            kind.merge_rows(connection, rows)
-        return skipped
+        found = read_contents(pending_data, kind.parse_row)
+        kept = mark_lost_rows(self.shared.fs, self.location, pending_data, ".pending") if found.damaged_count else ""
+        if found.rows:
+            kind.merge_rows(connection, found.rows)
+        return kept
 
     def _create(self, fill: Callable[[int, str], None], settings: SavedSettings | None) -> bool:
         fs, location = self.shared.fs, self.location
@@ -802,12 +822,14 @@ def _exists(path: str) -> bool:
     return True
 
 
-def _fill(path: str, initialize: Callable[[Connection], None]) -> None:
+def _fill(path: str, initialize: Callable[[Connection], None], stored_format: int) -> None:
     """Initializes a new file without a journal. The file still has a temporary name, so no reader can find it."""
     connection = connect(path)
     try:
         connection.execute("PRAGMA synchronous = OFF")
         connection.execute("PRAGMA journal_mode = MEMORY")
+        if stored_format >= CHECKSUMS_FORMAT:
+            connection.enable_checksums()
         connection.execute("BEGIN IMMEDIATE")
         initialize(connection)
         connection.execute("COMMIT")
@@ -819,7 +841,7 @@ def _append(database: Database, records: Sequence[bytes]) -> None:
     """Writes one batch of records to one database's pending file, on behalf of AppendGroups."""
     shared, location = database.shared, database.location
     with _holding_tail(shared, location) as kept:
-        size_bytes = shared.threads.run_batch(location.device_path, _append_at, shared.fs, location, kept, records)
+        size_bytes = shared.threads.run_batch(location.device_path, _append_at, shared, location, kept, records)
     if size_bytes > pending.PENDING_CAP_BYTES:
         _merge_later(database)
 
@@ -846,8 +868,11 @@ def _holding_tail(shared: Databases, location: Location) -> Iterator[list[Tail]]
         shared.gates.leave(location.directory)
 
 
-def _append_at(fs: Fs, location: Location, kept: list[Tail], records: Sequence[bytes]) -> int:
+def _append_at(shared: Databases, location: Location, kept: list[Tail], records: Sequence[bytes]) -> int:
     """Returns the new size of the pending file. `kept` is as in _holding_tail(). Raises NotFound."""
+    fs = shared.fs
+    if shared.stored_format >= CHECKSUMS_FORMAT:
+        records = with_checksums(records)
     for _ in range(REOPENED_MAX):
         tail = kept.pop() if kept else Tail.open(fs, location)
         try:
