@@ -25,7 +25,7 @@ from objstore.db.location import Location
 from objstore.db.pending.tail import Tail
 from objstore.http.wsgi.events import EventQueueError
 from objstore.http.wsgi.response import Response
-from objstore.object import verification
+from objstore.object import context, verification
 from objstore.object.handlers.put import PutHandler
 from objstore.object.passes.replicate import handoff
 from objstore.object.passes.replicate.transfer import ObjectTransfers, TransferResult
@@ -46,6 +46,7 @@ from objstore.runtime import green
 from objstore.storage import resolve
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.memory.engine import MemoryEngine
+from objstore.storage.packed import keys as packed_keys
 from objstore.storage.packed.batch import RecordWrites
 from objstore.storage.packed.compaction import Compaction
 from objstore.storage.packed.promises import PromiseChanges
@@ -338,7 +339,13 @@ def _one_source_heals() -> None:
     healing.IN_FLIGHT_S = 0.0
 
 
+def _lost_objects_count() -> None:
+    """A drive responds as if it had never had what it has quarantined."""
+    context.true_state = packed_keys.true_state = lambda live, marked: None
+
+
 MUTATIONS: dict[str, Callable[[], None]] = {
+    "lost objects count": _lost_objects_count,
     "lost databases count": _lost_databases_count,
     "one source heals": _one_source_heals,
     "batch unsynced": _batch_unsynced,

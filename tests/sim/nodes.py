@@ -6,6 +6,7 @@ import os
 import random
 import shutil
 from collections import Counter
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +17,7 @@ from objstore.account.app import app_factory as account_factory
 from objstore.config.cluster import load_cluster
 from objstore.config.factories import DAEMON_GROUP, installed
 from objstore.container.app import app_factory as container_factory
+from objstore.core.errors import DomainError
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.runner import Runner, Schedule
@@ -25,8 +27,11 @@ from objstore.db.quarantine import quarantine
 from objstore.object.app import app_factory as object_factory
 from objstore.object.passes.replicate.transfer import SmallTransferLimits
 from objstore.proxy.app import app_factory as proxy_factory
+from objstore.ring.part_powers import part_powers
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
+from objstore.storage.address import ObjectAddress
+from objstore.storage.engines import EngineContext, engines_for
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST, Ended, Process
 from tests.sim.network import Network, SimServer
@@ -240,6 +245,17 @@ class Node:
             elif location.files():
                 quarantine(SimFs(), location)
         HOST.trace(f"{self.name}/{disk} loses its databases")
+
+    def quarantine_object(self, disk: str, partition: str, hash_hex: str) -> None:
+        """Quarantines an object of policy 0, as the auditor does when it finds damage."""
+        cluster, devices = load_cluster(self.swift_dir), Devices(self.root, mount_check=False)
+        powers = part_powers(self.swift_dir, cluster.policies)
+        context = EngineContext(devices, cluster.secrets, SystemClock(), SimFs(), part_power=powers)
+        address = ObjectAddress(disk, partition, 0, "", hash_hex)
+        if self.is_up:
+            with suppress(Ended, DomainError):
+                self.processes["daemons"].run(engines_for(cluster.policies, context)[0].quarantine, address)
+                HOST.trace(f"{self.name}/{disk} loses {hash_hex}")
 
     def has_waiting_rows(self, disk: str) -> bool:
         return any((self.root / disk / "async_pending").glob("*/*"))

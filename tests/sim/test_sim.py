@@ -84,7 +84,7 @@ FOUND = {
 """The seeds that found a bug with LIKE_SWIFT, and the bug that each found."""
 
 
-READS = ("none", "busy", "killed,clocks", "frozen", "in-turns", "left-behind", "databases-lost", "2")
+READS = ("none", "busy", "killed,clocks", "frozen", "in-turns", "left-behind", "databases-lost", "objects-lost", "2")
 """The faults under which no response may miss an acknowledged write."""
 PROMISE_CAUGHT_BY = {
     "one answer": "killed,clocks",
@@ -96,6 +96,7 @@ PROMISE_CAUGHT_BY = {
     "promises forgotten": "none",
     "a vote for an emptied disk": "in-turns",
     "lost databases count": "databases-lost",
+    "lost objects count": "objects-lost",
     "one source heals": "databases-lost",
     "a quorum less": "busy",
     "old rings trusted": "left-behind",

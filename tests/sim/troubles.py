@@ -32,6 +32,7 @@ _PREPARE_S = 0.004
 """The usual time from the arrival of a PUT's first fragment to its commits."""
 _LAST_MESSAGES_S = 0.004
 _ROTTEN = 4
+_NEWEST = 4
 _PASSES_TO_MOVE, _BETWEEN_PASSES_TO_MOVE_S = 3, 21.0
 
 
@@ -217,6 +218,27 @@ class Troubles:
         while not self._is_over:
             self._catch_up()
 
+    def objects_lost(self, chance: random.Random) -> None:
+        """Quarantines objects on all drives, often every copy of a write, while one node after another is cut off.
+
+        Reads may then fail, but none may pass over a write that is lost.
+        """
+        eventlet.spawn(self.flapping, self._chance("flapping"))
+        while not self._is_over:
+            eventlet.sleep(chance.uniform(0.05, 1.0))
+            nodes = chance.sample(self._world.nodes, chance.randint(1, len(self._world.nodes)))
+            found = [
+                (node, disk, each)
+                for node in nodes
+                for disk in node.disks
+                for each in node.store.replicas(node.root / disk, 0)
+            ]
+            newest = sorted({(max(each.names, default=""), each.hash_hex) for _, _, each in found})[-_NEWEST:]
+            hash_hex = chance.choice(newest)[1] if newest else ""
+            for node, disk, replica in found:
+                if replica.hash_hex == hash_hex:
+                    node.quarantine_object(disk, replica.partition, hash_hex)
+
     def _links_of(self, node: Node) -> set[tuple[str, str]]:
         others = [name for name in self._world.directories if name != node.name]
         return {pair for name in others for pair in ((name, node.name), (node.name, name))}
@@ -321,7 +343,11 @@ ERASURE_TROUBLES: dict[str, Trouble] = {
     "rotten": Troubles.rotten,
 }
 """The faults from which a run with erasure coding chooses."""
-ALL_TROUBLES: dict[str, Trouble] = {**ERASURE_TROUBLES, "databases-lost": Troubles.databases_lost}
+ALL_TROUBLES: dict[str, Trouble] = {
+    **ERASURE_TROUBLES,
+    "databases-lost": Troubles.databases_lost,
+    "objects-lost": Troubles.objects_lost,
+}
 """The faults that a run can name."""
 
 
