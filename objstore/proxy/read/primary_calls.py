@@ -29,12 +29,13 @@ from objstore.wire.consistency.lease import LESSEE
 from objstore.wire.consistency.promise import PROMISE
 from objstore.wire.consistency.times import SPREAD, TIMES, TO, devices_in
 from objstore.wire.entries import KEY_HEAD, is_agreed_head, is_whole_key
+from objstore.wire.incomplete import ACCEPTS_LOSS
 from objstore.wire.object_read import WRITTEN
 from objstore.wire.request import DAMAGED, POLICY_INDEX, TRANSACTION
 
 RETRY_S = 600.0
 """How long a server that does not support TIMES gets a HEAD instead."""
-_KEPT = (title(POLICY_INDEX), title(TRANSACTION), title(LESSEE))
+_KEPT = (title(POLICY_INDEX), title(TRANSACTION), title(LESSEE), title(ACCEPTS_LOSS))
 _UNRESPONSIVE_FACTOR = 4
 
 
