@@ -175,7 +175,9 @@ def build(
     buckets: Some of BUCKETS. The IAM identities come with the bucket `locked`.
     """
     cluster.create(layout)
-    _configure(Cluster(cluster.directory.root))
+    _configure(files := Cluster(cluster.directory.root))
+    if layout.stored_format is not None:
+        files.configure_cluster("objstore", "stored_format", layout.stored_format)
     judge = Judge(cluster, Expectations())
     judge.expected.models[0].native_sites = (0,)
     if "hidden" in buckets:
