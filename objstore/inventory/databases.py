@@ -5,6 +5,7 @@ They read a database as a client's request does: pending rows are merged first, 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -25,14 +26,18 @@ from objstore.db.database import Database
 from objstore.db.location import ACCOUNTS, Location
 from objstore.db.sql import Connection
 from objstore.dbserver.server import DatabaseServer
+from objstore.inventory.audits import AuditOperations, require_valid_settings
 from objstore.inventory.formats import format_operations
 from objstore.inventory.handler import BUDGET_S, CheckHandler, page_size
-from objstore.wire.check import CheckOperation, DatabaseDescription, ListedRow
+from objstore.wire.check import AUDITS, CheckOperation, DatabaseDescription, ListedRow, RowContents
 
-_OBJECTS = "SELECT name, created_at, deleted, storage_policy_index FROM object"
-_CONTAINERS = "SELECT name, max(put_timestamp, delete_timestamp), deleted, storage_policy_index FROM container"
-_PLAIN_LENGTH = 16
-"""The length of a timestamp without an offset, and without those of a POST."""
+_OBJECTS = """SELECT name, CAST(created_at AS BLOB), deleted, CAST(storage_policy_index AS INTEGER),
+    CAST(size AS INTEGER), CAST(etag AS BLOB), CAST(content_type AS BLOB) FROM object"""
+"""The casts let a damaged row be reported like any other."""
+_CONTAINERS = """SELECT name, CAST(max(put_timestamp, delete_timestamp) AS BLOB), deleted,
+    CAST(storage_policy_index AS INTEGER) FROM container"""
+_is_plain = re.compile(r"[0-9]{10}\.[0-9]{5}").fullmatch
+"""Matches a timestamp without an offset, and without those of a POST."""
 
 RowPage = tuple[list[ListedRow], str | None]
 
@@ -43,13 +48,17 @@ def database_check_handler(server: DatabaseServer) -> CheckHandler:
         CheckOperation.DATABASES: reader.databases,
         CheckOperation.SUMMARIES: reader.summaries,
         CheckOperation.ROWS: reader.rows,
+        CheckOperation.CONTENTS: reader.contents,
         **format_operations(server),
+        **AuditOperations(server, reader.database).by_operation(),
     }
 
     def read(device: str, function: Any) -> Any:
         return server.databases.threads.read(server.devices.path(device), function)
 
-    return CheckHandler(server.devices, server.clock, read, operations, {"stored_format": server.stored_format})
+    return CheckHandler(
+        server.devices, server.clock, read, operations, {"stored_format": server.stored_format, AUDITS: True}
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,11 +80,15 @@ class _DatabaseReader:
         return [found, None]
 
     def summaries(self, device: str, paths: Sequence[str]) -> list[DatabaseDescription | None]:
-        return [self._described(self._database(device, path)) for path in paths]
+        return [self._described(self.database(device, path)) for path in paths]
 
-    def rows(self, device: str, queries: Sequence[Sequence[Any]]) -> list[RowPage | None]:
+    def rows(self, device: str, queries: Sequence[Sequence[Any]]) -> object:
+        """Works like contents(), with rows in the form that release 0.5 expects."""
+        return [page and ([row[:4] for row in page[0]], page[1]) for page in self.contents(device, queries)]
+
+    def contents(self, device: str, queries: Sequence[Sequence[Any]]) -> list[RowPage | None]:
         """Returns a page for each query of a path, a first name, an end and a limit, or None without the database."""
-        return [self._page(self._database(device, path), *bounds) for path, *bounds in queries]
+        return [self._page(self.database(device, path), *bounds) for path, *bounds in queries]
 
     def _locations(self, path: str, first: tuple[Any, ...], limit: int) -> list[Location]:
         datadir = self.server.databases.kind.datadir
@@ -86,13 +99,14 @@ class _DatabaseReader:
     def _hash_of(self, path: str) -> str:
         return self.server.secrets.hash_path(*path.split("/", 1))
 
-    def _database(self, device: str, path: str) -> Database:
+    def database(self, device: str, path: str) -> Database:
         hash_hex = self._hash_of(path)
         partition = partition_at(hash_hex, self.server.ring.current.part_power)
         return self.server.databases.at(self.server.devices.path(device), str(partition), hash_hex)
 
     def _described(self, database: Database) -> DatabaseDescription | None:
         try:
+            require_valid_settings(database)
             return _account(database) if database.location.datadir == ACCOUNTS else _container(database)
         except (NotFound, Corrupt):
             return None
@@ -107,7 +121,7 @@ class _DatabaseReader:
                     found += database.read(read, path=path, fresh=False)
         except (NotFound, Corrupt):
             return None
-        found.sort()
+        found.sort(key=lambda row: row[:4])
         if len(found) <= limit:
             return found, None
         # A name can have a row for each policy, and they must share a page.
@@ -157,11 +171,19 @@ def _read_rows(connection: Connection, select: str, first: str, end: str | None,
     bounds = (first,) if end is None else (first, end)
     query = f"{select} WHERE deleted = ? AND name >= ?{'' if end is None else ' AND name < ?'} ORDER BY name LIMIT ?"
     with read_transaction(connection):
-        return [
-            ListedRow(name, times if len(times) == _PLAIN_LENGTH else _data_time(times), deleted, policy or 0)
-            for flag in (0, 1)
-            for name, times, deleted, policy in connection.execute(query, (flag, *bounds, limit))
-        ]
+        return [_listed(*row) for flag in (0, 1) for row in connection.execute(query, (flag, *bounds, limit))]
+
+
+def _listed(name: str, stored_times: bytes | None, deleted: int, policy: int | None, *columns: Any) -> ListedRow:
+    times = _text(stored_times)
+    contents: Sequence[Any] = ()
+    if columns and not deleted:
+        contents = RowContents(columns[0] or 0, _text(columns[1]), _text(columns[2]), times)
+    return ListedRow(name, times if _is_plain(times) else _data_time(times), bool(deleted), policy or 0, contents)
+
+
+def _text(stored: bytes | None) -> str:
+    return (stored or b"").decode(errors="replace")
 
 
 def _data_time(times: str) -> str:

@@ -23,6 +23,10 @@ SMALL_BODY_BYTES = 16 << 20
 """The largest body that a server returns. The limit for manifests is half of that."""
 
 
+AUDITS = "audits"
+"""The key with which the result of a ping announces CONTENTS, AUDIT and the corrections. Release 0.5 lacks them."""
+
+
 class CheckOperation(StrEnum):
     PING = "ping"
     SPACE = "space"
@@ -33,6 +37,10 @@ class CheckOperation(StrEnum):
     DATABASES = "databases"
     SUMMARIES = "summaries"
     ROWS = "rows"
+    CONTENTS = "contents"
+    AUDIT = "audit"
+    CORRECT_ROW = "correct_row"
+    CORRECT_SETTING = "correct_setting"
     COMPARE = "compare"
     LOWER = "lower"
 
@@ -99,13 +107,26 @@ class DatabaseDescription(NamedTuple):
     bytes_used: int = 0
 
 
+class RowContents(NamedTuple):
+    """The columns of an object's row as they are stored. `times` is created_at."""
+
+    size: int
+    etag: str
+    content_type: str
+    times: str
+
+
 class ListedRow(NamedTuple):
-    """The row of an object or a container. `timestamp` is that of its data or its deletion, in the internal form."""
+    """The row of an object or a container. `timestamp` is that of its data or its deletion, in the internal form.
+
+    contents: The RowContents of an object's live row. The operation ROWS leaves this field out.
+    """
 
     name: str
     timestamp: str
     is_deleted: bool
     policy_index: int
+    contents: Sequence[Any] = ()
 
 
 def encode_request(operation: CheckOperation, arguments: Mapping[str, object]) -> bytes:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
+from objstore.admin.check.contents import file_findings, setting_findings
 from objstore.admin.check.context import CheckContext
 from objstore.admin.check.drives import database_ring
 from objstore.admin.check.findings import CheckFinding, FindingKind
@@ -25,7 +26,11 @@ def examine_databases(context: CheckContext, suspects: Sequence[Suspect]) -> dic
     found = {}
     for suspect in suspects:
         listing, (account, _, name) = states[suspect.key], suspect.key.partition("/")
-        findings = [*_replica_findings(context, listing), *_shard_findings(context, listing, states[listing.root])]
+        findings = [*file_findings(context, listing, _subject(listing))] if suspect.reads else []
+        findings += setting_findings(context, listing, _subject(listing))
+        # The repair of an outdated replica is a push, which would spread a damaged one.
+        findings = findings or [*_replica_findings(context, listing)]
+        findings += _shard_findings(context, listing, states[listing.root])
         if name:
             findings += _account_findings(context, listing, states[account], rows[account, name])
         elif not listing.replicas and suspect.path and _is_settled(context, states[suspect.path]):

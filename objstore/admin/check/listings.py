@@ -9,12 +9,13 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import starmap
 from typing import Any, NamedTuple
 
-from objstore.admin.check.drives import ClusterDrives, RingDrive, database_ring
+from objstore.admin.check.drives import ACCOUNT_RING, CONTAINER_RING, ClusterDrives, RingDrive, database_ring
 from objstore.core.bucket_move import MOVE_HEADER, parse_move
 from objstore.core.entry_bounds import routing_name
-from objstore.wire.check import CheckOperation, DatabaseDescription, ListedRow
+from objstore.wire.check import AUDITS, CheckOperation, DatabaseDescription, ListedRow, RowContents
 from objstore.wire.shard_range import IN_USE
 
 PAGE_ROWS = 10_000
@@ -116,11 +117,27 @@ class ListingState:
         )
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class ListingReader:
     """Reads databases from their servers."""
 
     drives: ClusterDrives
+
+    @cached_property
+    def auditing_drives(self) -> Collection[RingDrive]:
+        """The drives whose servers can audit a database, and send and correct the contents of its rows."""
+        pings = self.drives.each(self._every_drive, lambda drive: self.drives.call(drive, CheckOperation.PING))
+        return {drive for drive, reply in pings.items() if AUDITS in reply}
+
+    @cached_property
+    def _row_operation(self) -> CheckOperation:
+        auditing, silent = self.auditing_drives, self.drives.silent
+        is_known = all(drive in auditing or drive.label in silent for drive in self._every_drive)
+        return CheckOperation.CONTENTS if is_known else CheckOperation.ROWS
+
+    @property
+    def _every_drive(self) -> list[RingDrive]:
+        return [*self.drives.of_ring(ACCOUNT_RING), *self.drives.of_ring(CONTAINER_RING)]
 
     def members(self, path: str) -> list[RingDrive]:
         return self.drives.members(database_ring(path), self.drives.hash_of(path))
@@ -137,8 +154,8 @@ class ListingReader:
         """Returns the rows of single names, by the database's path and the name."""
         asked = {(state.path, name, name + "\0", PAGE_ROWS): state.replicas for state, name in names}
         return {
-            query[:2]: {drive: list(map(ListedRow._make, page[0])) for drive, page in pages.items() if page}
-            for query, pages in self.drives.scatter(CheckOperation.ROWS, "queries", asked).items()
+            query[:2]: {drive: list(starmap(ListedRow, page[0])) for drive, page in pages.items() if page}
+            for query, pages in self.drives.scatter(self._row_operation, "queries", asked).items()
         }
 
     def page(
@@ -146,10 +163,10 @@ class ListingReader:
     ) -> tuple[ReplicaRows, str | None]:
         """Returns the rows of the same range of names from each replica, and the name at which more follow."""
         query = path, first, end, PAGE_ROWS
-        pages = self.drives.scatter(CheckOperation.ROWS, "queries", {query: replicas})[query]
+        pages = self.drives.scatter(self._row_operation, "queries", {query: replicas})[query]
         following = min((page[1] for page in pages.values() if page and page[1] is not None), default=None)
         return {
-            drive: [row for row in map(ListedRow._make, page[0]) if following is None or row.name < following]
+            drive: [row for row in starmap(ListedRow, page[0]) if following is None or row.name < following]
             for drive, page in pages.items()
             if page
         }, following
@@ -189,4 +206,11 @@ def merged_rows(replicas: ReplicaRows) -> Iterator[tuple[ListedRow, bool]]:
         newest = newest_row(rows)
         assert newest is not None
         live = [row.timestamp for row in rows if not row.is_deleted]
-        yield newest, live == ([] if newest.is_deleted else [newest.timestamp] * len(replicas))
+        is_same = live == ([] if newest.is_deleted else [newest.timestamp] * len(replicas))
+        yield newest, is_same and not _have_other_contents(rows)
+
+
+def _have_other_contents(rows: Iterable[ListedRow]) -> bool:
+    """Compares rows of the same data. A POST that a replica has missed may have changed the content type."""
+    found = {RowContents(*row.contents) for row in rows if row.contents}
+    return len({(each.size, each.etag) for each in found}) > 1 or len(found) > len({each.times for each in found})

@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import partial
 from urllib.parse import unquote
 
+from objstore.admin.check.contents import content_findings
 from objstore.admin.check.context import CheckContext
 from objstore.admin.check.copies import ObjectCopies
 from objstore.admin.check.deletions import is_queued
@@ -48,6 +49,7 @@ def _findings(context: CheckContext, facts: ObjectFacts, targets: Targets) -> It
             yield CheckFinding(FindingKind.MISPLACED, subject_of(facts.path), detail, evidence=form.timestamp)
     if facts.path:
         yield from _row_findings(context, facts)
+        yield from content_findings(context, facts)
         yield from _reference_findings(context, facts, targets)
 
 

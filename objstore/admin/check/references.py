@@ -24,13 +24,18 @@ from objstore.core.stubs import BODIES_ACCOUNT, STUB, Stub
 from objstore.middleware.encryption.headers import BODY_META
 from objstore.middleware.objects.slo.headers import FLAG, SLO_SIZE
 from objstore.wire.check import ReplicaDescription
+from objstore.wire.container_update import KEPT_OVERRIDE, ROW_ETAG
 
 MANIFEST_FLAG = FLAG
 _ENCRYPTED, _CONTENT_TYPE, _DELETE_AT = BODY_META.lower(), "content-type", "x-delete-at"
 _SYMLINK, _DYNAMIC_MANIFEST = "x-object-sysmeta-symlink-target", "x-object-manifest"
 _INDIRECT = frozenset({MANIFEST_FLAG, _ENCRYPTED, _SYMLINK, _DYNAMIC_MANIFEST, *versions.HEADERS})
 """With one of these headers, clients may see another size and ETag than the stored ones."""
-HEADERS = sorted({*_INDIRECT, _CONTENT_TYPE, _DELETE_AT, HIDDEN, STUB, SLO_SIZE, uploads.UPLOAD_ID, uploads.KEY})
+OVERRIDES = (f"{KEPT_OVERRIDE}size", ROW_ETAG)
+"""The headers that replace the size and the ETag in an object's row."""
+HEADERS = sorted(
+    {*_INDIRECT, *OVERRIDES, _CONTENT_TYPE, _DELETE_AT, HIDDEN, STUB, SLO_SIZE, uploads.UPLOAD_ID, uploads.KEY}
+)
 """The headers that this module reads."""
 
 

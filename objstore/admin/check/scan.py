@@ -11,6 +11,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
+from objstore.admin.check.contents import audit_replicas, compare_with_row, row_digest
 from objstore.admin.check.context import CheckContext, StepProgress
 from objstore.admin.check.copies import ObjectCopies, describe, look_up, merged_holdings
 from objstore.admin.check.deletions import note_queue_entries
@@ -58,12 +59,15 @@ def scan_databases(context: CheckContext) -> Iterator[StepProgress]:
     drives = context.drives
     every = [*drives.of_ring(ACCOUNT_RING), *drives.of_ring(CONTAINER_RING)]
     cursors = context.state.cursor or {drive.label: [] for drive in every}
+    auditing = context.listings.auditing_drives
 
     def read(drive: RingDrive) -> bool:
         page = drives.call(drive, CheckOperation.DATABASES, first=cursors[drive.label], limit=DATABASES_AT_ONCE)
         found, cursors[drive.label] = page or ((), None)
         rows = ((DatabaseDescription(*each).path, json.dumps(drive), json.dumps(each)) for each in found)
         context.spool.run_many("INSERT OR REPLACE INTO replicas VALUES (?, ?, ?)", rows)
+        if drive in auditing:
+            audit_replicas(context, drive, (DatabaseDescription(*each) for each in found))
         return True
 
     while drives.each([drive for drive in every if cursors.get(drive.label) is not None], read):
@@ -141,8 +145,8 @@ def _note_rows(context: CheckContext, listing: ListingState, replicas: ReplicaRo
         return
     live = [(f"{root}/{row.name}", row) for row, _ in merged if not row.is_deleted]
     spool.run_many(
-        "INSERT INTO rows VALUES (?, ?, ?, ?)",
-        ((context.digest(path), row.policy_index, row.timestamp, path) for path, row in live),
+        "INSERT INTO rows VALUES (?, ?, ?, ?, ?)",
+        ((context.digest(path), row.policy_index, row.timestamp, path, row_digest(row)) for path, row in live),
     )
     context.state.count("rows", len(live))
     started = Timestamp.from_seconds(context.state.started_s).internal
@@ -218,6 +222,7 @@ def _note_objects(context: CheckContext, batch: Sequence[ObjectCopies]) -> None:
         elif found is None:  # It has just been replaced, or its metadata is damaged.
             state.use((SpaceUse.UNEXPLAINED if copies.corrupt else SpaceUse.CURRENT).key, copies.used_bytes)
         else:
+            compare_with_row(context, copies, path)
             objects.append(_object_row(context, copies, path, references))
             _count(context, copies)
     spool.run_many("INSERT OR REPLACE INTO objects VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", objects)
