@@ -84,7 +84,8 @@ class _DatabaseReader:
 
     def rows(self, device: str, queries: Sequence[Sequence[Any]]) -> object:
         """Works like contents(), with rows in the form that release 0.5 expects."""
-        return [page and ([row[:4] for row in page[0]], page[1]) for page in self.contents(device, queries)]
+        pages = self.contents(device, queries)
+        return [None if page is None else ([row[:4] for row in page[0]], page[1]) for page in pages]
 
     def contents(self, device: str, queries: Sequence[Sequence[Any]]) -> list[RowPage | None]:
         """Returns a page for each query of a path, a first name, an end and a limit, or None without the database."""
