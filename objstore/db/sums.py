@@ -17,7 +17,7 @@ from __future__ import annotations
 import sqlite3
 
 from objstore.db.account.schema import NO_HASH
-from objstore.db.connection import chexor_all, read_transaction
+from objstore.db.connection import chexor, chexor_all, read_transaction
 from objstore.db.container.schema import SHARD_COLUMNS
 from objstore.db.location import ACCOUNTS, CONTAINERS
 from objstore.db.sql import Connection, error_with
@@ -40,11 +40,13 @@ def _text(row: str, columns: tuple[str, ...]) -> str:
     return " || '/' || ".join(f"coalesce({row}.{column}, '')" for column in columns)
 
 
-_STAT_SUM = {
-    datadir: f"(SELECT chexor('{NO_HASH}', 'stat', {_text(table, columns)}) FROM {table})"
-    for datadir, (table, columns) in _STAT.items()
+_STAT_TEXT = {
+    datadir: f"SELECT 'stat', {_text(table, columns)} FROM {table}" for datadir, (table, columns) in _STAT.items()
 }
-_COMPARE_STAT = {datadir: f"SELECT stat, {query} FROM objstore_sums" for datadir, query in _STAT_SUM.items()}
+_COMPARE_STAT = {
+    datadir: f"SELECT stat, own.* FROM objstore_sums, ({text}) own" for datadir, text in _STAT_TEXT.items()
+}
+"""One statement needs no transaction. It does not call chexor(), which the connection of a reader may lack."""
 _RANGES = f"SELECT 'range', {_text('shard_range', SHARD_COLUMNS)} FROM shard_range"
 _ROWS = f"SELECT name, {_text('object', _ROW_COLUMNS)} FROM object WHERE ROWID > ? AND ROWID <= ?"
 
@@ -75,8 +77,8 @@ def check_ranges(connection: Connection) -> None:
 
 def stat_sums(connection: Connection, datadir: str) -> tuple[object, str]:
     """Returns the stored sum and the computed one."""
-    stored, computed = connection.execute(_COMPARE_STAT[datadir]).fetchone() or (None, "")
-    return stored, computed or ""
+    row = connection.execute(_COMPARE_STAT[datadir]).fetchone()
+    return (None, "") if row is None else (row[0], chexor(NO_HASH, row[1], row[2]))
 
 
 def range_sums(connection: Connection) -> tuple[object, str]:
@@ -127,7 +129,8 @@ def create(connection: Connection, datadir: str) -> None:
     connection.execute("DROP TABLE IF EXISTS objstore_sums")
     connection.execute("CREATE TABLE objstore_sums (stat TEXT, ranges TEXT, rows TEXT, through INTEGER)")
     ranges = chexor_all(NO_HASH, connection.execute(_RANGES) if datadir == CONTAINERS else ())
-    connection.execute(f"INSERT INTO objstore_sums VALUES ({_STAT_SUM[datadir]}, ?, ?, 0)", (ranges, NO_HASH))
+    stat = chexor_all(NO_HASH, connection.execute(_STAT_TEXT[datadir]))
+    connection.execute("INSERT INTO objstore_sums VALUES (?, ?, ?, 0)", (stat, ranges, NO_HASH))
     change = f"stat = chexor(chexor(stat, 'stat', {_text('old', columns)}), 'stat', {_text('new', columns)})"
     _add_trigger(connection, "stat", f"UPDATE OF {', '.join(columns)} ON {table}", change)
     if datadir == CONTAINERS:

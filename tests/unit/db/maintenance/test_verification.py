@@ -15,9 +15,11 @@ from objstore.daemon.pass_ import EVERYTHING, FAILURES
 from objstore.db import sums
 from objstore.db.connection import connect
 from objstore.db.container import generations, shards
+from objstore.db.container.broker import read_info
 from objstore.db.maintenance.audit import audit
 from objstore.db.merge import ContainerRow
 from objstore.db.replication.outbound import local_state
+from objstore.db.sql import Connection
 from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
@@ -125,6 +127,12 @@ def test_every_kind_of_change_keeps_the_sums(tmp_path, monkeypatch):
     broker.database.write(lambda connection: connection.execute("DELETE FROM object"))
     assert broker.delete(time_of(30)).is_deleted
     assert audited(broker.database.shared, tmp_path) == PASSED
+
+
+def test_a_plain_connection_reads_the_stat_row(tmp_path):
+    broker = filled(tmp_path)
+    with closing(Connection(broker.database.location.current(), "ro")) as connection:
+        assert read_info(connection) == broker.info()
 
 
 def test_an_idle_database_is_written_only_once(tmp_path):
