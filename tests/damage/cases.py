@@ -42,6 +42,10 @@ def _lost(bucket: str, **more: bool) -> Case:
     return Case("single", "container database", "header", database=f"AUTH_admin/{bucket}", harm=Harm.ZEROS, **more)
 
 
+def _guarded(structure: str, subject: str, position: float = 0.0, bit: int = 0) -> Case:
+    return Case("replicas", "container database", structure, subject, "AUTH_admin/guarded", position=position, bit=bit)
+
+
 CASES = {
     "account-deleted": Case("replicas", "account database", "stat row", "^delete_timestamp", "AUTH_admin", bit=1),
     "older-version": Case("single", "volume", "object body", "/native/native-history"),
@@ -62,6 +66,10 @@ CASES = {
     "spreading-quota": Case(
         "replicas", "container database", "setting value", "Quota-Bytes", "AUTH_admin/guarded", bit=3
     ),
+    "renamed-quota": _guarded("setting name", "Quota-Bytes", position=0.99, bit=1),
+    "postdated-quota": _guarded("setting timestamp", "Quota-Bytes", position=0.3, bit=2),
+    "invalid-time": _guarded("stat row", "^put_timestamp", position=0.3, bit=6),
+    "wrong-etag": _guarded("table object", "guarded-public etag"),
     "truncated-log": Case("single", "volume", "object header", "/plain/plain-replaced", harm=Harm.TRUNCATION),
     "bad-row": Case("single", "container database", "table object", "plain-small name", "AUTH_admin/plain"),
     "iam-register": Case("single", "volume", "register body", r"^/\.iam/.directories"),
