@@ -246,7 +246,7 @@ class Node:
                 quarantine(SimFs(), location)
         HOST.trace(f"{self.name}/{disk} loses its databases")
 
-    def quarantine_object(self, disk: str, partition: str, hash_hex: str) -> None:
+    def quarantine_object(self, disk: str, partition: str, hash_hex: str, seen: Timestamp) -> None:
         """Quarantines an object of policy 0, as the auditor does when it finds damage."""
         cluster, devices = load_cluster(self.swift_dir), Devices(self.root, mount_check=False)
         powers = part_powers(self.swift_dir, cluster.policies)
@@ -254,7 +254,7 @@ class Node:
         address = ObjectAddress(disk, partition, 0, "", hash_hex)
         if self.is_up:
             with suppress(Ended, DomainError):
-                self.processes["daemons"].run(engines_for(cluster.policies, context)[0].quarantine, address)
+                self.processes["daemons"].run(engines_for(cluster.policies, context)[0].quarantine, address, seen)
                 HOST.trace(f"{self.name}/{disk} loses {hash_hex}")
 
     def has_waiting_rows(self, disk: str) -> bool:

@@ -351,7 +351,7 @@ def _converse(world: World, outcome: Outcome, names: Sequence[str], script: Scri
             troubles.interruption_rate = 1.0  # Only the daemons can settle these writes.
             conversation.write_again()
         troubles.end()
-    if world.scheme is not None and "objects-lost" not in names:
+    if world.scheme is not None:
         problems = _heal_fragments(world, outcome, conversation)
         outcome.problems += problems
         outcome.kinds += ["fragments that have not healed"] * len(problems)

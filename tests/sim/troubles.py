@@ -7,6 +7,7 @@ some faults does not change the others.
 from __future__ import annotations
 
 import random
+from collections import defaultdict
 from collections.abc import Callable, Collection, Sequence
 from itertools import cycle, product
 from typing import Any
@@ -14,6 +15,7 @@ from typing import Any
 import eventlet
 
 from objstore.object.context import ObjectContext
+from objstore.storage.resolve import resolve
 from tests.sim.host import HOST
 from tests.sim.network import Weather
 from tests.sim.nodes import RECONSTRUCTOR, REPLICATORS, Node
@@ -219,25 +221,27 @@ class Troubles:
             self._catch_up()
 
     def objects_lost(self, chance: random.Random) -> None:
-        """Quarantines objects on all drives, often every copy of a write, while one node after another is cut off.
+        """Quarantines recent objects on as many drives as leave them readable, while one node after another is cut off.
 
-        Reads may then fail, but none may pass over a write that is lost.
+        A read may then fail, but must not pass over a write whose intact copies are out of reach.
         """
+        world = self._world
+        needed = 1 if world.scheme is None else world.scheme.data_fragments
         eventlet.spawn(self.flapping, self._chance("flapping"))
         while not self._is_over:
             eventlet.sleep(chance.uniform(0.05, 1.0))
-            nodes = chance.sample(self._world.nodes, chance.randint(1, len(self._world.nodes)))
-            found = [
-                (node, disk, each)
-                for node in nodes
-                for disk in node.disks
-                for each in node.store.replicas(node.root / disk, 0)
-            ]
-            newest = sorted({(max(each.names, default=""), each.hash_hex) for _, _, each in found})[-_NEWEST:]
-            hash_hex = chance.choice(newest)[1] if newest else ""
-            for node, disk, replica in found:
-                if replica.hash_hex == hash_hex:
-                    node.quarantine_object(disk, replica.partition, hash_hex)
+            copies = defaultdict(list)
+            for node in world.nodes:
+                for disk in node.disks:
+                    for each in node.store.replicas(node.root / disk, 0):
+                        live, members = resolve(each.names), world.ring("object").primaries(int(each.partition))
+                        if len(live.fragments) < 2 and live.timestamp and disk in (one.name for one in members):
+                            written = (live.data or live.tombstone).timestamp
+                            copies[live.timestamp, written, each.partition, each.hash_hex].append((node, disk))
+            if copies and not self._is_over:
+                _, written, *place = key = chance.choice(sorted(copies)[-_NEWEST:])
+                for node, disk in chance.sample(copies[key], len(copies[key]))[needed:]:
+                    node.quarantine_object(disk, *place, written)
 
     def _links_of(self, node: Node) -> set[tuple[str, str]]:
         others = [name for name in self._world.directories if name != node.name]

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import partial
 
-from objstore.core.errors import BadRequest
+from objstore.core.errors import BadRequest, Damaged
 from objstore.core.http.headers import is_true
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
@@ -29,7 +29,7 @@ from objstore.object.updates.container_updates import (
 from objstore.object.updates.stored_row import row_of
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent, StoredObject
-from objstore.storage.fragments import is_committed
+from objstore.storage.fragments import files_of, is_committed
 from objstore.wire.fragments import ABORT, COMMIT, FORCED, KEEP_ROW, WRITE_ID, CommitResult, commit_token
 from objstore.wire.update_targets import AGAIN
 
@@ -97,6 +97,10 @@ class VersionCommits:
                     old_s = None if isinstance(before, Absent) else before.delete_at_s
                     is_again = is_true(request.header(AGAIN))
                     more = self.report(request, path, address, old_s, footers, timestamp, is_again=is_again)
+        if result is CommitResult.MISSING:
+            lost = context.threads.read_short(address.device, context.lost_state, address)
+            if lost is not None and files_of(lost, timestamp):
+                raise Damaged("The object")
         headers = {**more, **sync_headers, **context.fragment_state(address)}
         return plain(result.value, _REASONS.get(result, ""), headers=headers)
 

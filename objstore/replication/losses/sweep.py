@@ -4,6 +4,7 @@
     every member has the write or its marker          The marker of a handoff ends.
     too many in-sync members lack the write           It was never acknowledged, and the marker ends. This needs strong
                                                       consistency.
+    no member has committed a prepared fragment       The same holds.
     a tombstone has passed the reclaim age            The marker ends if no member has an object that it deletes.
     the object is still in place, but unreadable      It is quarantined if the other members can replace it. Otherwise
                                                       it stays, because the error may pass.
@@ -34,7 +35,7 @@ from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.errors import is_read_error
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.engine import Absent
-from objstore.storage.fragments import parts_to_verify
+from objstore.storage.fragments import is_committed, parts_to_verify
 from objstore.storage.losses import UNIDENTIFIED, UNKNOWN_HASH, UNREADABLE, file_named, has_reached, lost_names
 from objstore.storage.replicas import AuditFailure
 from objstore.storage.resolve import TOMBSTONE, resolve
@@ -163,6 +164,7 @@ class MarkerSweep:
             return False
         states = {each: resolve({*found.stored, *found.marked}) for each, found in others.items()}
         in_sync = [each for each in others if partition not in reports[each.id].stale and partition not in ring.moves]
+        own_state = resolve({*names, *self.threads.run(local.device, local.live, hash_hex).names})
         is_complete = len(others) == sum(each.id != own for each in members)
 
         def has_ended(name: str) -> bool:
@@ -172,6 +174,9 @@ class MarkerSweep:
                 return True
             if name.endswith(TOMBSTONE) and is_complete and age_s > self.reclaim_age_s:
                 return not any(states[each].data for each in lacking)
+            is_prepared = write.fragment_index is not None and not is_committed(own_state, write.timestamp)
+            if is_prepared and is_complete and len(in_sync) == len(others) and age_s > SETTLED_S:
+                return not any(is_committed(each, write.timestamp) for each in states.values())
             denials = len(lacking.intersection(in_sync))
             return self.is_strong and age_s > SETTLED_S and denials >= vouching_count(len(members), self.scheme)
 
