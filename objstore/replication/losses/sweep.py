@@ -164,7 +164,8 @@ class MarkerSweep:
             return False
         states = {each: resolve({*found.stored, *found.marked}) for each, found in others.items()}
         in_sync = [each for each in others if partition not in reports[each.id].stale and partition not in ring.moves]
-        own_state = resolve({*names, *self.threads.run(local.device, local.live, hash_hex).names})
+        stored = self.threads.run(local.device, local.live, hash_hex)
+        own_state = resolve({*names, *stored.names})
         is_complete = len(others) == sum(each.id != own for each in members)
 
         def has_ended(name: str) -> bool:
@@ -173,7 +174,7 @@ class MarkerSweep:
             if len(others) == len(members) and not lacking:
                 return True
             if name.endswith(TOMBSTONE) and is_complete and age_s > self.reclaim_age_s:
-                return not any(states[each].data for each in lacking)
+                return not any(each.data for each in (stored, *(states[each] for each in lacking)))
             is_prepared = write.fragment_index is not None and not is_committed(own_state, write.timestamp)
             if is_prepared and is_complete and len(in_sync) == len(others) and age_s > SETTLED_S:
                 return not any(is_committed(each, write.timestamp) for each in states.values())
