@@ -15,8 +15,8 @@ from typing import Any
 from objstore.core.errors import Corrupt, NotFound
 from objstore.core.part_power import partition_at
 from objstore.core.timestamp import InvalidTimestamp, Timestamp, decode
+from objstore.db import losses, on_disk
 from objstore.db import metadata as meta
-from objstore.db import on_disk
 from objstore.db.account import broker as accounts
 from objstore.db.connection import read_transaction
 from objstore.db.container import shards
@@ -26,6 +26,8 @@ from objstore.db.location import ACCOUNTS, Location
 from objstore.db.sql import Connection
 from objstore.dbserver.server import DatabaseServer
 from objstore.inventory.handler import BUDGET_S, CheckHandler, page_size
+from objstore.inventory.markers import MarkerOperations
+from objstore.inventory.restoration import DatabaseRestoration
 from objstore.wire.check import CheckOperation, DatabaseDescription, ListedRow
 
 _OBJECTS = "SELECT name, created_at, deleted, storage_policy_index FROM object"
@@ -47,6 +49,11 @@ def database_check_handler(server: DatabaseServer) -> CheckHandler:
     def read(device: str, function: Any) -> Any:
         return server.databases.threads.read(server.devices.path(device), function)
 
+    def run(device: str, function: Any) -> Any:
+        return server.databases.threads.run(server.devices.path(device), function)
+
+    operations |= MarkerOperations(server.devices, run, {server.databases.kind.datadir: server.votes}).by_operation()
+    operations |= DatabaseRestoration(server).by_operation()
     return CheckHandler(server.devices, server.clock, read, operations, {})
 
 
@@ -91,6 +98,7 @@ class _DatabaseReader:
 
     def _described(self, database: Database) -> DatabaseDescription | None:
         try:
+            losses.inspect(database)
             return _account(database) if database.location.datadir == ACCOUNTS else _container(database)
         except (NotFound, Corrupt):
             return None

@@ -1,18 +1,21 @@
-"""The CHECK operations of the object server. Only `quarantine` changes anything. See doc/formats/check.md."""
+"""The CHECK operations of the object server. See doc/formats/check.md."""
 
 from __future__ import annotations
 
 import base64
+import errno
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from itertools import repeat
+from itertools import chain, repeat
 from typing import Any
 
-from objstore.core.errors import BadRequest, DeviceUnavailable
+from objstore.core.errors import BadRequest, DeviceUnavailable, InsufficientStorage
 from objstore.core.names import BackendPath
 from objstore.core.part_power import partition_at
+from objstore.core.policy import policy_directory
 from objstore.core.timestamp import Timestamp
 from objstore.inventory.handler import BUDGET_S, CheckHandler, page_size
+from objstore.inventory.markers import MarkerOperations
 from objstore.object.context import ObjectContext
 from objstore.object.passes.audit.reading import READ_AT_ONCE_BYTES, ChecksumReader
 from objstore.object.updates.stored_row import row_of
@@ -23,6 +26,7 @@ from objstore.storage.census import DriveCensus
 from objstore.storage.client_checksum import has_server_checksum
 from objstore.storage.engine import ETAG, Absent, StoredObject, StoredPartition
 from objstore.storage.integrity import body_problem, client_checksum_problem
+from objstore.storage.packing import PackedObjects
 from objstore.storage.replicas import AuditFailure
 from objstore.wire.check import SMALL_BODY_BYTES, CheckOperation, ReplicaDescription
 from objstore.wire.fragments import OBJECT_ETAG, Fragment
@@ -30,6 +34,9 @@ from objstore.wire.replication.records import ReplicatedRecord
 
 _OBJECTS_PER_CALL = 250
 _CHUNK_BYTES = 1 << 20
+_READ_ERRORS = (OSError, InsufficientStorage)
+_BLOCK_ERRNOS = (errno.EIO, errno.EBADMSG)
+"""A bad sector, and the file system's own checksums."""
 
 Item = Sequence[Any]
 """An object's hash, the timestamp of its data, and the index of its fragment or None."""
@@ -44,7 +51,10 @@ def object_check_handler(context: ObjectContext, devices: Devices) -> CheckHandl
         CheckOperation.LOOK_UP: reader.look_up,
         CheckOperation.DESCRIBE: reader.describe,
         CheckOperation.QUARANTINE: reader.quarantine,
+        CheckOperation.SET_ASIDE: reader.set_aside,
     }
+    sync_states = {policy_directory("objects", index): store for index, store in context.votes.items()}
+    operations |= MarkerOperations(devices, context.threads.run, sync_states).by_operation()
     about = {"expiry_queue": [context.expiry.account_name, context.expiry.divisor_s]}
     return CheckHandler(devices, context.clock, context.threads.read, operations, about)
 
@@ -96,13 +106,19 @@ class _ObjectReader:
         (described,) = self.describe(device, policy, [item], (), "", True)
         if described is None or not described.problem:
             return False
+        return self._move_to_quarantine(device, policy, item, described.problem)
+
+    def set_aside(self, device: str, policy: int, item: Item) -> bool:
+        """Quarantines a copy of a write whose loss an operator has accepted, and returns whether it has done so."""
+        _check_hashes([item[0]])
+        return self._move_to_quarantine(device, policy, item, "an operator has accepted the loss of the object")
+
+    def _move_to_quarantine(self, device: str, policy: int, item: Item, reason: str) -> bool:
         census, (hash_hex, timestamp, index) = self._census(device, policy), item
         address = ObjectAddress(device, str(partition_at(hash_hex, census.power)), policy, "", hash_hex)
         moved = self.context.threads.run(device, census.engine.quarantine, address, Timestamp.parse(timestamp), index)
         if moved is not None:
-            self.context.logger.warning(
-                "hash=%s device=%s: %s; quarantined to %s", hash_hex, device, described.problem, moved
-            )
+            self.context.logger.warning("hash=%s device=%s: %s; quarantined to %s", hash_hex, device, reason, moved)
         return moved is not None
 
     def _census(self, device: str, policy: int) -> DriveCensus:
@@ -121,9 +137,9 @@ class _ObjectReader:
             return stored
         try:
             reader = ChecksumReader(stored, _CHUNK_BYTES, Fs())
-            while threads.run(device, reader.advance):
+            while (problem := threads.run(device, _advance, reader)) is None:
                 pass
-            return threads.run(device, _described, stored, wanted, _body_problem(reader))
+            return threads.run(device, _described, stored, wanted, problem)
         finally:
             threads.release(device, stored.close)
 
@@ -153,12 +169,12 @@ def _describe_some(census: DriveCensus, items: Sequence[Item], wanted: _Wanted) 
         with stored:
             if wanted.reads and stored.size > READ_AT_ONCE_BYTES:
                 return [*found, _LARGE]
-            problem = ""
+            problem: str | None = ""
             if wanted.reads:
                 reader = ChecksumReader(stored, _CHUNK_BYTES, Fs())
-                reader.advance()
-                problem = _body_problem(reader)
-            found.append(_described(stored, wanted, problem))
+                while (problem := _advance(reader)) is None:
+                    pass
+            found.append(_described(stored, wanted, problem or ""))
             read_bytes += (
                 stored.size if wanted.reads or stored.body.fd is None or wanted.body_if in stored.headers else 0
             )
@@ -170,8 +186,31 @@ def _plain_records(census: DriveCensus, items: Sequence[Item], wanted: _Wanted) 
     packed = census.engine.packed(census.device, census.policy_index)
     if packed is None or wanted.reads or wanted.headers is None or items[0][2] is not None:
         return repeat(None)
-    read = packed.read([(str(partition_at(item[0], census.power)), item[0]) for item in items])
-    return (each[0] if each and len(each) == 1 and each[0].method == "PUT" else None for each in read)
+    return chain(_until_read_error(packed, census.power, items), repeat(None))
+
+
+def _until_read_error(packed: PackedObjects, power: int, items: Sequence[Item]) -> Iterator[ReplicatedRecord | None]:
+    try:
+        for each in packed.read([(str(partition_at(item[0], power)), item[0]) for item in items]):
+            yield each[0] if each and len(each) == 1 and each[0].method == "PUT" else None
+    except _READ_ERRORS as error:
+        _read_problem(error)  # The remaining objects are opened singly, which finds the unreadable one.
+
+
+def _read_problem(error: Exception) -> str:
+    """Describes the error of an unreadable block, which concerns only its object. Raises any other error."""
+    cause = error if isinstance(error, OSError) else error.__cause__
+    if not isinstance(cause, OSError) or cause.errno not in _BLOCK_ERRNOS:
+        raise error
+    return f"a block cannot be read: {cause.strerror}"
+
+
+def _advance(reader: ChecksumReader) -> str | None:
+    """Reads a piece of a body. Returns None if more follows, and otherwise the body's problem or ""."""
+    try:
+        return None if reader.advance() else _body_problem(reader)
+    except _READ_ERRORS as error:
+        return _read_problem(error)
 
 
 def _opened(partition: StoredPartition, item: Item) -> StoredObject | Outcome:
@@ -180,6 +219,8 @@ def _opened(partition: StoredPartition, item: Item) -> StoredObject | Outcome:
         stored = partition.examine(hash_hex, None if index is None else Fragment(Timestamp.parse(timestamp), index))
     except AuditFailure as failure:
         return ReplicaDescription(problem=failure.reason) if failure.data.timestamp.internal == timestamp else None
+    except _READ_ERRORS as error:
+        return ReplicaDescription(problem=_read_problem(error))
     if isinstance(stored, Absent):
         return None
     if stored.data_timestamp.internal != timestamp:
@@ -193,7 +234,10 @@ def _described(stored: StoredObject, wanted: _Wanted, problem: str) -> ReplicaDe
     etag = stored.etag if stored.fragment is None else headers.get(OBJECT_ETAG, "")
     body = None
     if wanted.body_if in headers and not problem and stored.size <= SMALL_BODY_BYTES:
-        body = base64.b64encode(stored.body.pread(stored.size, 0)).decode()
+        try:
+            body = base64.b64encode(stored.body.pread(stored.size, 0)).decode()
+        except _READ_ERRORS as error:
+            problem = _read_problem(error)
     if wanted.headers is not None:
         headers = {name: value for name, value in headers.items() if name in wanted.headers}
         return ReplicaDescription(path, stored.object_size, etag, headers, problem, (), body)

@@ -33,6 +33,22 @@ class CheckOperation(StrEnum):
     DATABASES = "databases"
     SUMMARIES = "summaries"
     ROWS = "rows"
+    MARKERS = "markers"
+    MARKERS_OF = "markers_of"
+    MARK = "mark"
+    UNMARK = "unmark"
+    IN_SYNC = "in_sync"
+    SET_ASIDE = "set_aside"
+    ROW_TIMES = "row_times"
+    INSPECT = "inspect"
+    END_LOSS = "end_loss"
+    SALVAGE = "salvage"
+    RECREATE = "recreate"
+    REPLACE_ROW = "replace_row"
+
+
+KNOWS_MARKERS = "knows_markers"
+"""The key with which the result of a ping announces the operations from MARKERS on. Release 0.5 lacks them."""
 
 
 class DriveHolding(NamedTuple):
@@ -104,6 +120,26 @@ class ListedRow(NamedTuple):
     timestamp: str
     is_deleted: bool
     policy_index: int
+
+
+class RowTimes(NamedTuple):
+    """The row of an object, with the timestamps of its data or deletion and of its last change."""
+
+    name: str
+    written: str
+    changed: str
+    is_deleted: bool
+    policy_index: int
+
+
+class DatabaseSettings(NamedTuple):
+    """What a database has besides its rows. `metadata` has [value, timestamp] by name, or is None if it is unknown."""
+
+    path: str
+    put_timestamp: str
+    delete_timestamp: str
+    policy_index: int
+    metadata: Mapping[str, Sequence[str]] | None
 
 
 def encode_request(operation: CheckOperation, arguments: Mapping[str, object]) -> bytes:

@@ -49,7 +49,7 @@ from tests.sim import host
 from tests.sim.host import EPOCH_S, HOST, Process
 from tests.sim.network import Network, SimServer
 from tests.support.storage_nodes import ProxyClient
-from tests.support.store_check import check_store
+from tests.support.store_check import accept_all_losses, check_store
 
 KEYS = ("admin:owner", "secret")
 REPLICATORS = ("account-replicator", "container-replicator", "object-replicator", "object-reconstructor")
@@ -197,9 +197,13 @@ class SimulatedDirectory:
     def keep_configuration(self) -> None:
         self._process("supervisor").run(drive_keeper.keep_now, self.directory)
 
-    def check(self) -> dict[str, Any]:
+    def check(self, **options: object) -> dict[str, Any]:
         """Returns the report of `objstore check --read-data`."""
-        return self._process("check").run(check_store, self.directory.etc)
+        return self._process("check").run(partial(check_store, self.directory.etc, **options))
+
+    def accept_losses(self) -> tuple[list[dict[str, Any]], dict[str, Any]]:
+        """Returns the plan and the report of `objstore check --read-data --accept-loss --yes`."""
+        return self._process("check").run(accept_all_losses, self.directory.etc)
 
     def status(self) -> list[tuple[str, str]]:
         """Returns the kind and the text of each problem that `objstore status` reports."""

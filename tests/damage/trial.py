@@ -17,6 +17,7 @@ from tests.damage.contents import StoredWrite, drives_of
 from tests.damage.damage import Candidates, Damage
 from tests.damage.judge import Expectations, Failure, Judge, place_of
 from tests.damage.layouts import Layout
+from tests.damage.recovery import problems_after_recovery
 from tests.damage.violations import Broken, Outcome, Violation
 from tests.model.driver import DAY_S
 from tests.model.program import step
@@ -69,7 +70,7 @@ class Trial:
         after = drives_of(self.root)
         self._harmed = {each.path for own in changed_writes(before, after).values() for each in own}
         written = {}
-        if is_serving or self._start(damage):
+        if is_running := is_serving or self._start(damage):
             if early_reads is EarlyReads.AFTER_AUDITS:
                 self._cluster.run_daemons(_AUDITORS)
             if early_reads is not EarlyReads.NONE:
@@ -80,6 +81,9 @@ class Trial:
         aftermath = Aftermath(before, after, drives_of(self.root), written, damage.nodes if damage else (), may_go)
         self.outcome.violations += [*aftermath.deleted(), *aftermath.spread()]
         self.outcome.violations += aftermath.unrepaired() if self.outcome.is_tolerated else ()
+        if is_running and not self.outcome.is_tolerated and damage.kind.scope in (Scope.OBJECTS, Scope.DATABASE):
+            for text in problems_after_recovery(self._cluster, self._judge):
+                self._report(Broken.NOT_RECOVERED, text)
         unknown = unknown_files(self.root) if damage is None or damage.kind.scope is not Scope.CLUSTER else []
         assert not unknown, f"tests/damage/catalogue.py lacks the kinds of {unknown}"
 

@@ -27,6 +27,8 @@ class Broken(StrEnum):
     SPREAD = "damage spread"
     CHECK_OK = "check says OK"
     STATUS_OK = "status says OK"
+    NOT_RECOVERED = "not recovered"
+    """After a repair and the acceptance of the losses, the store is not healthy or not consistent."""
     CRASH = "campaign crashed"
     """The run itself has raised an exception, or does not end."""
 

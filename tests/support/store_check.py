@@ -14,10 +14,15 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+import tempfile
+from contextlib import closing
 from pathlib import Path
 
+from objstore.admin.check.acceptance import accept_losses, follow_up_options
 from objstore.admin.check.options import CheckOptions
-from objstore.admin.check.run import check_cluster
+from objstore.admin.check.report import findings_in
+from objstore.admin.check.run import check_cluster, run_check
+from objstore.admin.check.spool import CheckSpool
 from objstore.cluster.local.identity import identity_of
 from objstore.config.cluster import load_cluster
 from objstore.http.client.peer_identity import calling_as
@@ -41,6 +46,17 @@ def check_store(swift_dir, within=(), **options):
         return json.loads(done.stdout)
     with calling_as(identity_of(load_cluster(Path(swift_dir)))):
         return check_simulated(swift_dir, **options)
+
+
+def accept_all_losses(swift_dir, **options):
+    """Works like `objstore check --accept-loss --yes`. Returns the findings of its plan, and the last report."""
+    cluster, chosen = load_cluster(Path(swift_dir)), CheckOptions(**{**AT_REST, **options})
+    with calling_as(identity_of(cluster)):
+        with tempfile.TemporaryDirectory() as folder, closing(CheckSpool.open(Path(folder, "spool.db"))) as spool:
+            run_check(cluster, chosen, spool)
+            plan = [each for each in findings_in(spool) if each["consequence"]]
+            accept_losses(cluster, chosen, spool)
+        return plan, check_cluster(cluster, follow_up_options(chosen))
 
 
 def problems_in(report, ignored=()):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from objstore.admin.check.context import CheckContext, StepProgress
+from objstore.admin.check.damaged_listings import note_damaged_listings, suspect_markers
 from objstore.admin.check.references import ReferenceKind
 from objstore.admin.check.space import SpaceUse
 from objstore.admin.check.spool import SuspectKind
@@ -38,10 +39,13 @@ def compare(context: CheckContext) -> Iterator[StepProgress]:
     spool.run("CREATE INDEX IF NOT EXISTS objects_by_alias ON objects (alias) WHERE alias IS NOT NULL")
     spool.run(_USE_CURRENT_ENTRIES)
     spool.run(_REFER_TO_CURRENT_ENTRIES)
+    note_damaged_listings(context)
+    suspect_markers(context)
     _compare_accounts(context)
     for done, query in enumerate((_ROWS_WITHOUT_OBJECTS, _OBJECTS_WITHOUT_ROWS, _BROKEN_REFERENCES), 1):
         for digest, path in spool.rows(query):
-            spool.suspect(SuspectKind.OBJECT, digest.hex(), path)
+            if query != _OBJECTS_WITHOUT_ROWS or not context.lacks_rows_of(path):
+                spool.suspect(SuspectKind.OBJECT, digest.hex(), path)
         yield StepProgress(None, done / 4)
     _pass_uses_on(context)
     unused = f"SELECT coalesce(alias, hash) FROM objects WHERE use = {SpaceUse.UNEXPLAINED:d}"

@@ -40,17 +40,35 @@ class CheckContext:
         self.listings = ListingReader(self.drives)
         # The scan has read the expiry queue since the start. deletions.py reads what was added later.
         self.queue_read_s, self.is_queue_current = self.state.started_s, False
+        self.drives.unidentified = self.state.unidentified
+        self._corrupt = frozenset(self.options.corrupt)
         self.scanned = lru_cache(_DATABASES_REMEMBERED)(self._scanned)
 
     @property
     def expiry_queue(self) -> ExpiryQueue:
         return ExpiryQueue(self.drives.cluster.secrets, *self.state.expiry_queue)
 
+    @property
+    def started(self) -> Timestamp:
+        return Timestamp.from_seconds(self.state.started_s)
+
+    def is_rebuilt(self, path: str) -> bool:
+        """Returns whether a database is known to lack rows. It has one finding, instead of one for each row."""
+        return self.spool.value("SELECT 1 FROM damaged_listings WHERE path = ?", path) is not None
+
+    def lacks_rows_of(self, path: str) -> bool:
+        """Returns whether is_rebuilt() is true of a database that should list an object."""
+        account, container, name = path.split("/", 2)
+        root = f"{account}/{container}"
+        return self.is_rebuilt(root) or any(map(self.is_rebuilt, self.scanned(root).databases_of(name)))
+
     def digest(self, path: str) -> bytes:
         return self.drives.cluster.secrets.digest(*path.split("/", 2))
 
     def is_sampled(self, hash_hex: str) -> bool:
         """Returns whether the bytes of an object are read. Each check draws another sample."""
+        if hash_hex in self._corrupt:
+            return True
         share = self.options.read_share
         return share > 0 and (int(hash_hex[-8:], 16) + self.state.sample) % _SAMPLE_SPACE < share * _SAMPLE_SPACE
 

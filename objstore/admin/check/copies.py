@@ -92,6 +92,12 @@ class ObjectCopies:
         return 1 if self.policy.erasure is None else self.policy.erasure.data_fragments
 
     @property
+    def is_readable(self) -> bool:
+        """Whether enough copies of the newest data are not known to be corrupt."""
+        corrupt = self.corrupt
+        return self.count([each for each in self.holders if each not in corrupt]) >= self.needed_count
+
+    @property
     def corrupt(self) -> list[RingDrive]:
         return [drive for drive, each in self.descriptions.items() if each.problem]
 

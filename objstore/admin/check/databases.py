@@ -30,7 +30,9 @@ def examine_databases(context: CheckContext, suspects: Sequence[Suspect]) -> dic
             findings += _account_findings(context, listing, states[account], rows[account, name])
         elif not listing.replicas and suspect.path and _is_settled(context, states[suspect.path]):
             findings += _lost(context, listing, "it has buckets")
-        found[suspect.key] = [] if name and states[account].is_deleted else findings
+        found[suspect.key] = (
+            [] if (name and states[account].is_deleted) or context.is_rebuilt(suspect.key) else findings
+        )
     return found
 
 
@@ -54,6 +56,8 @@ def _is_settled(context: CheckContext, listing: ListingState) -> bool:
 
 def _lost(context: CheckContext, listing: ListingState, why: str) -> Iterator[CheckFinding]:
     drives = context.drives
+    if context.is_rebuilt(listing.path):
+        return
     is_certain = not drives.count_silent(drives.of_ring(database_ring(listing.path)))
     kind = FindingKind.LOST_LISTING if is_certain else FindingKind.UNREACHABLE
     yield CheckFinding(kind, _subject(listing), f"{why}, but no drive {'' if is_certain else 'that responds '}has it")
@@ -109,7 +113,8 @@ def _account_findings(
         drive.label: any(not row.is_deleted for row in rows) for drive, rows in replicas.items() if drive in members
     }
     outdated = [label for label, value in is_listed.items() if value != listing.is_live]
-    if outdated and _is_settled(context, listing):
+    is_proven = (listing.is_live or listing.is_deleted) and not context.is_rebuilt(account.path)
+    if outdated and is_proven and _is_settled(context, listing):
         repair, evidence = partial(report_to_account, context, newest), _changed_at(newest)
         if not listing.is_live:
             kind, detail = FindingKind.OUTDATED_ROW, "it is deleted, but its account still lists it"
@@ -134,7 +139,7 @@ def _shard_findings(context: CheckContext, listing: ListingState, root: ListingS
         yield CheckFinding(FindingKind.LOST_LISTING, _subject(listing), detail, (), newest.generation)
     bounds = {each.path: each for each in listing.shards}
     for path, shard in context.listings.states(bounds).items():
-        if not shard.is_live:
+        if not shard.is_live and not context.is_rebuilt(path):
             _, lower, upper = bounds[path]
             why = f"a shard lists the names after {lower!r}" + (f" up to {upper!r}" if upper else "")
             yield from _lost(context, listing, why)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple, TypeVar
 
 from objstore.config.cluster import Cluster
@@ -17,6 +17,7 @@ from objstore.core.policy import policy_directory
 from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Timeouts
+from objstore.ring.lookup import partitions_of
 from objstore.ring.model import Device, ReplicaLocation, Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
@@ -49,7 +50,12 @@ class RingDrive(NamedTuple):
 class ClusterDrives:
     """`silent` has the reason for each silent drive, by its label. The constructor raises RingFileError."""
 
-    def __init__(self, cluster: Cluster, silent: dict[str, str], node_names: NodeNames) -> None:
+    def __init__(
+        self, cluster: Cluster, silent: dict[str, str], node_names: NodeNames, without_markers: Collection[str] = ()
+    ) -> None:
+        self._without_markers = without_markers
+        self.unidentified: Collection[Sequence[str]] = ()
+        self._stale: dict[str, dict[RingDrive, set[int]]] = {}
         self._node_names = node_names
         self.cluster = cluster
         self.silent = silent
@@ -68,7 +74,9 @@ class ClusterDrives:
         return self._rings[name].current
 
     def of_ring(self, name: str) -> list[RingDrive]:
-        return [self._drive(name, each) for each in self.ring(name).devices if each is not None]
+        """Returns [] for a ring that the cluster does not have."""
+        devices = self.ring(name).devices if name in self._rings else ()
+        return [self._drive(name, each) for each in devices if each is not None]
 
     def all(self) -> list[RingDrive]:
         return [drive for name in self._rings for drive in self.of_ring(name)]
@@ -92,6 +100,50 @@ class ClusterDrives:
 
     def count_silent(self, drives: Iterable[RingDrive]) -> int:
         return sum(drive.label in self.silent for drive in drives) if self.silent else 0
+
+    def knows_markers(self, drive: RingDrive) -> bool:
+        return drive.label not in self._without_markers
+
+    # Sync states (consistency/sync_state.py). They are read when they are first needed.
+
+    def stale_members(self, name: str, hash_hex: str) -> list[RingDrive]:
+        partition = self.partition(name, hash_hex)
+        return [drive for drive, own in self._being_filled(name) if partition in own]
+
+    def has_stale_drives(self) -> bool:
+        return any(own for each in self.cluster.policies for _, own in self._being_filled(each.ring_name))
+
+    def doubt_about(self, name: str, hash_hex: str) -> str:
+        """Returns why the drives of a ring cannot prove that they have no copy of a hash, or "" if they can."""
+        if name not in self._rings:
+            return ""
+        if stale := self.stale_members(name, hash_hex):
+            return f"{stale[0].label} is not in sync yet, so that is not certain until its backfill has ended"
+        return "a silent drive may have a copy" if self.count_silent(self.of_ring(name)) else ""
+
+    def forget_sync_states(self) -> None:
+        self._stale.clear()
+
+    def stale_partitions(self, name: str) -> dict[RingDrive, set[int]]:
+        """Returns those of each drive. The destination of a move does not count, because its source is a member."""
+        ring = self.ring(name)
+
+        def read(drive: RingDrive) -> set[int]:
+            found = self.call(
+                drive, CheckOperation.IN_SYNC, datadir=datadir_of(name), partition_count=ring.partition_count
+            )
+            is_tracked, in_sync = found or (False, ())
+            assigned = partitions_of(ring.rows, drive.id) if is_tracked else ()
+            return {each for each in assigned if drive.id not in ring.moves.get(each, ())} - set(in_sync)
+
+        if name not in self._stale:
+            self._stale[name] = self.each(filter(self.knows_markers, self.of_ring(name)), read)
+        return self._stale[name]
+
+    def _being_filled(self, name: str) -> list[tuple[RingDrive, set[int]]]:
+        """A drive that is stale because of its own damage is still the drive that had the data."""
+        damaged = {label for ring, label in self.unidentified if ring == name}
+        return [each for each in self.stale_partitions(name).items() if each[0].label not in damaged]
 
     # Requests
 
@@ -166,6 +218,15 @@ def object_ring(policy_index: int) -> str:
 
 def database_ring(path: str) -> str:
     return CONTAINER_RING if "/" in path else ACCOUNT_RING
+
+
+def datadir_of(ring: str) -> str:
+    return "{}s{}{}".format(*ring.partition("-"))
+
+
+def ring_of_datadir(datadir: str) -> str:
+    kind, dash, index = datadir.partition("-")
+    return f"{kind.removesuffix('s')}{dash}{index}"
 
 
 def _reason_of(status: int) -> str:

@@ -12,6 +12,7 @@ from objstore.admin.check.context import CheckContext
 from objstore.admin.check.copies import ObjectCopies, describe, look_up
 from objstore.admin.check.drives import CONTAINER_RING
 from objstore.admin.check.listings import ListingState, ReplicaRows, newest_row
+from objstore.admin.check.markers import DriveMarkers, read_markers
 from objstore.admin.check.references import BucketContext, ObjectMeaning, meaning_of
 from objstore.admin.check.subjects import subject_of
 from objstore.core.entries import whole_key
@@ -26,6 +27,7 @@ class ObjectFacts:
     forms: Its copies in each policy that has any.
     rows: Its rows in each database that should list it.
     is_listing_known: Whether these are all its rows, because no replica is silent.
+    markers: Its damage markers, by policy index.
     """
 
     hash_hex: str
@@ -35,6 +37,11 @@ class ObjectFacts:
     bucket: BucketContext = BucketContext({}, False, 0.0)
     rows: dict[str, ReplicaRows] = field(default_factory=dict)
     is_listing_known: bool = False
+    markers: dict[int, list[DriveMarkers]] = field(default_factory=dict)
+
+    @property
+    def all_markers(self) -> list[DriveMarkers]:
+        return [each for some in self.markers.values() for each in some]
 
     @property
     def name(self) -> str:
@@ -80,6 +87,9 @@ def read_facts(context: CheckContext, paths: Mapping[str, str], reads: Collectio
             facts[copies.hash_hex].forms.append(copies)
             if (described := copies.description) is not None:
                 facts[copies.hash_hex].path = described.path[1:]
+        # A drive creates a marker before it removes the copy, so this order misses neither.
+        for hash_hex, markers in read_markers(context, policy.directory("objects"), list(facts)).items():
+            facts[hash_hex].markers[policy.index] = markers
     _read_listings(context, [each for each in facts.values() if each.path])
     return list(facts.values())
 

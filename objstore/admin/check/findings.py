@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Any
+from typing import Any, NamedTuple
 
 from objstore.admin.check.subjects import CheckSubject
 
@@ -34,6 +34,8 @@ class FindingKind(StrEnum):
     UNREACHABLE = "unreachable"
     BROKEN_REFERENCE = "broken_reference"
     LOST_LISTING = "lost_listing"
+    INCOMPLETE_LISTING = "incomplete_listing"
+    DAMAGED_COPY = "damaged_copy"
     MISSING_COPY = "missing_copy"
     CORRUPT_COPY = "corrupt_copy"
     OUTDATED_COPY = "outdated_copy"
@@ -57,8 +59,19 @@ _DAMAGE = frozenset(
         FindingKind.UNREACHABLE,
         FindingKind.BROKEN_REFERENCE,
         FindingKind.LOST_LISTING,
+        FindingKind.INCOMPLETE_LISTING,
     }
 )
+
+
+class AcceptableLoss(NamedTuple):
+    """consequence: What clients will see after accept(). Further lines list settings.
+    identity: What is given up. An operator's confirmation applies only while it stays the same.
+    """
+
+    consequence: str
+    identity: str
+    accept: Callable[[], object]
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +81,9 @@ class CheckFinding:
     drives: The labels of the drives that it concerns.
     evidence: The timestamps on which it rests. Two examinations agree only if they have seen the same.
     repair: Starts the repair, if there is a safe one.
+    loss: Is present if the data is lost for good.
+    remember: Creates damage markers for a verified loss, and returns whether it has.
+    hash_hex: The hash of the object or the database, if the finding is about one.
     """
 
     kind: FindingKind
@@ -76,6 +92,10 @@ class CheckFinding:
     drives: Sequence[str] = ()
     evidence: str = ""
     repair: Callable[[], object] | None = field(default=None, compare=False)
+    loss: AcceptableLoss | None = field(default=None, compare=False)
+    remember: Callable[[], bool] | None = field(default=None, compare=False)
+    hash_hex: str = field(default="", compare=False)
+    has_marker: bool = field(default=False, compare=False)
 
     @property
     def fingerprint(self) -> str:
@@ -88,6 +108,9 @@ class CheckFinding:
             **self.subject._asdict(),
             "detail": self.detail,
             "drives": sorted(self.drives),
+            "hash": self.hash_hex,
+            "has_marker": self.has_marker,
+            "consequence": "" if self.loss is None else self.loss.consequence,
             "is_repairable": self.repair is not None,
             "is_repaired": is_repaired,
         }

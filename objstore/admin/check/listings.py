@@ -59,8 +59,14 @@ class ListingState:
 
     @property
     def is_deleted(self) -> bool:
-        """Whether a deletion is on record. A database that no drive has is neither live nor deleted."""
-        return self.newest is not None and self.newest.is_deleted
+        """Whether most replicas have its deletion, and none of a container's has rows, which would refute that.
+
+        A database is neither live nor deleted if no drive has it, or if damage may have produced the deletion.
+        """
+        if self.newest is None or not self.newest.is_deleted:
+            return False
+        has_rows = "/" in self.path and any(each.object_count for each in self.replicas.values())
+        return 2 * sum(each.is_deleted for each in self.replicas.values()) > len(self.replicas) and not has_rows
 
     @property
     def is_listed(self) -> bool:
@@ -99,6 +105,11 @@ class ListingState:
     def known_shards(self) -> set[str]:
         """The paths of all its shards, including those that are being filled."""
         return {each[0] for replica in self.replicas.values() for each in replica.ranges}
+
+    def bounds_of(self, shard: str) -> ShardBounds | None:
+        """Returns one of known_shards, or None for any other path."""
+        ranges = (each for replica in self.replicas.values() for each in replica.ranges if self.root == self.path)
+        return next((ShardBounds(*each[:3]) for each in ranges if each[0] == shard != self.path), None)
 
     def databases_of(self, name: str) -> list[str]:
         """Returns the databases that list a name of this container."""

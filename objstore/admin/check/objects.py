@@ -12,6 +12,8 @@ from objstore.admin.check.copies import ObjectCopies
 from objstore.admin.check.deletions import is_queued
 from objstore.admin.check.facts import ObjectFacts, current_of, facts_about, history_of, read_facts
 from objstore.admin.check.findings import CheckFinding, FindingKind
+from objstore.admin.check.lost_pins import loss_of_pins
+from objstore.admin.check.object_losses import with_markers
 from objstore.admin.check.redundancy import copy_findings
 from objstore.admin.check.references import ObjectReference, ReferenceKind, upload_alias
 from objstore.admin.check.repairs import send_row
@@ -31,7 +33,10 @@ def examine_objects(context: CheckContext, suspects: Sequence[Suspect]) -> dict[
     found = read_facts(context, {each.key: each.path for each in suspects}, reads)
     targets = _read_targets(context, found)
     return {
-        facts.hash_hex: [_with_key(context, facts, each) for each in _findings(context, facts, targets)]
+        facts.hash_hex: [
+            _with_key(context, facts, each)
+            for each in with_markers(context, facts, list(_findings(context, facts, targets)))
+        ]
         for facts in found
     }
 
@@ -61,11 +66,14 @@ def _row_findings(context: CheckContext, facts: ObjectFacts) -> Iterator[CheckFi
         if not any(form.timestamp >= row.timestamp for form in facts.forms):
             yield _lost(context, facts, evidence)
         return
-    if state is None or not facts.is_listing_known:
+    if state is None or not facts.is_listing_known or context.lacks_rows_of(facts.path):
         return
     if state.is_live and not facts.container.is_live:
         if not facts.container.is_deleted:
-            yield CheckFinding(FindingKind.LOST_LISTING, subject, "its bucket's listing is on no drive", (), evidence)
+            detail = "its bucket's listing is on no drive"
+            if facts.container.replicas:
+                detail = "its bucket seems to be deleted, but nothing proves that; create the bucket again"
+            yield CheckFinding(FindingKind.LOST_LISTING, subject, detail, (), evidence)
         elif state.age_s >= context.options.grace_s and not is_queued(context, facts.path):
             yield CheckFinding(FindingKind.UNUSED, subject, "its bucket is deleted", (), evidence)
             context.spool.run(
@@ -150,7 +158,13 @@ def _reference_findings(context: CheckContext, facts: ObjectFacts, targets: Targ
         is_certain = not context.drives.silent
         kind = FindingKind.BROKEN_REFERENCE if is_certain else FindingKind.UNREACHABLE
         detail = problems[0] + (f", and {len(problems) - 1} more are missing or differ" if problems[1:] else "")
-        yield CheckFinding(kind, subject_of(facts.path), detail, (), state.timestamp)
+        missing = [
+            each.target
+            for each in _needed(facts)
+            if each.kind is ReferenceKind.PINS and _target_problem(context, each, targets)
+        ]
+        loss = loss_of_pins(context, facts, missing) if missing and is_certain else None
+        yield CheckFinding(kind, subject_of(facts.path), detail, (), state.timestamp, loss=loss)
 
 
 def _is_garbage(context: CheckContext, facts: ObjectFacts) -> bool:

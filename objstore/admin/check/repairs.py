@@ -10,6 +10,8 @@ from collections.abc import Iterable, Sequence
 from objstore.admin.check.context import CheckContext
 from objstore.admin.check.copies import ObjectCopies
 from objstore.admin.check.drives import ACCOUNT_RING, CONTAINER_RING, RESPONSE_S, RingDrive
+from objstore.admin.check.references import MANIFEST_FLAG
+from objstore.core import uploads
 from objstore.core.http.headers import title
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
@@ -20,6 +22,7 @@ from objstore.wire.account_update import AccountUpdate
 from objstore.wire.check import CheckOperation, DatabaseDescription
 from objstore.wire.consistency.times import SPREAD, TO, devices_in
 from objstore.wire.container_update import ContainerUpdate
+from objstore.wire.incomplete import NEEDS_NOTHING
 from objstore.wire.request import of_policy
 
 _PUSH_S = 10 * RESPONSE_S
@@ -47,21 +50,28 @@ def restore_copies(context: CheckContext, copies: ObjectCopies, path: str) -> No
 
 def push_database(context: CheckContext, path: str, replicas: Iterable[RingDrive]) -> None:
     for source in replicas:
-        _push(context, source, path, context.listings.members(path), [])
+        _push(context, source, path, context.listings.members(path), [NEEDS_NOTHING])
 
 
 def send_row(context: CheckContext, copies: ObjectCopies, name: str, databases: Iterable[str]) -> None:
     """Sends the row of an object or a tombstone to the databases that list it, as the object updater does."""
-    found, timestamp = copies.description, Timestamp.parse(copies.timestamp)
     for path in databases:
-        account, container = path.split("/", 1)
-        row = ContainerUpdate("DELETE", account, container, name, copies.policy.index, timestamp)
-        if copies.is_live:
-            assert found is not None, "only an object with intact metadata is listed again"
-            size, content_type, etag, *times = found.row
-            typed_at, posted_at = (each and Timestamp.parse(each) for each in times)
-            row = ContainerUpdate("PUT", *row[1:6], size, content_type, etag, typed_at, posted_at)
-        _queue_rows(context).add(row)
+        _queue_rows(context).add(row_for(copies, f"{path}/{name}"))
+
+
+def row_for(copies: ObjectCopies, path: str) -> ContainerUpdate:
+    """Returns the row of an object or a tombstone."""
+    (account, container, name), found = path.split("/", 2), copies.description
+    row = ContainerUpdate("DELETE", account, container, name, copies.policy.index, Timestamp.parse(copies.timestamp))
+    if not copies.is_live:
+        return row
+    assert found is not None, "only an object with intact metadata is listed again"
+    size, content_type, etag, *times = found.row
+    is_of_upload = uploads.is_id(found.headers.get(uploads.UPLOAD_ID, "")) or uploads.bucket_of(container) is not None
+    if MANIFEST_FLAG in found.headers and is_of_upload:
+        size = 0  # The parts count towards the usage instead. A completion says so only in its request.
+    typed_at, posted_at = (each and Timestamp.parse(each) for each in times)
+    return ContainerUpdate("PUT", *row[1:6], size, content_type, etag, typed_at, posted_at)
 
 
 def report_to_account(context: CheckContext, found: DatabaseDescription) -> None:

@@ -44,6 +44,7 @@ def summary_of(context: CheckContext) -> dict[str, Any]:
         "problems": kinds,
         "damaged": spool.value(_DAMAGED_NAMES),
         "repairable": spool.value("SELECT count(*) FROM findings WHERE is_repairable AND NOT is_repaired"),
+        "acceptable": spool.value("SELECT count(*) FROM losses"),
         **_space(context),
     }
 

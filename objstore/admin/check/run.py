@@ -15,10 +15,13 @@ from objstore import __version__
 from objstore.admin.check import scan
 from objstore.admin.check.comparison import compare
 from objstore.admin.check.context import CheckContext, StepProgress
+from objstore.admin.check.damaged_listings import find_damaged_listings
 from objstore.admin.check.drives import ClusterDrives, NodeNames
+from objstore.admin.check.markers import scan_markers
 from objstore.admin.check.options import CheckOptions
 from objstore.admin.check.report import findings_in, summary_of
 from objstore.admin.check.spool import CheckSpool, CheckState, SuspectKind
+from objstore.admin.check.unidentified import identify_losses
 from objstore.admin.check.verification import record_the_rest, verify
 from objstore.config.cluster import Cluster
 from objstore.core.errors import DomainError
@@ -29,13 +32,17 @@ _COMMIT_S = 1.0
 _RESUMABLE_S = 7 * 86_400
 STEPS: tuple[tuple[str, Callable[[CheckContext], Iterator[StepProgress]]], ...] = (
     ("contacting the drives", scan.contact_drives),
+    ("finding damaged objects", scan_markers),
     ("finding the listings", scan.scan_databases),
     ("reading the listings", scan.scan_rows),
     ("sorting the listings", scan.sort_rows),
+    ("finding damaged listings", find_damaged_listings),
+    ("identifying lost writes", identify_losses),
     ("checking the objects", scan.scan_objects),
     ("measuring the drives", scan.scan_files),
     ("comparing the references", compare),
     ("verifying the suspects", partial(verify, kinds=(SuspectKind.LISTING, SuspectKind.OBJECT))),
+    ("verifying damaged listings", partial(verify, kinds=(SuspectKind.DAMAGED_CONTAINER, SuspectKind.DAMAGED_ACCOUNT))),
     ("verifying unused data", partial(verify, kinds=(SuspectKind.UNUSED,))),
     ("summing up", record_the_rest),
 )
@@ -92,9 +99,8 @@ def run_check(
     """
     clock = SystemClock()
     state = spool.state() or CheckState(_identity(cluster, options), clock.now().seconds, random.getrandbits(32))
-    drives = ClusterDrives(cluster, state.silent, node_names or {})
-    context = CheckContext(options, state, spool, drives, clock)
-    with closing(drives.client):
+    context = context_of(cluster, options, state, spool, node_names)
+    with closing(context.drives.client):
         while state.step < len(STEPS):
             title, step = STEPS[state.step]
             on_progress(CheckProgress(state.step + 1, title, None, state.counts))
@@ -110,6 +116,14 @@ def run_check(
     if options.bucket and not (summary["checked"]["databases"] or summary["problems"] or state.silent):
         raise UnknownBucket(options.bucket)
     return summary
+
+
+def context_of(
+    cluster: Cluster, options: CheckOptions, state: CheckState, spool: CheckSpool, node_names: NodeNames | None
+) -> CheckContext:
+    """The caller closes the client of its drives. Raises RingFileError."""
+    drives = ClusterDrives(cluster, state.silent, node_names or {}, state.without_markers)
+    return CheckContext(options, state, spool, drives, SystemClock())
 
 
 def _identity(cluster: Cluster, options: CheckOptions) -> str:

@@ -7,7 +7,7 @@ continues at the state's cursor, and yields after each page.
 from __future__ import annotations
 
 import json
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
@@ -16,6 +16,7 @@ from objstore.admin.check.copies import ObjectCopies, describe, look_up, merged_
 from objstore.admin.check.deletions import note_queue_entries
 from objstore.admin.check.drives import ACCOUNT_RING, CONTAINER_RING, RingDrive
 from objstore.admin.check.listings import ListingState, ReplicaRows, merged_rows
+from objstore.admin.check.markers import name_markers
 from objstore.admin.check.redundancy import copy_findings
 from objstore.admin.check.references import has_objects, meaning_of
 from objstore.admin.check.space import OF_FILES, SpaceUse
@@ -24,7 +25,7 @@ from objstore.admin.check.subjects import subject_of
 from objstore.core.policy import Policy
 from objstore.core.timestamp import Timestamp
 from objstore.storage.drive_space import FileUse
-from objstore.wire.check import PAGE_ITEMS_MAX, CheckOperation, DatabaseDescription
+from objstore.wire.check import KNOWS_MARKERS, PAGE_ITEMS_MAX, CheckOperation, DatabaseDescription
 
 HOLDINGS_AT_ONCE = 30_000
 """The holdings of all drives that are in memory together."""
@@ -40,6 +41,9 @@ _NOTE_ENTRY = """
 INSERT INTO latest VALUES (?, ?, ?)
 ON CONFLICT (key) DO UPDATE SET rank = excluded.rank, current = excluded.current WHERE excluded.rank >= rank"""
 """Keeps the latest entry of each key. `current` is its hash, or empty if it is a delete marker or hidden."""
+_NOTE_CONTAINER = """
+INSERT INTO used_containers VALUES (?, ?, ?)
+ON CONFLICT (path, policy) DO UPDATE SET object_count = object_count + excluded.object_count"""
 
 
 def contact_drives(context: CheckContext) -> Iterator[StepProgress]:
@@ -48,6 +52,8 @@ def contact_drives(context: CheckContext) -> Iterator[StepProgress]:
     for drive, reply in drives.each(drives.all(), lambda each: drives.call(each, CheckOperation.PING)).items():
         state.mounts[drive.label] = f"{drives.location(drive).device.ip}:{reply['path']}"
         state.expiry_queue = reply.get("expiry_queue", state.expiry_queue)
+        if KNOWS_MARKERS not in reply and drive.label not in state.without_markers:
+            state.without_markers.append(drive.label)
     yield StepProgress()
 
 
@@ -139,6 +145,7 @@ def _note_rows(context: CheckContext, listing: ListingState, replicas: ReplicaRo
     if not has_objects(root):
         note_queue_entries(context, (row.name for row, _ in merged if not row.is_deleted))
         return
+    name_markers(context, (f"{root}/{row.name}" for row, _ in merged))
     live = [(f"{root}/{row.name}", row) for row, _ in merged if not row.is_deleted]
     spool.run_many(
         "INSERT INTO rows VALUES (?, ?, ?, ?)",
@@ -165,7 +172,7 @@ def scan_objects(context: CheckContext) -> Iterator[StepProgress]:
     policies = list(context.drives.cluster.policies)
     position, first = context.state.cursor or (0, _FIRST_HASH)
     while position < len(policies):
-        read = _listed_page if context.options.bucket else _stored_page
+        read = _stored_page if context.state.scans_drives else _listed_page
         found, following = read(context, policies[position], first)
         for start in range(0, len(found), OBJECTS_AT_ONCE):
             end = start + OBJECTS_AT_ONCE
@@ -205,9 +212,13 @@ def _note_objects(context: CheckContext, batch: Sequence[ObjectCopies]) -> None:
     describe(context.drives, batch, context.is_sampled, is_thorough=False)
     objects: list[tuple[object, ...]] = []
     references: list[tuple[object, ...]] = []
+    containers = Counter[tuple[str, int]]()
+    name_markers(context, (found.path[1:] for each in batch if (found := each.description)))
     for copies in batch:
         found = copies.description
         path = found.path[1:] if found else ""
+        if path and not context.options.covers(*subject_of(path)[:2]):
+            continue
         state.use(SpaceUse.COMPACTION.key, -sum(each.record_bytes for each in copies.holdings.values()))
         if any(True for _ in copy_findings(context, copies, path)):
             spool.suspect(SuspectKind.OBJECT, copies.hash_hex, path, reads=bool(copies.corrupt))
@@ -220,6 +231,8 @@ def _note_objects(context: CheckContext, batch: Sequence[ObjectCopies]) -> None:
         else:
             objects.append(_object_row(context, copies, path, references))
             _count(context, copies)
+            containers["/".join(path.split("/", 2)[:2]), copies.policy.index] += 1
+    spool.run_many(_NOTE_CONTAINER, ((*each, count) for each, count in containers.items()))
     spool.run_many("INSERT OR REPLACE INTO objects VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", objects)
     spool.run_many("INSERT INTO refs VALUES (?, ?, ?, ?, ?)", references)
 
@@ -241,7 +254,7 @@ def _object_row(
     if (entry := meaning.entry) is not None:
         context.spool.run(_NOTE_ENTRY, context.digest(entry.key), entry.rank, digest if entry.is_shown else b"")
     policies = context.scanned("/".join(path.split("/", 2)[:2])).policies
-    if copies.policy.index not in policies:
+    if policies and copies.policy.index not in policies:
         context.spool.suspect(SuspectKind.OBJECT, copies.hash_hex, path)
     alias = meaning.alias and context.digest(meaning.alias)
     values = meaning.use, copies.used_bytes, alias, meaning.size, meaning.etag, meaning.part_bytes

@@ -30,6 +30,16 @@ CREATE TABLE IF NOT EXISTS suspects (
     PRIMARY KEY (kind, key)) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS unreadable (hash BLOB PRIMARY KEY, cause TEXT) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS strays (drive TEXT, path TEXT, used_bytes INTEGER, PRIMARY KEY (drive, path));
+CREATE TABLE IF NOT EXISTS markers (
+    datadir TEXT, hash TEXT, drive TEXT, family BLOB, path TEXT, PRIMARY KEY (hash, datadir, drive));
+CREATE INDEX IF NOT EXISTS markers_by_family ON markers (family);
+CREATE INDEX IF NOT EXISTS markers_by_path ON markers (path);
+CREATE INDEX IF NOT EXISTS markers_by_drive ON markers (datadir, drive);
+CREATE TABLE IF NOT EXISTS used_containers (
+    path TEXT, policy INTEGER, object_count INTEGER, PRIMARY KEY (path, policy));
+CREATE TABLE IF NOT EXISTS damaged_listings (path TEXT PRIMARY KEY, root TEXT, marker_times TEXT);
+CREATE TABLE IF NOT EXISTS losses (
+    kind INTEGER, key TEXT, path TEXT, reads INTEGER, identity TEXT, is_dependent INTEGER);
 CREATE TABLE IF NOT EXISTS findings (
     severity TEXT, kind TEXT, account TEXT, bucket TEXT, key TEXT, version_id TEXT,
     is_repairable INTEGER, is_repaired INTEGER, json TEXT);
@@ -38,7 +48,7 @@ CREATE INDEX IF NOT EXISTS findings_by_bucket ON findings (account, bucket, key)
 
 
 class SuspectKind(IntEnum):
-    """In the order of verification."""
+    """run.py has the order of their verification."""
 
     LISTING = 0
     """The key is the path of a database."""
@@ -46,6 +56,9 @@ class SuspectKind(IntEnum):
     """The key is the hash of an object."""
     UNUSED = 2
     """The key is the alias of a multipart upload, or the hash of a body."""
+    DAMAGED_CONTAINER = 3
+    DAMAGED_ACCOUNT = 4
+    """For both, the key is the hash of a database that has damage markers or no replica."""
 
 
 class Suspect(NamedTuple):
@@ -73,6 +86,9 @@ class CheckState:
     silent: The reason for each silent drive, by its label.
     counts: The numbers of the things that were checked.
     used_bytes: The space outside live objects, by the key of its SpaceUse.
+    without_markers: The labels of the drives whose servers run a release that knows no damage markers.
+    unidentified: The ring and the label of each drive whose lost writes only the listings can identify.
+    scans_drives: Whether all objects on the drives are read, and not only the listed ones.
     """
 
     identity: str
@@ -86,6 +102,9 @@ class CheckState:
     silent: dict[str, str] = field(default_factory=dict)
     counts: dict[str, int] = field(default_factory=dict)
     used_bytes: dict[str, int] = field(default_factory=dict)
+    without_markers: list[str] = field(default_factory=list)
+    unidentified: list[Sequence[str]] = field(default_factory=list)
+    scans_drives: bool = True
 
     def count(self, name: str, number: int = 1) -> None:
         self.counts[name] = self.counts.get(name, 0) + number
@@ -148,6 +167,13 @@ class CheckSpool:
         """Returns the first column of the first row, or None."""
         row = self._connection.execute(query, values).fetchone()
         return None if row is None else row[0]
+
+    def objects_in(self, container: str) -> Iterator[tuple[bytes, int, str]]:
+        """Yields the hash, the policy and the path of each object and each row of a container."""
+        for table in ("objects", "rows"):
+            self.run(f"CREATE INDEX IF NOT EXISTS {table}_by_path ON {table} (path)")
+        own = "SELECT hash, policy, path FROM {} WHERE path > ?1 AND path < ?2"
+        return self.rows(f"{own.format('objects')} UNION {own.format('rows')}", f"{container}/", f"{container}0")
 
     def suspect(self, kind: SuspectKind, key: str, path: str = "", *, reads: bool = False) -> None:
         self.run(

@@ -6,6 +6,8 @@ These are all that a repair removes, and only with this proof:
 2. Fresh reads of all places where such an object can be find none, and no write in doubt.
 3. No drive has written them for `removal_age_s`.
 4. Nothing else is wrong in their bucket, and no object is unreadable, because either could hide a reference.
+
+While data of their bucket is lost, or a possible owner has a damage marker, they are not even reported as unused.
 """
 
 from __future__ import annotations
@@ -18,6 +20,7 @@ from objstore.admin.check.context import CheckContext
 from objstore.admin.check.deletions import is_queued, note_queued
 from objstore.admin.check.facts import ObjectFacts, facts_about, history_of
 from objstore.admin.check.findings import CheckFinding, FindingKind, FindingSeverity
+from objstore.admin.check.markers import read_markers
 from objstore.admin.check.objects import key_in
 from objstore.admin.check.repairs import delete_later
 from objstore.admin.check.space import SpaceUse
@@ -27,6 +30,7 @@ from objstore.core import uploads
 from objstore.core.names import RESERVED
 from objstore.core.sizes import describe_size
 from objstore.core.stubs import FROM_ID
+from objstore.db.location import CONTAINERS
 
 _UNUSED = f"(hash = ? OR alias = ?) AND use = {SpaceUse.UNEXPLAINED:d}"
 
@@ -44,6 +48,8 @@ def _examine(context: CheckContext, digest: bytes) -> Iterator[CheckFinding]:
     ]
     if context.drives.silent and found:
         return  # A silent drive may have the reference.
+    if found and _is_near_damage(context, found):
+        return
     is_leaving = not found or _awaits_release(context, found)
     use, is_certain = (SpaceUse.COMPACTION, True) if is_leaving else _use_of(context, found)
     age_s = min((form.age_s for each in found for form in each.forms), default=0)
@@ -60,6 +66,21 @@ def _examine(context: CheckContext, digest: bytes) -> Iterator[CheckFinding]:
     yield CheckFinding(
         FindingKind.UNUSED, subject, detail, (), evidence, None if doubt else partial(_remove, context, paths)
     )
+
+
+def _is_near_damage(context: CheckContext, found: Sequence[ObjectFacts]) -> bool:
+    """Returns whether something that is lost may refer to these objects, or their bucket's state is not proven."""
+    account, bucket, *_ = _subject(found)
+    query = "SELECT 1 FROM findings WHERE account = ? AND bucket = ? AND severity = ? AND NOT is_repaired"
+    places = (account, bucket), (account, ""), ("", "")
+    if any(context.spool.value(query, *names, FindingSeverity.DAMAGED) for names in places):
+        return True
+    (listing,) = context.listings.states([f"{account}/{bucket}"]).values()
+    if listing.replicas and not (listing.is_live or listing.is_deleted):
+        return True
+    hash_hex = context.drives.hash_of(listing.path)
+    has_markers = any(each.markers for each in _possible_owners(context, found) or ())
+    return has_markers or bool(read_markers(context, CONTAINERS, [hash_hex]))
 
 
 def _awaits_release(context: CheckContext, found: Sequence[ObjectFacts]) -> bool:
@@ -126,6 +147,8 @@ def _doubt(context: CheckContext, subject: CheckSubject, age_s: float) -> str:
     state, options = context.state, context.options
     if options.bucket:
         return "only a check of all buckets can prove that"
+    if not options.removes:
+        return "only --repair removes data"
     if age_s < options.removal_age_s:
         return "it was written recently"
     if state.drives != sorted({drive.label for drive in context.drives.all()}):

@@ -7,22 +7,25 @@ import json
 import os
 import sqlite3
 import time
-from collections.abc import Iterable, Mapping
-from contextlib import closing, suppress
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from itertools import islice
 from pathlib import Path
 from typing import Any
 
+from objstore.admin.check.acceptance import accept_losses, follow_up_options, require_all_drives
 from objstore.admin.check.directory import FINDINGS_KEPT, CheckDirectory
 from objstore.admin.check.drives import NodeNames
 from objstore.admin.check.findings import CheckVerdict
+from objstore.admin.check.memory import corrupt_objects, remember_findings
 from objstore.admin.check.options import CheckOptions
 from objstore.admin.check.report import findings_in
 from objstore.admin.check.run import STEPS, CheckProgress, UnknownBucket, can_resume, run_check
 from objstore.admin.check.spool import CheckSpool
 from objstore.cli.cluster.arguments import add_directory, existing_directory
-from objstore.cli.cluster.check_report import progress_line, report_lines
+from objstore.cli.cluster.check_report import plan_lines, progress_line, report_lines
+from objstore.cli.cluster.ring_changes import confirm_change
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, INTERRUPTED, OK, USAGE, CommandError, Terminal, stop_writing
 from objstore.cluster.directory import ClusterDirectory
@@ -39,7 +42,9 @@ example:
   objstore check --read-data              also read every byte of every copy
   objstore check --read-data-subset 10%   read a random tenth of the objects
   objstore check --bucket photos --json
-  objstore check --repair
+  objstore check --repair                 also rebuild a lost listing from its objects
+  objstore check --accept-loss --dry-run  show what is lost for good, and what clients would see without it
+  objstore check --accept-loss --bucket photos
 
 The command checks all nodes of a running cluster. After an interruption, the same command continues the check.
 Exit codes: 0 OK; 3 DEGRADED: all data can be read, but copies or rows are missing; 1 DAMAGED;
@@ -64,6 +69,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--repair", action="store_true", help="restore copies and rows, and remove what is proven to be unused"
     )
+    parser.add_argument("--accept-loss", action="store_true", help="list what is lost for good, and give it up")
+    parser.add_argument("--dry-run", action="store_true", help="with --accept-loss: only show the plan")
+    parser.add_argument("-y", "--yes", action="store_true", help="with --accept-loss: do not prompt for confirmation")
     parser.add_argument("--restart", action="store_true", help="start again instead of continuing an interrupted check")
     parser.add_argument(
         "--work-dir",
@@ -76,10 +84,20 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
+    if not arguments.accept_loss and (arguments.dry_run or arguments.yes):
+        raise CommandError("nothing was changed: --dry-run and --yes apply only to --accept-loss", code=USAGE)
+    if arguments.dry_run and arguments.repair:
+        raise CommandError(
+            "nothing was changed: --repair has no --dry-run; a check without it is the preview", code=USAGE
+        )
+    if arguments.accept_loss and arguments.json and not (arguments.yes or arguments.dry_run):
+        raise CommandError("--json cannot prompt for confirmation: add --yes, or --dry-run for a preview", code=USAGE)
     directory = existing_directory(arguments)
     cluster, files = load_cluster(directory.etc), CheckDirectory.of(directory)
     share = 1.0 if arguments.read_data else arguments.read_data_subset or 0.0
-    options = CheckOptions(arguments.bucket or "", share, arguments.repair)
+    options = CheckOptions(
+        arguments.bucket or "", share, arguments.repair, corrupt=tuple(sorted(corrupt_objects(directory)))
+    )
     path = files.spool
     if arguments.work_dir is not None:
         if not arguments.work_dir.is_dir():
@@ -88,7 +106,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     progress = _ProgressPrinter(terminal, files, options)
     try:
         with files.running(), calling_as(identity_of(cluster)):
-            return _check(cluster, _node_names(directory), path, progress, arguments)
+            command = _CheckCommand(directory, cluster, _node_names(directory), path, progress, arguments)
+            return command.accept_loss(options) if arguments.accept_loss else command.report(options, {})
     except KeyboardInterrupt:
         progress.clear()
         terminal.report_problem("interrupted; the same command continues the check")
@@ -109,39 +128,78 @@ def _node_names(directory: ClusterDirectory) -> NodeNames:
     return {(node.ip, port): node.name for node in known.nodes for port in node.ports.values()}
 
 
-def _check(
-    cluster: Cluster, nodes: NodeNames, path: Path, progress: _ProgressPrinter, arguments: argparse.Namespace
-) -> int:
-    terminal, options = progress.terminal, progress.options
-    progress(CheckProgress(1, STEPS[0][0], None, {}))
-    is_resumed = not arguments.restart and _is_resumable(cluster, nodes, options, path)
-    progress.clear()
-    if not is_resumed:
-        CheckSpool.remove(path)
-        path.touch(0o600)
-    else:
-        terminal.report_problem("continuing the interrupted check; --restart starts again")
-    with closing(CheckSpool.open(path, sorts_beside=True)) as spool:
-        try:
-            summary = run_check(cluster, options, spool, progress, nodes)
-        except (DomainError, OSError, sqlite3.Error) as error:
-            progress.note_failure(error)
-            if isinstance(error, UnknownBucket):
+@dataclass(frozen=True, slots=True)
+class _CheckCommand:
+    """`path` is that of the spool."""
+
+    directory: ClusterDirectory
+    cluster: Cluster
+    nodes: NodeNames
+    path: Path
+    progress: _ProgressPrinter
+    arguments: argparse.Namespace
+
+    def report(self, options: CheckOptions, more: Mapping[str, object]) -> int:
+        """more: Further fields of the JSON report."""
+        with self._checked(options) as (summary, spool):
+            lines = report_lines(summary, findings_in(spool), is_verbose=self.arguments.verbose)
+            self._print({**summary, **more}, spool, lines)
+        return EXIT_CODES[CheckVerdict(summary["verdict"])]
+
+    def accept_loss(self, options: CheckOptions) -> int:
+        arguments, terminal = self.arguments, self.progress.terminal
+        with self._checked(options) as (summary, spool):
+            require_all_drives(spool)
+            if arguments.dry_run or not arguments.json:
+                self._print({**summary, "accepted": None}, spool, plan_lines(summary, findings_in(spool)))
+            if arguments.dry_run:
+                return OK
+            if summary["acceptable"] and not confirm_change(arguments, terminal):
+                return FAILED
+            count = accept_losses(self.cluster, options, spool, self.nodes)
+        if summary["acceptable"] and not arguments.json:
+            terminal.say(f"Accepted {count:,} of {summary['acceptable']:,}. Repairing the rest, and checking again.")
+        return self.report(follow_up_options(options), {"accepted": count})
+
+    @contextmanager
+    def _checked(self, options: CheckOptions) -> Iterator[tuple[dict[str, Any], CheckSpool]]:
+        """Runs or continues a check, and yields its summary and its spool, which is removed afterwards."""
+        progress, path = self.progress, self.path
+        progress(CheckProgress(1, STEPS[0][0], None, {}))
+        is_resumed = not self.arguments.restart and _is_resumable(self.cluster, self.nodes, options, path)
+        progress.clear()
+        if not is_resumed:
+            CheckSpool.remove(path)
+            path.touch(0o600)
+        else:
+            progress.terminal.report_problem("continuing the interrupted check; --restart starts again")
+        with closing(CheckSpool.open(path, sorts_beside=True)) as spool:
+            try:
+                summary = run_check(self.cluster, options, spool, progress, self.nodes)
+            except (DomainError, OSError, sqlite3.Error) as error:
+                progress.note_failure(error)
+                if isinstance(error, UnknownBucket):
+                    CheckSpool.remove(path)
+                raise
+            finally:
+                progress.clear()
+            progress.files.note_report(summary | {"findings": list(islice(findings_in(spool), FINDINGS_KEPT))})
+            remember_findings(self.directory, options, findings_in(spool), is_complete=not summary["silent"])
+            try:
+                yield summary, spool
+            finally:
                 CheckSpool.remove(path)
-            raise
-        finally:
-            progress.clear()
-        progress.files.note_report(summary | {"findings": list(islice(findings_in(spool), FINDINGS_KEPT))})
+
+    def _print(self, summary: Mapping[str, Any], spool: CheckSpool, lines: Iterable[str]) -> None:
+        terminal = self.progress.terminal
         try:
-            if arguments.json:
+            if self.arguments.json:
                 _print_json(summary, findings_in(spool), terminal)
             else:
-                for line in report_lines(summary, findings_in(spool), is_verbose=arguments.verbose):
+                for line in lines:
                     terminal.say(printable(line))
         except BrokenPipeError:
             stop_writing()  # The exit code is the verdict's, also if the reader has left.
-    CheckSpool.remove(path)
-    return EXIT_CODES[CheckVerdict(summary["verdict"])]
 
 
 def _is_resumable(cluster: Cluster, nodes: NodeNames, options: CheckOptions, path: Path) -> bool:

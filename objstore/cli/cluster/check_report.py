@@ -1,4 +1,4 @@
-"""The text of `objstore check`: its progress and its report. The module is pure."""
+"""The text of `objstore check`: its progress, its report, and the plan of --accept-loss. The module is pure."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from objstore.admin.check.findings import CheckVerdict, FindingSeverity
+from objstore.admin.check.findings import CheckVerdict, FindingKind, FindingSeverity
 from objstore.admin.check.run import STEPS, CheckProgress
 from objstore.core.account_names import short_account
 from objstore.core.sizes import describe_size
@@ -19,6 +19,7 @@ _HEADINGS = {
     FindingSeverity.DEGRADED: "Readable, but in need of repair:",
     FindingSeverity.UNUSED: "Unused:",
 }
+_NOT_ACCEPTED: dict[str, str] = {FindingKind.UNREACHABLE: "must wait until all drives are in sync; see objstore status"}
 
 Json = Mapping[str, Any]
 
@@ -42,6 +43,31 @@ def report_lines(summary: Json, findings: Iterable[Json], *, is_verbose: bool) -
         yield from ("", "Not checked:")
         yield from (f"  {each['drive']}: {each['reason']}" for each in summary["silent"])
     yield from ("", _verdict_line(summary))
+
+
+def plan_lines(summary: Json, findings: Iterable[Json]) -> Iterator[str]:
+    """Lists what `--accept-loss` would give up, and the damage that it would leave."""
+    left = Counter[str]()
+    if summary["acceptable"]:
+        yield "Lost for good:"
+    for finding in findings:
+        if finding["consequence"]:
+            first, *settings = finding["consequence"].split("\n")
+            yield from (
+                f"  {_finding_line(finding)}",
+                f"    Afterwards: {first}",
+                *(f"      {each}" for each in settings),
+            )
+        elif finding["severity"] == FindingSeverity.DAMAGED and not finding["is_repaired"]:
+            left[_NOT_ACCEPTED.get(finding["kind"], "--repair or another run of this command deals with")] += 1
+    if summary["acceptable"]:
+        yield ""
+        count = _counted(summary["acceptable"], "loss", "losses")
+        yield f"Accepting {count} cannot be undone. First reconnect every drive that may have a copy."
+        yield "Replication targets and the second site keep their copies, so you can copy those back afterwards."
+    else:
+        yield "Nothing is known to be lost for good."
+    yield from (f"Not in the plan: {_counted(count, 'finding')} that {why}." for why, count in sorted(left.items()))
 
 
 def _checked_lines(summary: Json) -> Iterator[str]:
@@ -116,8 +142,10 @@ def _verdict_line(summary: Json) -> str:
         text += f" Repaired: {repaired:,}."
     if not summary["repair"] and summary["repairable"]:
         text += f" --repair can fix {summary['repairable']:,} of the findings."
+    if summary["acceptable"]:
+        text += f" Lost for good: {summary['acceptable']:,}; --accept-loss shows what giving that up means."
     return f"{verdict.name}: {text}"
 
 
-def _counted(count: int, noun: str) -> str:
-    return f"{count:,} {noun}{'' if count == 1 else 's'}"
+def _counted(count: int, noun: str, plural: str = "") -> str:
+    return f"{count:,} {noun if count == 1 else plural or noun + 's'}"

@@ -1,0 +1,66 @@
+"""Compares an object's damage markers with its remaining copies. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from objstore.admin.check.copies import ObjectCopies
+from objstore.core.timestamp import InvalidTimestamp, Timestamp
+from objstore.storage.losses import UNREADABLE
+from objstore.storage.resolve import DATA, META, TOMBSTONE, resolve
+
+_TIMESTAMP = re.compile(r"[0-9]{10}\.[0-9]{5}(?:_[0-9a-f]{1,16})?")
+
+
+class MarkedWrite(NamedTuple):
+    """The write that a marker stands for.
+
+    timestamp: In the internal form, or "" if the marker's name has none.
+    kind: DATA, META or TOMBSTONE. Fragments and their commits count as DATA.
+    """
+
+    timestamp: str
+    kind: str
+
+    @classmethod
+    def of(cls, name: str) -> MarkedWrite:
+        kind = next((each for each in (META, TOMBSTONE) if name.endswith(each)), DATA)
+        try:
+            return cls(Timestamp.parse(found[0]).internal if (found := _TIMESTAMP.match(name)) else "", kind)
+        except InvalidTimestamp:
+            return cls("", kind)
+
+
+def lost_writes(marker_names: Iterable[str], state: ObjectCopies | None, *, is_listed: bool) -> list[MarkedWrite]:
+    """Returns the writes, oldest first, that no drive has and that nothing supersedes.
+
+    state: The newest data or deletion on any drive. The caller judges whether it has enough intact copies.
+    is_listed: Whether the name has a live row.
+    """
+    writes = sorted({MarkedWrite.of(each) for each in marker_names if each != UNREADABLE})
+    if state is None:
+        # A deletion or a POST matters only while there is something that it applies to.
+        return writes if is_listed or any(each.kind == DATA for each in writes) else []
+
+    def is_lost(write: MarkedWrite) -> bool:
+        if write.kind == META:
+            return state.is_live and write.timestamp > max(state.timestamp, last_post(state))
+        if write.kind == TOMBSTONE:
+            return state.is_live and write.timestamp >= state.timestamp
+        return not write.timestamp or write.timestamp > state.timestamp
+
+    return list(filter(is_lost, writes))
+
+
+def last_post(copies: ObjectCopies) -> str:
+    """Returns the timestamp of the newest POST on any drive, or ""."""
+    meta = resolve(name for each in copies.holdings.values() for name in each.names.split()).meta
+    return "" if meta is None else meta.timestamp.internal
+
+
+def prepared_count(copies: ObjectCopies, timestamp: str) -> int:
+    """Returns the number of different fragments of a write that the drives have, whether or not it is committed."""
+    files = (file for each in copies.holdings.values() for file in resolve(each.names.split()).fragments)
+    return len({file.fragment_index for file in files if file.timestamp.internal == timestamp})
