@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any, TypeVar
 
-from objstore.core.errors import Corrupt, InsufficientStorage, NotFound
+from objstore.core.errors import Corrupt, InsufficientStorage, LockTimeout, NotFound
 from objstore.core.timestamp import Timestamp
 from objstore.db import damage, second_copy
 from objstore.db import metadata as meta
@@ -32,7 +32,8 @@ from objstore.wire.shard_range import ShardRange
 
 T = TypeVar("T")
 _Signature = tuple[str, int, int, int]
-"""The path, inode, size and modification time of a database's current file."""
+"""The path, inode, size and change time of a database's current file. A restore from a backup keeps the modification
+time."""
 
 
 def inspect(database: Database) -> Loss:
@@ -126,11 +127,11 @@ def _signature(path: str) -> _Signature | None:
         status = os.stat(path)
     except (FileNotFoundError, NotADirectoryError):
         return None
-    return path, status.st_ino, status.st_size, status.st_mtime_ns
+    return path, status.st_ino, status.st_size, status.st_ctime_ns
 
 
 def _compare(database: Database) -> bool:
-    """Updates the copy, or marks a database that lacks what the copy has. Returns False in the second case."""
+    """Updates the copy, or marks a database that lacks what the copy has. Returns whether they now agree."""
     fs, read_settings = database.shared.fs, database.shared.kind.read_settings
 
     def read(connection: Connection) -> tuple[SavedSettings | None, SavedSettings | None]:
@@ -142,7 +143,10 @@ def _compare(database: Database) -> bool:
         with read_transaction(connection):
             return read_settings(connection, saved)
 
-    saved, committed = database.read(read, fresh=False)
+    try:
+        saved, committed = database.read(read, fresh=False)
+    except InsufficientStorage:  # The schema is older than any copy, and the drive has no space to migrate it.
+        return False
     if committed is None or committed == saved:
         return committed is not None
     # The deletion of a container may be pending.
@@ -150,8 +154,9 @@ def _compare(database: Database) -> bool:
         return False
     latest = latest._replace(max_row=committed.max_row)
     if saved is None or latest.covers(saved):
-        if latest != saved:
-            _on_drive(database, database.update_copy, latest)
+        with suppress(LockTimeout, InsufficientStorage):  # A read must not fail because of the copy.
+            if latest != saved:
+                _on_drive(database, database.update_copy, latest)
         return True
     if latest.id != saved.id and database.read_in_thread(second_copy.has_twin, database.location):
         return True

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import hashlib
 
+from objstore.db import damage
 from objstore.db.location import Location
-from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.runtime.disk.fs import Fs
 
 
@@ -16,7 +16,7 @@ def mark_lost_rows(fs: Fs, location: Location, evidence: bytes, suffix: str) -> 
 
     suffix: The end of the name of the quarantined file.
     """
-    DamageMarkers(fs, location.device_path, location.datadir).add(location.hash, [f"{location.hash}.db.pending"])
+    damage.mark(fs, location, damage.Loss.ROWS)
     digest = hashlib.md5(evidence, usedforsecurity=False).hexdigest()
     directory = f"{location.device_path}/quarantined/{location.datadir}/{location.hash}-{digest}"
     fs.make_directories(directory)

@@ -424,7 +424,7 @@ def _install_files() -> None:
 
 def _install_looks() -> None:
     """Files have real modification times, so a signature has a database's contents and first-seen time instead."""
-    from objstore.db import on_disk
+    from objstore.db import losses, on_disk
 
     plain = on_disk.file_signature
     first_seen_ns: dict[tuple[str, Any], int] = {}
@@ -438,7 +438,11 @@ def _install_looks() -> None:
         newest_ns = first_seen_ns.setdefault((location.directory, files), int(_wall_s() * 1e9))
         return on_disk.FileSignature(files, newest_ns)
 
+    def of_file(path: str) -> tuple[str, int, int, int] | None:
+        return (path, 0, 0, zlib.crc32(Path(path).read_bytes())) if os.path.exists(path) else None
+
     on_disk.file_signature = look
+    losses._signature = of_file
 
 
 def _install_stamps() -> None:

@@ -248,6 +248,7 @@ def test_an_incomplete_replica_reports_no_counts(make):
     eventually(lambda: count() == "6", "the account has the counts of the other bucket")
 
 
+@pytest.mark.long
 def test_a_snapshot_is_neither_listed_nor_sealed_again_without_its_rows(make):
     world = make(1)
     world.bucket.set_versioning("Enabled")
@@ -265,6 +266,17 @@ def test_an_older_file_is_incomplete_and_gets_the_later_settings(make, tmp_path,
     world.deny("a") if change == "setting" else world.bucket.put("b", b"b")
     world.harm(lambda database: older.rename(database.current()))
     assert (world.keys(), world.get("a" if change == "setting" else "secret")) == ("damaged", 403)
+
+
+def test_an_older_file_is_noticed_although_it_has_the_inode_size_and_time_of_the_current_one(make):
+    world = make(1)
+    older = (path := Path(world.database().current())).read_bytes()
+    world.deny("a")
+    assert world.keys() == ["a", "secret"]
+    status = path.stat()
+    path.write_bytes(older)
+    os.utime(path, ns=(status.st_atime_ns, status.st_mtime_ns))
+    assert world.keys() == "damaged"
 
 
 def test_new_rows_do_not_hide_an_older_file(make, tmp_path):
