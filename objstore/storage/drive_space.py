@@ -24,7 +24,7 @@ _OF_POLICY = re.compile(r"(objects|tmp|async_pending)(?:-([0-9]+))?")
 _VOLUME = re.compile(r"[0-9a-f]{8}-[0-9a-f]{16}\.v[0-9]+")
 _BESIDE_VOLUMES = re.compile(r"\..*|(manifest|head|reserve|index-|[0-9a-f]{8}-).*")
 _BOOKKEEPING = re.compile(
-    rf"{SYNC_STATES}|identity|configuration|layout|untold|damaged|(sync|moving)_containers|lost\+found"
+    rf"{SYNC_STATES}|identity|configuration|layout|untold|damaged|settings|(sync|moving)_containers|lost\+found"
     r"|\.(objstore.*|lock.*|relink.*|ismount|probe.*)"
 )
 _AUDITORS_STATE = re.compile(r"\.?auditor_status.*")
