@@ -11,35 +11,35 @@ from tests.damage.violations import Broken, Outcome
 class OpenFault(NamedTuple):
     """is_tolerated: Whether it concerns damage that must be invisible, or damage beyond that.
     damage: A regular expression that is searched in `harm in kind of file: structure`.
+    described: A text that the description of the damage must contain.
     """
 
     cause: str
     is_tolerated: bool
     damage: str
     broken: set[Broken]
+    described: str = ""
 
 
-_AS_IF_NEVER_WRITTEN = {Broken.FALSE_404, Broken.FALSE_REFUSAL, Broken.WRONG_LISTING, Broken.WEAKER_PROTECTION}
-_AS_BEFORE = {Broken.OLD_DATA, Broken.WRONG_DATA}
 _UNREPORTED = {Broken.CHECK_OK, Broken.STATUS_OK}
 
 OPEN_FAULTS = (
     # Beyond tolerance
     OpenFault(
-        "An account's database that is lost or in quarantine counts as never created.",
-        False, " in account database:", {*_AS_IF_NEVER_WRITTEN - {Broken.FALSE_REFUSAL}, Broken.STATUS_OK},
+        "The check does not report the damage markers of databases.",
+        False, " in (account|container) database:", {Broken.CHECK_OK},
     ),
     OpenFault(
-        "So does a container's, which alone has the bucket's settings. Its rows and settings have no checksums.",
-        False, " in container database:", {*_AS_IF_NEVER_WRITTEN, *_AS_BEFORE, Broken.WRONG_SETTING, *_UNREPORTED},
+        "A root keeps the last counts of a shard that has lost its rows.",
+        False, " in container database:", {Broken.WRONG_LISTING}, "of '.shards_",
+    ),
+    OpenFault(
+        "A database that cannot be read gets no damage marker.",
+        False, "read error in (account|container) database:", {Broken.STATUS_OK},
     ),
     OpenFault(
         "Pending rows have no checksums, and an unreadable one is skipped.",
         False, " in pending file:", {Broken.WRONG_LISTING, *_UNREPORTED},
-    ),
-    OpenFault(
-        "An anonymous request gets 404 while the account's servers refuse their drives.",
-        False, " in drive label:", {Broken.FALSE_404},
     ),
     OpenFault(
         "Damage to DIR/etc passes for an operator's edit, and replaces the copy on every drive.",
@@ -69,4 +69,4 @@ OPEN_FAULTS = (
 def is_open(outcome: Outcome, broken: Broken) -> bool:
     damage = f"{outcome.harm} in {outcome.structure}"
     own = (each for each in OPEN_FAULTS if each.is_tolerated == outcome.is_tolerated and broken in each.broken)
-    return any(re.search(each.damage, damage) for each in own)
+    return any(re.search(each.damage, damage) and each.described in outcome.description for each in own)

@@ -19,19 +19,18 @@ ROOT = Path(__file__).parents[2]
 PATIENCE_S = 3600
 
 SILENT = {Broken.CHECK_OK, Broken.STATUS_OK}
-RECREATED = {Broken.FALSE_404, Broken.WRONG_LISTING, Broken.WRONG_SETTING, Broken.WEAKER_PROTECTION, Broken.CHECK_OK}
 SHOWN_BY = {
     "account-deleted": set(),
     "older-version": {Broken.OLD_DATA},
     "older-fragments": {Broken.OLD_DATA},
-    "lost-bucket": {Broken.FALSE_404},
-    "lost-snapshots": {Broken.FALSE_404},
-    "recreated-bucket": RECREATED,
-    "recreated-parts": {*RECREATED, Broken.OLD_DATA},
+    "lost-bucket": set(),
+    "lost-snapshots": set(),
+    "recreated-bucket": set(),
+    "recreated-parts": set(),
     "damaged-manifest": {Broken.FALSE_404},
     "spreading-quota": {Broken.WRONG_SETTING, Broken.WEAKER_PROTECTION, Broken.SPREAD, *SILENT},
     "truncated-log": {Broken.OLD_DATA, Broken.FALSE_404, Broken.STATUS_OK},
-    "bad-row": {Broken.FALSE_404},
+    "bad-row": set(),
     "iam-register": {Broken.FALSE_REFUSAL, Broken.WEAKER_PROTECTION},
     "pending-row": set(),
 }
