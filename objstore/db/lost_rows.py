@@ -12,7 +12,8 @@ from objstore.runtime.disk.fs import Fs
 def mark_lost_rows(fs: Fs, location: Location, evidence: bytes, suffix: str) -> str:
     """Durably creates the marker, and then keeps the damaged bytes in quarantine. Returns their path there.
 
-    The caller may discard the rows only afterwards. A repeated call adds nothing. Blocks, and raises OSError.
+    The caller may discard the rows only afterwards. A repeated call adds nothing. Blocks, and raises OSError or
+    LockTimeout.
 
     suffix: The end of the name of the quarantined file.
     """
