@@ -16,8 +16,8 @@ from typing import Any
 from objstore.core.errors import Corrupt, NotFound
 from objstore.core.part_power import partition_at
 from objstore.core.timestamp import InvalidTimestamp, Timestamp, decode
+from objstore.db import losses, on_disk
 from objstore.db import metadata as meta
-from objstore.db import on_disk
 from objstore.db.account import broker as accounts
 from objstore.db.connection import read_transaction
 from objstore.db.container import shards
@@ -29,6 +29,8 @@ from objstore.dbserver.server import DatabaseServer
 from objstore.inventory.audits import AuditOperations, require_valid_settings
 from objstore.inventory.formats import format_operations
 from objstore.inventory.handler import BUDGET_S, CheckHandler, page_size
+from objstore.inventory.markers import MarkerOperations
+from objstore.inventory.restoration import DatabaseRestoration
 from objstore.wire.check import AUDITS, CheckOperation, DatabaseDescription, ListedRow, RowContents
 
 _OBJECTS = """SELECT name, CAST(created_at AS BLOB), deleted, CAST(storage_policy_index AS INTEGER),
@@ -56,6 +58,11 @@ def database_check_handler(server: DatabaseServer) -> CheckHandler:
     def read(device: str, function: Any) -> Any:
         return server.databases.threads.read(server.devices.path(device), function)
 
+    def run(device: str, function: Any) -> Any:
+        return server.databases.threads.run(server.devices.path(device), function)
+
+    operations |= MarkerOperations(server.devices, run, {server.databases.kind.datadir: server.votes}).by_operation()
+    operations |= DatabaseRestoration(server).by_operation()
     return CheckHandler(
         server.devices, server.clock, read, operations, {"stored_format": server.stored_format, AUDITS: True}
     )
@@ -108,6 +115,7 @@ class _DatabaseReader:
     def _described(self, database: Database) -> DatabaseDescription | None:
         try:
             require_valid_settings(database)
+            losses.inspect(database)
             return _account(database) if database.location.datadir == ACCOUNTS else _container(database)
         except (NotFound, Corrupt):
             return None
