@@ -21,8 +21,6 @@ class OpenFault(NamedTuple):
     described: str = ""
 
 
-_UNREPORTED = {Broken.CHECK_OK, Broken.STATUS_OK}
-
 OPEN_FAULTS = (
     # Beyond tolerance
     OpenFault(
@@ -38,27 +36,14 @@ OPEN_FAULTS = (
         False, "read error in (account|container) database:", {Broken.STATUS_OK},
     ),
     OpenFault(
-        "Pending rows have no checksums, and an unreadable one is skipped.",
-        False, " in pending file:", {Broken.WRONG_LISTING, *_UNREPORTED},
+        "A pending file that is too short looks like one whose last append was never acknowledged.",
+        False, "(truncation|missing file|older copy) in pending file:", {Broken.WRONG_LISTING, Broken.STATUS_OK},
     ),
     OpenFault(
         "Damage to DIR/etc passes for an operator's edit, and replaces the copy on every drive.",
         False, " in (ring builder|cluster settings|key):", {Broken.SPREAD},
     ),
     # Tolerated damage
-    OpenFault(
-        "A setting has no checksum, and the greater value or the later timestamp wins.",
-        True, "flipped bit in container database: setting",
-        {Broken.SPREAD, Broken.WRONG_SETTING, Broken.WEAKER_PROTECTION, *_UNREPORTED},
-    ),
-    OpenFault(
-        "Replicas compare only the names and the timestamps of their rows.",
-        True, "flipped bit in container database: table object$", {Broken.NOT_REPAIRED},
-    ),
-    OpenFault(
-        "A replica with an invalid timestamp responds with 500, and is never replaced.",
-        True, "flipped bit in container database: stat row", {Broken.NOT_REPAIRED},
-    ),
     OpenFault(
         "The start ends if it cannot read this file, although it does without a missing one.",
         True, "read error in generation:", {Broken.FAILURE},

@@ -18,7 +18,6 @@ from tests.support import records
 ROOT = Path(__file__).parents[2]
 PATIENCE_S = 3600
 
-SILENT = {Broken.CHECK_OK, Broken.STATUS_OK}
 SHOWN_BY = {
     "account-deleted": set(),
     "older-version": {Broken.OLD_DATA},
@@ -28,7 +27,11 @@ SHOWN_BY = {
     "recreated-bucket": set(),
     "recreated-parts": set(),
     "damaged-manifest": {Broken.FALSE_404},
-    "spreading-quota": {Broken.WRONG_SETTING, Broken.WEAKER_PROTECTION, Broken.SPREAD, *SILENT},
+    "spreading-quota": set(),
+    "renamed-quota": set(),
+    "postdated-quota": set(),
+    "invalid-time": set(),
+    "wrong-etag": set(),
     "truncated-log": {Broken.OLD_DATA, Broken.FALSE_404, Broken.STATUS_OK},
     "bad-row": set(),
     "iam-register": {Broken.FALSE_REFUSAL, Broken.WEAKER_PROTECTION},
@@ -76,6 +79,14 @@ def test_each_directed_case_shows_exactly_its_open_faults():
     runs, _ = passes("--case", *CASES)
 
     assert {name.partition(" ")[2]: found for name, found in runs.items()} == SHOWN_BY
+
+
+@pytest.mark.long
+def test_damage_to_one_replica_of_a_database_is_repaired_without_page_checksums():
+    names = [name for name, case in CASES.items() if (case.layout, case.database) == ("replicas", "AUTH_admin/guarded")]
+    runs, _ = passes("--stored-format", 5, "--buckets", "guarded", "--case", *names)
+
+    assert list(runs.values()) == [set()] * 5
 
 
 @pytest.mark.long
