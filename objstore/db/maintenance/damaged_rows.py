@@ -37,8 +37,8 @@ def differing_entries(connection: Connection, datadir: str) -> list[IndexEntry]:
 
 def adopt_entries(connection: Connection, datadir: str, entries: Iterable[IndexEntry]) -> None:
     """Gives rows the values of their entries. The table must have no index or trigger."""
-    statement = f"UPDATE {ROW_TABLES[datadir]} SET deleted = ?2, name = CAST(?3 AS TEXT) WHERE ROWID = ?1"
-    connection.executemany(statement, entries)
+    statement = f"UPDATE {ROW_TABLES[datadir]} SET deleted = ?, name = CAST(? AS TEXT) WHERE ROWID = ?"
+    connection.executemany(statement, [(each.deleted, each.name, each.row_id) for each in entries])
 
 
 def remove_rows(connection: Connection, datadir: str, row_ids: Iterable[int]) -> bytes:
