@@ -91,7 +91,7 @@ def test_threat_wrong_bytes_a_small_damaged_object_is_never_answered(node, damag
         as_swift(data_file(node))
     damage(data_file(node))
     answer = node.call("GET", PATH)
-    assert answer.status == 404 and "x-backend-timestamp" not in answer.headers
+    assert answer.status == 503 and "x-backend-timestamp" not in answer.headers
     assert is_quarantined(node)
 
 
@@ -103,7 +103,7 @@ def test_threat_wrong_bytes_no_range_of_a_small_damaged_object_is_answered(node,
     as_released(data_file(node))
     flip(-1)(data_file(node))
     answer = node.call("GET", PATH, {"range": wanted})
-    assert answer.status == 404
+    assert answer.status == 503
     assert "x-backend-timestamp" not in answer.headers
     assert is_quarantined(node)
 
@@ -118,10 +118,10 @@ def test_threat_wrong_bytes_a_large_damaged_object_is_never_completed(node, dama
         as_swift(data_file(node))
     damage(data_file(node))
     answer = node.call("GET", PATH, iterate=iterate)
-    assert answer.status == 404 or answer.broke is not None, "the server refuses, or cuts the connection"
+    assert answer.status == 503 or answer.broke is not None, "the server refuses, or cuts the connection"
     assert len(answer.body) < len(LARGE)
     assert is_quarantined(node)
-    assert node.call("GET", PATH).status == 404
+    assert node.call("GET", PATH).status == 503
 
 
 def test_md5_is_checked_only_as_often_as_asked(tmp_path):
@@ -137,7 +137,7 @@ def test_a_file_of_the_wrong_size_is_quarantined_by_any_read(node, change):
     node.put(PATH, b"hello")
     file = data_file(node)
     file.write_bytes(change(file.read_bytes()))
-    assert node.call("HEAD", PATH).status == 404
+    assert node.call("HEAD", PATH).status == 503
     assert is_quarantined(node)
 
 

@@ -61,7 +61,7 @@ def get(node, first, last, path=PATH, **more):
 
 
 def sent(answer):
-    return b"" if answer.status == 404 else answer.body
+    return b"" if answer.status == 503 else answer.body
 
 
 @pytest.mark.parametrize("writer", WRITERS)
@@ -103,7 +103,7 @@ def test_a_body_in_memory_is_verified(tmp_path, size):
     (record,) = engine.drive("sdb1").find(node.address(PATH)).files.values()
     record.content = bytes(size)
     assert sent(get(node, 5, 9)) == b""
-    assert node.call("HEAD", PATH).status == 404
+    assert node.call("HEAD", PATH).status == 503
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -142,7 +142,7 @@ def test_a_drive_that_cannot_store_checksums_is_scanned_once(node, file, read_by
     assert [get(node, 0, 9).body for _ in range(3)] == [BODY[:10]] * 3
     assert sum(read_bytes) < 2 * len(BODY)
     flip_bit(file, 3)
-    assert get(node, 0, 9).status == 404
+    assert get(node, 0, 9).status == 503
 
 
 def test_a_slow_scan_outlives_the_range_that_started_it(node, file, slow_scans, caplog):

@@ -402,7 +402,7 @@ def test_a_damaged_record_that_a_read_finds_is_restored_from_a_replica(nodes, co
     clean_pass(replicator)
     damage(nodes, first, b"precious")
     node = next(node for node in copies.ring.primaries(copies.partition(NAME)) if node.id == first)
-    assert replicator.calls.client.request(node, "GET", f"/{copies.partition(NAME)}{NAME}", []).status == 404
+    assert replicator.calls.client.request(node, "GET", f"/{copies.partition(NAME)}{NAME}", []).status == 503
     clean_pass(replicator)
     assert copies.read(first, NAME)[0] == b"precious"
 
