@@ -28,6 +28,7 @@ from zlib import crc32
 
 from objstore.core.errors import LockTimeout
 from objstore.core.timestamp import TICKS_PER_SECOND
+from objstore.runtime.disk.bad_blocks import read_around
 from objstore.storage.packed.head import witness_path
 from objstore.storage.packed.index import IndexDamaged
 from objstore.storage.packed.log import Log, Rebuilding
@@ -191,7 +192,7 @@ class Compaction(NamedTuple):
     def _erase_record(self, fd: int, key: bytes, entry: Entry) -> int:
         """Erases a record, provided that the volume has exactly that record at the place. Returns the bytes freed."""
         offset, size = entry.position & OFFSET_MASK, HEADER_BYTES + len(entry.name)
-        header = os.pread(fd, size, offset)
+        header = read_around(fd, size, offset)
         if len(header) != size or not header.endswith(entry.name.encode()):
             return 0
         _, _, crc, _, _, metadata_size, body_size, _, _, found, _ = HEADER.unpack_from(header)
@@ -243,7 +244,7 @@ class Compaction(NamedTuple):
 
     def _move(self, view: LogView, fd: int, volume: Volume, records: list[Scanned]) -> None:
         """Appends those of the records that are live."""
-        contents = {record[0]: os.pread(fd, record[1], record[0]) for record in records if not record[7]}
+        contents = {record[0]: read_around(fd, record[1], record[0]) for record in records if not record[7]}
         with self.log.begin() as transaction:
             if transaction.view.head.epoch != view.head.epoch:
                 raise Rebuilding(self.log.device)
@@ -255,7 +256,7 @@ class Compaction(NamedTuple):
                 entry = entries.get(name.decode())
                 if entry is not None and entry.position == volume.number << OFFSET_BITS | offset:
                     transaction.copy(
-                        ONLY if len(entries) == 1 else ADDED, contents.get(offset) or os.pread(fd, size, offset)
+                        ONLY if len(entries) == 1 else ADDED, contents.get(offset) or read_around(fd, size, offset)
                     )
                 elif not is_erased and key not in view.tail.rows:
                     unknown.append(key)

@@ -13,6 +13,7 @@ from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NameCo
 from objstore.core.hashing import HashSecrets
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.checksum import crc32c
+from objstore.runtime.disk.bad_blocks import read_around
 from objstore.runtime.disk.errors import disk_errors
 from objstore.storage.address import ObjectAddress, is_partition
 from objstore.storage.body import BodyInMemory, StoredBody
@@ -29,7 +30,6 @@ from objstore.storage.packed.log import Log, Transaction
 from objstore.storage.packed.objects import ObjectParts, consistently, look_up
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, entries_of, names_of, restricted
 from objstore.storage.packed.view import LogView
-from objstore.storage.packed.volumes import readable_bytes
 from objstore.storage.replicas import DamagedObject, NameMismatch
 from objstore.storage.resolve import DURABLE, META, LiveSet, ObjectFile, overflow_owner
 from objstore.wire.fragments import CommitResult, Fragment
@@ -281,7 +281,7 @@ class PolicyDrive:
         self.fs.make_directories(place)
         for name, entry in entries_of(parts.row).items():
             file = view.volume_file(entry.position >> OFFSET_BITS)
-            data = b"" if file is None else readable_bytes(file.fd, entry.size, entry.position & OFFSET_MASK)
+            data = b"" if file is None else read_around(file.fd, entry.size, entry.position & OFFSET_MASK)
             self.fs.create_file(f"{place}/{name}.record", data, 0o600)
         return place
 

@@ -24,6 +24,7 @@ from zlib import crc32
 from objstore.core.errors import DeviceUnavailable, DomainError, LockTimeout
 from objstore.core.pieces import coalesced
 from objstore.runtime.clock import Clock
+from objstore.runtime.disk.bad_blocks import content_around
 from objstore.runtime.disk.errors import NO_SPACE
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.idle_files import IdleFiles
@@ -326,7 +327,7 @@ class Log:
 
     def _is_rebuilding(self) -> bool:
         """Returns whether a rebuild has taken a step and needs more. A short one is worth waiting for."""
-        head = Head.decode(self.fs.content(f"{self.directory}/{HEAD}") or b"")
+        head = Head.decode(content_around(self.fs, f"{self.directory}/{HEAD}") or b"")
         return head is not None and head.is_rebuilding and head.checkpoint & OFFSET_MASK != 0
 
     def _current(self) -> LogView:
@@ -337,7 +338,7 @@ class Log:
             view.refresh()
             return view
         except Outdated as error:
-            head = Head.decode(self.fs.content(f"{self.directory}/{HEAD}") or b"")
+            head = Head.decode(content_around(self.fs, f"{self.directory}/{HEAD}") or b"")
             is_same_index = head is not None and head.epoch == view.head.epoch
             return self._recover(must_rebuild=is_same_index and (error.is_damaged or view.index.is_damaged))
 

@@ -25,6 +25,7 @@ from collections.abc import Iterator
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass
 
+from objstore.runtime.disk.bad_blocks import overwrite_bad_pages, read_around
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.losses import UNIDENTIFIED, UNKNOWN_HASH
@@ -83,7 +84,7 @@ class Recovery:
         Raises OSError or UnknownVersion.
         """
         head_file = self._open_head()
-        head = found = Head.decode(os.pread(head_file.fd, HEAD_BYTES, 0))
+        head = found = Head.decode(read_around(head_file.fd, HEAD_BYTES, 0))
         if contradicts_witness(self.fs, self._directory, head_file.fd):
             self._mark_stale()
             must_rebuild = True
@@ -114,7 +115,7 @@ class Recovery:
             write_manifest(self.fs, self._directory, (volumes | {last.number: last._replace(size=0)}).values())
         if head.is_rebuilding:
             head = self._rebuild_step(head, volumes)
-        if os.pread(head_file.fd, HEAD_BYTES, 0) != head.encode():
+        if read_around(head_file.fd, HEAD_BYTES, 0) != head.encode():
             self.fs.write_at(head_file.fd, head.encode(), 0)
             if found is not None and found.checkpoint != head.checkpoint and not head.is_rebuilding:
                 self.fs.sync_data(head_file.fd)  # From now on, promises before the checkpoint may be outdated.
@@ -196,7 +197,7 @@ class Recovery:
         self.fs.drop_cache(file.fd, start, 0)
         end, gaps = start, []
         for offset, size, kind, _, _, _, _, is_erased in scan(file.fd, volume.salt, start, volume.size):
-            if kind != GAP and (kind == FILLER or is_erased or is_complete(os.pread(file.fd, size, offset))):
+            if kind != GAP and (kind == FILLER or is_erased or is_complete(read_around(file.fd, size, offset))):
                 if offset > end:
                     gaps.append((end, offset - end))
                 end = offset + size
@@ -265,7 +266,9 @@ class Recovery:
             elif kind == GAP:
                 self._mark_stale()  # A truncation has left less than a header, which no filler can cover.
             # No checksum covers the mark of an erased record, so the mark alone does not kill an intact one.
-            is_void = kind == GAP or (is_erased and kind != KEEP and not is_complete(os.pread(file.fd, size, offset)))
+            is_void = kind == GAP or (
+                is_erased and kind != KEEP and not is_complete(read_around(file.fd, size, offset))
+            )
             yield (offset, size, FILLER, b"", b"", 0, 0, False) if is_void else record
 
     def _cover(self, volume: Volume, offset: int, size: int) -> None:
@@ -275,8 +278,9 @@ class Recovery:
         quarantine = self.drive.quarantine(self.policy_index)
         with suppress(OSError):  # The copy is a courtesy, and must not keep a full drive out of service.
             self.fs.make_directories(quarantine)
-            evidence = os.pread(file.fd, min(size, _EVIDENCE_BYTES_MAX), offset)
+            evidence = read_around(file.fd, min(size, _EVIDENCE_BYTES_MAX), offset)
             self.fs.create_file(f"{quarantine}/{volume.name}-{offset}", evidence, 0o600)
+        overwrite_bad_pages(self.fs, file.fd, HEADER_BYTES, offset)
         self.fs.write_at(file.fd, filler(volume.salt, offset, size), offset)
         self.fs.sync_data(file.fd)
 

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from objstore.core.hashing import entry_digest
+from objstore.runtime.disk.bad_blocks import read_around
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.packed.head import HEAD, HEAD_BYTES, Head, contradicts_witness
 from objstore.storage.packed.index import Index, index_path, key_range
@@ -78,7 +79,7 @@ class LogView:
     @classmethod
     def open(cls, fs: Fs, directory: str, head_file: Descriptor, closed: ClosedView | None = None) -> LogView:
         """Returns a current view. Raises Outdated if the log needs recovery first, and OSError."""
-        head = Head.decode(os.pread(head_file.fd, HEAD_BYTES, 0))
+        head = Head.decode(read_around(head_file.fd, HEAD_BYTES, 0))
         if head is None or head.is_rebuilding or contradicts_witness(fs, directory, head_file.fd):
             raise Outdated
         view = cls(fs, directory, head_file, head, Index.open(index_path(directory, head.epoch)))
@@ -107,7 +108,11 @@ class LogView:
             raise Outdated from None
         if (status.st_dev, status.st_ino) != self.identity or self.index.is_damaged:
             raise Outdated
-        if os.pread(self.head_file.fd, HEAD_BYTES, 0) != self._encoded_head:
+        try:
+            is_current = os.pread(self.head_file.fd, HEAD_BYTES, 0) == self._encoded_head
+        except OSError:
+            is_current = False  # The next read decides what that means.
+        if not is_current:
             with self.mutex:
                 self._catch_up()
 
@@ -296,7 +301,7 @@ class LogView:
         raise Outdated
 
     def _read_head(self) -> tuple[bytes, Head]:
-        encoded = os.pread(self.head_file.fd, HEAD_BYTES, 0)
+        encoded = read_around(self.head_file.fd, HEAD_BYTES, 0)
         head = Head.decode(encoded)
         if head is None or head.epoch != self.head.epoch or head.end < self.tail.end:
             raise Outdated

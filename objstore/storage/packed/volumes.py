@@ -9,7 +9,6 @@ that compaction has removed from one that was lost or truncated.
 
 from __future__ import annotations
 
-import errno
 import os
 import re
 import sys
@@ -18,6 +17,7 @@ from functools import partial
 from typing import NamedTuple
 from zlib import crc32
 
+from objstore.runtime.disk.bad_blocks import content_around, read_around
 from objstore.runtime.disk.finalizers import finalize
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.packed.records import CHECKED_FROM, ERASED, HEADER, HEADER_BYTES, SALT_BYTES
@@ -37,7 +37,6 @@ _FIRST_READ_BYTES, _SCAN_BYTES = 1 << 12, 1 << 20
 """The reads of a scan grow from the first size to the second, and start over after each large record."""
 _LARGE_BYTES = _SEARCH_BYTES = 1 << 16
 _NAME_BYTES_MAX = 255
-_PAGE_BYTES = 4096
 
 
 class Descriptor:
@@ -85,7 +84,7 @@ class Volume(NamedTuple):
 
 def read_manifest(fs: Fs, directory: str) -> dict[int, Volume] | None:
     """Returns the volumes by ascending number, or None if the manifest is missing or damaged."""
-    lines, _, checksum = (fs.content(f"{directory}/{MANIFEST}") or b"").rpartition(b"crc32 ")
+    lines, _, checksum = (content_around(fs, f"{directory}/{MANIFEST}") or b"").rpartition(b"crc32 ")
     if checksum != b"%08x\n" % crc32(lines):
         return None
     listed = (Volume.parse(name, int(size)) for name, size in map(str.split, lines.decode().splitlines()))
@@ -118,21 +117,6 @@ def present_volumes(directory: str) -> dict[int, Volume]:
     return found
 
 
-def readable_bytes(fd: int, size: int, offset: int) -> bytes:
-    """Works like os.pread(), but returns zeros in place of the pages that the drive cannot read."""
-    pieces, end = [], offset + size
-    while offset < end:
-        count = min(end - offset, _PAGE_BYTES - offset % _PAGE_BYTES)
-        try:
-            pieces.append(os.pread(fd, count, offset))
-        except OSError as error:
-            if error.errno != errno.EIO:
-                raise
-            pieces.append(bytes(count))
-        offset += count
-    return b"".join(pieces)
-
-
 Scanned = tuple[int, int, int, bytes, bytes, int, int, bool]
 """The offset, size, kind, key, name, body size and time of writing of a record, and whether it is erased."""
 
@@ -140,12 +124,12 @@ Scanned = tuple[int, int, int, bytes, bytes, int, int, bool]
 def scan(fd: int, salt: bytes, offset: int, end: int) -> Iterator[Scanned]:
     """Yields the records between two offsets of a volume, and a GAP for each damaged range. Only headers are checked.
 
-    Raises OSError if the drive cannot be read, because that is no evidence of damage.
+    A bad block counts as zeros. Raises OSError if more than that is unreadable, which is no evidence of damage.
     """
     block, block_at, refill_at, read_bytes = b"", offset, offset, _FIRST_READ_BYTES
     while offset < end:
         if offset >= refill_at:
-            block, block_at = os.pread(fd, min(read_bytes, end - offset), offset), offset
+            block, block_at = read_around(fd, min(read_bytes, end - offset), offset), offset
             refill_at = offset + read_bytes - HEADER_BYTES - _NAME_BYTES_MAX
             read_bytes = min(_SCAN_BYTES, 2 * read_bytes)
         at = offset - block_at
@@ -167,10 +151,10 @@ def scan(fd: int, salt: bytes, offset: int, end: int) -> Iterator[Scanned]:
 def _next_header(fd: int, salt: bytes, offset: int, end: int) -> int:
     """Returns the next offset at which a valid header begins, or `end`."""
     while offset < end:
-        block = os.pread(fd, min(_SEARCH_BYTES, end - offset), offset)
+        block = read_around(fd, min(_SEARCH_BYTES, end - offset), offset)
         at = block.find(salt)
         while at >= 0:
-            header = os.pread(fd, HEADER_BYTES + _NAME_BYTES_MAX, offset + at).ljust(HEADER_BYTES, b"\0")
+            header = read_around(fd, HEADER_BYTES + _NAME_BYTES_MAX, offset + at).ljust(HEADER_BYTES, b"\0")
             _, _, crc, kind, name_size, *_ = HEADER.unpack_from(header)
             if kind and crc == crc32(header[CHECKED_FROM : HEADER_BYTES + name_size], offset + at):
                 return offset + at
