@@ -72,6 +72,8 @@ class Connection:
         except apsw.Error as error:
             raise _translated(error) from None
         try:
+            # Otherwise SQLite plans a query again whenever a bound or a limit has another value.
+            self._native.config(apsw.SQLITE_DBCONFIG_ENABLE_QPSG, 1)
             if timeout_s:
                 self._native.set_busy_timeout(int(timeout_s * 1000))
             self._check_file(name)
