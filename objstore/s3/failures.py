@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 
 from objstore.core.activity.redaction import abbreviated
-from objstore.core.errors import BadRequest, BodyTooLarge, ClientDisconnected, ClientTooSlow, Damaged
+from objstore.core.errors import BadRequest, BodyTooLarge, ClientDisconnected, ClientTooSlow, Damaged, RetryNeeded
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
@@ -53,7 +53,7 @@ def s3_error_of(environ: Environ, error: Exception) -> S3Error:
 
 
 def _shown_error(environ: Environ, error: Exception) -> S3Error:
-    if isinstance(error, Damaged):
+    if isinstance(error, Damaged | RetryNeeded):
         return S3Error("ServiceUnavailable", str(error))
     if isinstance(error, S3Error):
         cause = met_damage.get() if error.code == "ServiceUnavailable" else None

@@ -71,6 +71,7 @@ KINDS = (
     FileKind("container database", _DRIVE + "containers/" + _DATABASE, Scope.DATABASE, 60, structures.of_database),
     FileKind("account database", _DRIVE + "accounts/" + _DATABASE, Scope.DATABASE, 20, structures.of_database),
     FileKind("pending file", _EITHER + _DATABASE + r"\.pending", Scope.DATABASE, 10, structures.of_pending_file),
+    FileKind("copy of settings", _DRIVE + r"settings/(accounts|containers)/[0-9a-f]{32}", Scope.NOTHING, 6),
     # Drives
     FileKind("sync state", _DRIVE + r"votes/(accounts|containers|objects(-\d+)?|new)", Scope.DRIVE, 4),
     FileKind("drive label", _DRIVE + r"identity/[^/]+", Scope.DRIVE, 3),

@@ -65,7 +65,9 @@ def make_replicator(
         kindred=kindred(lambda: reloading.current),
         clock=surroundings.clock,
         logger=logger,
-        options=DatabaseReplicationOptions(settings.reclaim_age, settings.handoffs_only, settings.handoff_delete),
+        options=DatabaseReplicationOptions(
+            settings.reclaim_age, settings.handoffs_only, settings.handoff_delete, cluster.is_strong
+        ),
         memory=settings.recon_directory,
         catching_up=Backfill(sync_states, databases.fs, clock, peers.catch_up),
         tracker=horizon_tracker(surroundings, kind.server, settings.reclaim_age, settings.conn_timeout),
