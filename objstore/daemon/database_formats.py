@@ -30,7 +30,7 @@ class FormatUpkeep:
         """
         if database.shared.stored_format < CHECKSUMS_FORMAT:
             counts = audit()
-            return {**counts, "checksums_removed": 1} if lower_database(database) else counts
+            return {**counts, "lowered": 1} if lower_database(database) else counts
         files = database.files()
         if not files or database.read(Connection.page_format, fresh=False) is PageFormat.CHECKSUMS:
             return audit()

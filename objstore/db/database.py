@@ -631,7 +631,8 @@ class Database:
         """Writes durable settings to their second copy, unless the database has been removed or moved since."""
         fs, location = self.shared.fs, self.location
         with suppress(FileNotFoundError), fs.lock(location.lock_path, LOCK_TIMEOUT_S):
-            if location.files():
+            # Lowering the format may have removed the copy since the caller has seen it.
+            if location.files() and (self.shared.creates_copies or second_copy.exists(location)):
                 second_copy.update(fs, location, settings)
 
     def _read(

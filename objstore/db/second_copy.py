@@ -124,14 +124,14 @@ def remove(fs: Fs, location: Location) -> None:
         fs.sync_directory(os.path.dirname(path))
 
 
-def remove_all(fs: Fs, drive: str) -> int:
+def remove_all(fs: Fs, drive: str, datadirs: tuple[str, ...] = (ACCOUNTS, CONTAINERS)) -> int:
     """Durably removes all copies of a drive, and returns their number. Raises OSError.
 
     This is a step of lowering the format, because an earlier release would remove databases without their copies. No
     process of the drive may still run with the higher format, or it creates them again.
     """
     count = 0
-    for datadir in (ACCOUNTS, CONTAINERS):
+    for datadir in datadirs:
         directory = f"{drive}/{DIRECTORY}/{datadir}"
         count += sum(fs.unlink(f"{directory}/{name}") for name in hashes(drive, datadir))
         with suppress(FileNotFoundError):

@@ -174,4 +174,5 @@ def _lower(server: DatabaseServer, device: str, after: Sequence[Any]) -> object:
     if server.stored_format >= CHECKSUMS_FORMAT:
         raise BadRequest(f"This server still has stored_format = {server.stored_format}.")
     until_s = server.clock.monotonic() + BUDGET_S
-    return lower_drive(server.databases, server.devices.path(device), after, lambda: server.clock.monotonic() > until_s)
+    drive, power = server.devices.path(device), server.ring.current.part_power
+    return lower_drive(server.databases, drive, power, after, lambda: server.clock.monotonic() > until_s)

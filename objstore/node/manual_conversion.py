@@ -78,7 +78,7 @@ def _lower_databases(etc: Path) -> None:
     for kind in ("account", "container"):
         for server in _servers(etc, kind):
             with acting_as(_owner_of(server.devices, f"{kind}s")):
-                lower_local_drives(kind, drive_paths(server))
+                lower_local_drives(server.swift_dir, kind, drive_paths(server))
 
 
 def _check_formats(etc: Path, servers: Sequence[ServerFile], leaving: Collection[int]) -> None:

@@ -6,9 +6,11 @@ from pathlib import Path
 
 import pytest
 
+from objstore.admin.reports.stored_totals import local_drives
 from objstore.config.cluster import load_cluster
-from objstore.db import file_header
+from objstore.db import file_header, second_copy
 from objstore.db.file_header import PageFormat
+from objstore.db.pending import codec
 from tests.promises import answers, features
 from tests.promises.test_stored_format import HINT, cluster_of, quarantined, restart_with
 from tests.promises.test_upgrade import all_agree, installed
@@ -28,17 +30,18 @@ def set_format(cluster, number):
     return objstore("config", "set", cluster.directory.root, f"stored_format={number}")
 
 
+def on_drives(cluster, pattern):
+    return [path for drive in local_drives(cluster.directory, "container") for path in drive.glob(pattern)]
+
+
 def page_formats(cluster):
-    paths = [
-        path for kind in ("accounts", "containers") for path in cluster.directory.nodes.rglob(f"{kind}/*/*/*/*.db")
-    ]
+    paths = on_drives(cluster, "accounts/*/*/*/*.db") + on_drives(cluster, "containers/*/*/*/*.db")
     return {file_header.parse(path.read_bytes()).page_format for path in paths}
 
 
 def traces_of_format_6(cluster):
-    nodes = cluster.directory.nodes
-    pending = [path for path in nodes.rglob("*.db.pending") if b"\x1c" in path.read_bytes()]
-    return [*page_formats(cluster) & {PageFormat.CHECKSUMS}, *pending, *nodes.glob("*/*/settings")]
+    pending = [path for path in on_drives(cluster, "*/*/*/*/*.db.pending") if codec.has_checksums(path.read_bytes())]
+    return [*page_formats(cluster) & {PageFormat.CHECKSUMS}, *pending, *on_drives(cluster, second_copy.DIRECTORY)]
 
 
 def audit(cluster, programs=Path(sys.executable).parent):

@@ -27,6 +27,7 @@ from objstore.db.container import broker as containers
 from objstore.db.database import Databases
 from objstore.db.maintenance.lowering import lower_drive
 from objstore.http.client.peer_identity import calling_as
+from objstore.ring.formats.ring_file import load
 from objstore.runtime import green
 from objstore.runtime.process import lock
 from objstore.wire.check import CheckOperation
@@ -53,18 +54,19 @@ def lower_cluster(directory: ClusterDirectory) -> int:
         _await_old_processes(ClusterMachines(directory))
         return green.in_hub(partial(_through_servers, load_cluster(directory.etc)))
     drives = {ring: local_drives(directory, ring) for ring in _KINDS}
-    count = sum(lower_local_drives(ring, own) for ring, own in drives.items())
+    count = sum(lower_local_drives(directory.etc, ring, own) for ring, own in drives.items())
     if missing := {str(drive): "it is missing" for own in drives.values() for drive in own if not drive.is_dir()}:
         raise LoweringUnfinished(missing)
     return count
 
 
-def lower_local_drives(ring: str, drives: Iterable[Path]) -> int:
+def lower_local_drives(etc: Path, ring: str, drives: Iterable[Path]) -> int:
     """Works like lower_cluster() for the accounts or the containers on drives of this machine."""
+    power = load(etc / f"{ring}.ring.gz").part_power
 
     def lower() -> int:
         with closing(Databases(_KINDS[ring], logging.getLogger("objstore.format"))) as databases:
-            return sum(lower_drive(databases, str(drive))[0] for drive in drives if drive.is_dir())
+            return sum(lower_drive(databases, str(drive), power)[0] for drive in drives if drive.is_dir())
 
     return green.in_hub(lower)
 

@@ -6,15 +6,17 @@ The functions run on the event loop, are idempotent, and raise the errors of Dat
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from itertools import islice
 
 from objstore.core.errors import Corrupt, NotFound
-from objstore.db import on_disk
-from objstore.db.database import Database, Databases
+from objstore.core.part_power import partition_at
+from objstore.db import losses, on_disk, second_copy
+from objstore.db.database import LOCK_TIMEOUT_S, Database, Databases
 from objstore.db.file_header import PageFormat
 from objstore.db.location import Location
 from objstore.db.sql import Connection
+from objstore.runtime.disk.fs import Fs
 
 Place = tuple[int, str, str]
 """The partition, the suffix and the hash of a database, by which on_disk.py orders those of a drive."""
@@ -23,27 +25,51 @@ _LISTED_AT_ONCE = 500
 
 
 def lower_database(database: Database) -> bool:
-    """Merges the pending rows, which may have checksums, and ends those of the pages. Returns whether they had any."""
-    database.flush()
-    if database.read(Connection.page_format, fresh=False) is not PageFormat.CHECKSUMS:
-        return False
-    database.write(Connection.suspend_checksums)
-    return True
+    """Merges the pending rows, which may have checksums, suspends those of the pages, and removes the second copy.
+
+    Returns whether either of the last two was necessary.
+    """
+    has_copy, has_checksums = database.read_in_thread(second_copy.exists, database.location), False
+    if has_copy:
+        losses.inspect(database)  # The copy may be all that shows a loss, and all that has the settings.
+    with suppress(NotFound, Corrupt):
+        database.flush()
+        if has_checksums := database.read(Connection.page_format, fresh=False) is PageFormat.CHECKSUMS:
+            database.write(Connection.suspend_checksums)
+    if has_copy:
+        losses.inspect(database)  # The file may just have gone to quarantine.
+        database.shared.threads.run(database.location.device_path, _remove_copy, database.shared.fs, database.location)
+    return has_copy or has_checksums
 
 
 def lower_drive(
-    databases: Databases, drive: str, after: Sequence[object] = (), must_pause: Callable[[], bool] = lambda: False
+    databases: Databases,
+    drive: str,
+    power: int,
+    after: Sequence[object] = (),
+    must_pause: Callable[[], bool] = lambda: False,
 ) -> tuple[int, Place | None]:
-    """Lowers a drive's databases after a place. Returns how many needed that, and the place at which it has paused."""
-    count, datadir = 0, databases.kind.datadir
-    while locations := databases.threads.read(drive, _following, drive, datadir, tuple(after)):
+    """Lowers a drive's databases after a place. Returns how many needed that, and the place at which it has paused.
+
+    power: The ring's partition power, under which a database is restored that has only its second copy left.
+    """
+    count, datadir, threads = 0, databases.kind.datadir, databases.threads
+    while locations := threads.read(drive, _following, drive, datadir, tuple(after)):
         for location in locations:
-            with suppress(NotFound, Corrupt):
-                count += lower_database(Database(databases, location, follows=True))
+            count += lower_database(Database(databases, location, follows=True))
             after = _place(location)
             if must_pause():
                 return count, after
-    return count, None
+    for name in filter(on_disk.is_hash, threads.read(drive, second_copy.hashes, drive, datadir)):
+        count += lower_database(databases.at(drive, str(partition_at(name, power)), name))
+    return count + threads.run(drive, second_copy.remove_all, databases.fs, drive, (datadir,)), None
+
+
+def _remove_copy(fs: Fs, location: Location) -> None:
+    with ExitStack() as held:
+        with suppress(FileNotFoundError):
+            held.enter_context(fs.lock(location.lock_path, LOCK_TIMEOUT_S))
+        second_copy.remove(fs, location)
 
 
 def _following(drive: str, datadir: str, after: tuple[object, ...]) -> list[Location]:

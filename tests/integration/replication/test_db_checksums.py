@@ -64,7 +64,7 @@ def test_the_auditor_follows_the_format_in_both_directions(nodes, kind):
         path = make(replicas)[0].database.current()
         assert audited(replicas, stored_format=5) == {"passed": 1} and not has_checksums(path)
         assert gains_checksums(replicas) and audited(replicas) == {"passed": 1}
-        assert audited(replicas, stored_format=5) == {"passed": 1, "checksums_removed": 1} and not has_checksums(path)
+        assert audited(replicas, stored_format=5) == {"passed": 1, "lowered": 1} and not has_checksums(path)
         assert gains_checksums(replicas)
 
 
