@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Protocol
 
+from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 
@@ -42,6 +43,21 @@ class PassedCondition:
 
     check: BeforeCommit
     timestamps: Mapping[str, str]
+
+    def __call__(self) -> Response | None:
+        return self.check()
+
+
+@dataclass(frozen=True, slots=True)
+class OverwriteCondition:
+    """The CONDITION of a PUT that holds while the name has no object. It is not called before the body has arrived.
+
+    before_superseding: Is called with the timestamp of an in-doubt write, which readers may have seen and which the PUT
+    is about to supersede. It may refuse the PUT too.
+    """
+
+    check: BeforeCommit
+    before_superseding: Callable[[Timestamp], Response | None]
 
     def __call__(self) -> Response | None:
         return self.check()

@@ -36,6 +36,7 @@ from objstore.core.http.conditional import WRITE_CONDITIONS
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import CONDITION
+from objstore.http.wsgi.hooks import OverwriteCondition
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.peers.exchange import BackendRequest
@@ -198,7 +199,7 @@ class PromisedWrite(ABC):
             round_s = green.monotonic() - started_s
             if outcome is PromiseOutcome.GIVEN:
                 if self._supersedes_unsettled(stamp):
-                    return WriteAttempt(stamp, WriteOrder.PROMISED, promised_s=started_s)
+                    return self._promised(stamp, started_s)
                 self._withdraw(stamp)
                 if (fixed is not None or is_post) and not self._resolve():  # A new timestamp would supersede it.
                     break
@@ -211,6 +212,14 @@ class PromisedWrite(ABC):
                 break
             green.sleep(backoff_s(retry_count, round_s))
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+
+    def _promised(self, stamp: Timestamp, started_s: float) -> WriteAttempt | Response:
+        """Returns the attempt that has its promises, unless a filter protects the in-doubt write that it supersedes."""
+        if self._unsettled.is_set() and isinstance(check := self._request.environ.get(CONDITION), OverwriteCondition):
+            if (refusal := check.before_superseding(self._unsettled)) is not None:
+                self._withdraw(stamp)
+                return refusal
+        return WriteAttempt(stamp, WriteOrder.PROMISED, promised_s=started_s)
 
     def _supersedes_unsettled(self, stamp: Timestamp) -> bool:
         """An in-doubt write could appear below a POST, or above a write with an earlier timestamp."""
@@ -297,7 +306,7 @@ class ConditionalWrite(PromisedWrite):
         self._unsettled, self._has_read = promises.unsettled, False
         if outcome is PromiseOutcome.GIVEN:
             if self._supersedes_unsettled(stamp):
-                return WriteAttempt(stamp, WriteOrder.PROMISED, promised_s=read.started_s)
+                return self._promised(stamp, read.started_s)
             self._withdraw(stamp)
         return None
 

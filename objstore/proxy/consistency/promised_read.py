@@ -17,7 +17,7 @@ from objstore.http.client.api import ResponseHead
 from objstore.http.client.write_channels import RecordCall, wait_for_quorum
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import CONDITION
-from objstore.http.wsgi.hooks import BeforeCommit, PassedCondition
+from objstore.http.wsgi.hooks import BeforeCommit, OverwriteCondition, PassedCondition
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.peers.exchange import BackendExchange, BackendRequest, wait_for_completed
@@ -65,7 +65,7 @@ def can_promise_at_once(request: Request) -> bool:
     A filter's callback reads the object itself, and could then find a later state than the one that was promised.
     """
     check = request.environ.get(CONDITION)
-    return check is None or isinstance(check, PassedCondition)
+    return check is None or isinstance(check, PassedCondition | OverwriteCondition)
 
 
 def filter_refusal(request: Request, stored: Mapping[str, str] | None) -> Response | None:
@@ -73,7 +73,7 @@ def filter_refusal(request: Request, stored: Mapping[str, str] | None) -> Respon
     check: BeforeCommit | None = request.environ.get(CONDITION)
     if check is None or (isinstance(check, PassedCondition) and is_unchanged(check.timestamps, stored)):
         return None
-    return check()
+    return None if stored is None and isinstance(check, OverwriteCondition) else check()
 
 
 def read_and_promise(
@@ -83,6 +83,8 @@ def read_and_promise(
     headers, started_s = {READS: "yes", **conditions_of(request.header)}, green.monotonic()
     if isinstance(check := request.environ.get(CONDITION), PassedCondition):
         headers |= check.timestamps
+    elif isinstance(check, OverwriteCondition):
+        headers["if-none-match"] = "*"  # The callback must precede the promise for an existing object.
     calls = {node: call for node in place.members if (call := promises.submit(node, stamp, headers)) is not None}
     # As in a quorum read, a handoff may have an object of which no primary has a record. Only members decide for a key.
     needs_handoffs = not is_whole_key(place.path)

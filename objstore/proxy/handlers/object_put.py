@@ -27,7 +27,7 @@ from objstore.core.version_names import ID_TAKEN
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION, ON_CONFLICT, UPLOAD_FOOTERS, ConflictRule
 from objstore.http.wsgi.free_space import is_part_of_deletion
-from objstore.http.wsgi.hooks import BeforeCommit, BodyCheck
+from objstore.http.wsgi.hooks import BeforeCommit, BodyCheck, OverwriteCondition
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page
 from objstore.http.wsgi.subrequest import IteratorInput
@@ -142,7 +142,7 @@ class ObjectPuts:
         request = change.request
         conditional = self.comparison(change)
         if conditional is not None and _is_checked_early(request, length):
-            refused = conditional.evaluate()
+            refused = refusal_before_body(request, conditional)
             if refused is not None:
                 return refused
         body = request.body.read(length) if length else b""
@@ -205,7 +205,7 @@ class ObjectPuts:
 
     def _put_large(self, change: ObjectChange, length: int | None) -> Response:
         conditional = self.comparison(change)
-        refused = conditional.evaluate() if conditional is not None else None
+        refused = refusal_before_body(change.request, conditional)
         if refused is not None:
             return refused
         if length is not None and self._may_stage_locally(change, length):
@@ -287,7 +287,7 @@ class ObjectPuts:
             has_conflict = upload.write.reply_for(HTTPStatus.CONFLICT) is not None
             if has_conflict and conditional is not None and is_conditional(change.request):
                 # It cannot count as stored and overwritten, because the later write may have had the same condition.
-                return conditional.evaluate() or failure(HTTPStatus.CONFLICT)
+                return refusal_before_body(change.request, conditional) or failure(HTTPStatus.CONFLICT)
             return self._refusal(change, upload.write)
         try:
             return self._relayed(change, length, upload, conditional)
@@ -443,6 +443,13 @@ class ObjectPuts:
             return doubt
         is_in_doubt = self._changes.roll_back(change, stamp).status >= HTTPStatus.INTERNAL_SERVER_ERROR
         return HTTPStatus.SERVICE_UNAVAILABLE if is_in_doubt else doubt
+
+
+def refusal_before_body(request: Request, conditional: WriteComparison | EntryAddition | None) -> Response | None:
+    """Evaluates the conditions of a PUT whose body has not been read, unless they have to wait for it."""
+    if conditional is None or isinstance(request.environ.get(CONDITION), OverwriteCondition):
+        return None
+    return conditional.evaluate()
 
 
 def _is_checked_early(request: Request, length: int) -> bool:

@@ -22,7 +22,7 @@ from objstore.http.wsgi.subrequest import BytesInput
 from objstore.object_access.unversioned_writes import NOT_WRITTEN
 from objstore.proxy.consistency.removal_check import read_stored
 from objstore.proxy.handlers.object_change import ObjectChange, ObjectChanges
-from objstore.proxy.handlers.object_put import ObjectPuts, upload_footers
+from objstore.proxy.handlers.object_put import ObjectPuts, refusal_before_body, upload_footers
 from objstore.proxy.handlers.stub_bodies import ClassBodies
 from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.responses import failure
@@ -56,8 +56,7 @@ class ClassUploads:
             self._bodies.check_support(change.policy_index, policy.index)
         except ClassUnsupported as error:
             return response_for_error(HTTPStatus.NOT_IMPLEMENTED, error)
-        comparison = self._puts.comparison(change)
-        if comparison is not None and (refused := comparison.evaluate()) is not None:
+        if (refused := refusal_before_body(request, self._puts.comparison(change))) is not None:
             return refused
         stub = self._store_body(change, length, policy)
         if isinstance(stub, Response):
