@@ -198,6 +198,9 @@ class BoundStore:
     def keeps_entries(self, policy_index: int | None) -> bool:
         return self._infos.keeps_entries(policy_index)
 
+    def stored_format(self) -> int:
+        return self._infos.stored_format()
+
     def is_strong_for(self, policy_index: int) -> bool:
         return self._infos.is_strong_for(policy_index)
 

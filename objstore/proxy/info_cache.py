@@ -233,6 +233,9 @@ class InfoCache:
             return False
         return self.is_strong_for(policy.index)
 
+    def stored_format(self) -> int:
+        return self._services.cluster.stored_format
+
     def is_strong_for(self, policy_index: int) -> bool:
         place = self._services.object_place(policy_index, "account", "container", "object")
         return self.is_strong and place.settings.is_strong

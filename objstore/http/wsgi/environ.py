@@ -234,6 +234,9 @@ class InfoService(Protocol):
     def keeps_entries(self, policy_index: int | None) -> bool:
         """Returns whether buckets in a policy, or in the default one, may have the native format of versions."""
 
+    def stored_format(self) -> int:
+        """Returns the cluster's setting of that name."""
+
     def is_strong_for(self, policy_index: int) -> bool:
         """Returns whether the buckets in a policy, and their objects, have strong consistency."""
 
