@@ -20,6 +20,7 @@ object as the record of its completion.
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from enum import Enum
 
 from objstore.core.errors import DomainError
@@ -41,9 +42,11 @@ MARKS_HUNDREDS = "x-object-sysmeta-objstore-marks-hundreds"
 KEY = "x-object-sysmeta-objstore-key"
 """Stored on a part: the percent-encoded key of its upload."""
 COMMITTING = "x-object-transient-sysmeta-objstore-committing"
-"""Stored on an upload's record: a request may be committing the object. Stored on a part: one may be replacing it."""
+"""Stored on an upload's record: a request may be committing the object."""
 FIRST_COMPLETION = "first"
 """The value of COMMITTING on a record that only one completion has marked. Any other value stands for several."""
+REPLACED = "x-object-transient-sysmeta-objstore-replaced"
+"""Stored on an upload's record: `<number>:<ticks>` for each part whose writes up to that time may be overwritten."""
 CHECKSUM_PARAMETER = "checksum"
 """A parameter in listing rows. A part has `<algorithm>:<base64>`, and an upload has its kind with `/` for `; `."""
 AFTER_IDS = "g"
@@ -54,6 +57,11 @@ PARTS_PREFIX, _MANIFEST = f"{RESERVED}part{RESERVED}", "m"
 _RELEASE_PREFIX = f"{RESERVED}release{RESERVED}"
 _NATIVE_SUFFIX = "00000005"
 _is_id = re.compile(r"[0-9a-f]{32}").fullmatch
+_replacements = re.compile(r"([0-9]+):([0-9]+)").findall
+
+
+class PartReplaced(DomainError):
+    """A part that a completion has chosen is replaced, or may be. The argument is its number."""
 
 
 class NoSuchUpload(DomainError):
@@ -81,6 +89,11 @@ def bucket_of(container: str) -> str | None:
 def is_upload_path(path: str) -> bool:
     """Returns whether a path, as text or as a WSGI string, refers to the hidden container of a bucket's uploads."""
     return f"/{_HIDDEN}" in path
+
+
+def is_part_path(path: str) -> bool:
+    """Returns whether the path of an object is that of a part, or of another name that is stored with the parts."""
+    return f"/{PARTS_PREFIX}" in path and is_upload_path(path)
 
 
 def new_id(at: Timestamp, random: bytes) -> str:
@@ -163,6 +176,15 @@ def replaced_marker_name(upload: str, hundred: int | None = None) -> str:
     hundred: Selects the marker for the parts from 100 * hundred to 100 * hundred + 99.
     """
     return f"{parts_prefix(upload)}again{'' if hundred is None else f'{hundred:03d}'}"
+
+
+def replaced_in(record: Mapping[str, str]) -> dict[int, int]:
+    """Returns the replacements that the headers of a record announce: the ticks of each, by part number."""
+    return {int(number): int(ticks) for number, ticks in _replacements(record.get(REPLACED, ""))}
+
+
+def dump_replaced(replaced: Mapping[int, int]) -> str:
+    return ",".join(f"{number}:{ticks}" for number, ticks in sorted(replaced.items()))
 
 
 def commit_marker_name(upload: str) -> str:

@@ -51,6 +51,19 @@ class PromiseFiles(NamedTuple):
             self.fs.make_directories(self.drive.temporary(self.policy_index))
             promise.write(self.fs, self._path(slot))
 
+    def create_unsynced(self, slot: bytes, promise: Promise) -> bool:
+        """Creates the file of a slot, which a power failure may lose. Returns False if there already is one."""
+        self.fs.make_directories(self.drive.temporary(self.policy_index))
+        try:
+            fd = self.fs.open_new(self._path(slot), 0o600)
+        except FileExistsError:
+            return False
+        try:
+            self.fs.write(fd, promise.encode())
+        finally:
+            os.close(fd)
+        return True
+
     def apply(self, logged: Mapping[bytes, bytes]) -> None:
         """Brings the files up to date with the records of a tail. The caller holds the index's lock."""
         present = set(file_names(self.drive.temporary(self.policy_index))) if logged else ()

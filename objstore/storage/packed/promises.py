@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from objstore.core.errors import Promised
 from objstore.core.timestamp import Timestamp
+from objstore.core.uploads import is_part_path
 from objstore.storage.address import ObjectAddress
 from objstore.storage.packed.log import Transaction
 from objstore.storage.packed.promise_files import EARLIER, LAST, PromiseFiles, slot_of
@@ -42,7 +43,17 @@ class PromiseChanges:
             if replaced.is_later_than(self._read(earlier := slot_of(address, EARLIER))):
                 self._change(earlier, replaced, is_logged)
         self._transaction.note_promise()
-        self._change(slot_of(address), promise, is_logged)
+        slot = slot_of(address)
+        if is_logged and self._is_new_part(address, promise) and self._files.create_unsynced(slot, promise):
+            self._known[slot] = promise
+        else:
+            self._change(slot, promise, is_logged)
+
+    def _is_new_part(self, address: ObjectAddress, promise: Promise) -> bool:
+        """Returns whether a promise is the first for a part of an upload, and so needs no sync (decision 85)."""
+        slot = slot_of(address)
+        is_unused = slot not in self._is_in_file and slot not in self._transaction.view.tail.promises
+        return not promise.names and is_unused and is_part_path(address.name)
 
     def fulfil(self, address: ObjectAddress) -> None:
         """Removes the last promise, whose write the transaction has added."""
