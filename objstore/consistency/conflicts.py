@@ -19,7 +19,7 @@ Each kind of write supplies its findings. They may send requests, so none is eva
     under promises, also during a move  ATTEMPTS               proxy/consistency/conditional_write.py
     a version in Swift's format         ID_ATTEMPTS            object_access/store.py
     its link                            REREADS                object_layer/versions/commit.py
-    the mark on a replaced part         CONTENTION_TIMEOUT_S   object_layer/upload_marks.py
+    a mark on an upload's record        CONTENTION_TIMEOUT_S   object_layer/upload_marks.py
 
 A write that is computed from a read, such as a promotion or a pin, has only the last two rows. If it loses, it has had
 no effect, and its caller reads again.

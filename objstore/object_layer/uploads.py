@@ -3,14 +3,14 @@
 They are in the bucket's hidden container (core/uploads.py), where no client sees them. An upload that Swift's own S3
 API created is in a visible container, and is continued there. The methods raise OperationRefused.
 
-doc/decisions/0055-object-layer.md explains how completions, replacements of parts and aborts are ordered.
+doc/decisions/0085-upload-order.md explains how completions, replacements of parts and aborts are ordered.
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from itertools import islice
 from urllib.parse import unquote
@@ -21,6 +21,7 @@ from objstore.core.http.headers import BODY_CHECKSUM
 from objstore.core.info import ContainerInfo
 from objstore.core.names import RESERVED, ClientPath, quoted
 from objstore.core.row_etag import split
+from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.core.undo import RESTORED_PARAMETER
 from objstore.core.uploads import (
@@ -32,9 +33,11 @@ from objstore.core.uploads import (
     MARKS_HUNDREDS,
     PART_NUMBER_MAX,
     PARTS_PREFIX,
+    REPLACED,
     S3_ETAG,
     UPLOAD_ID,
     NoSuchUpload,
+    PartReplaced,
     UploadState,
     as_native,
     commit_marker_name,
@@ -45,6 +48,7 @@ from objstore.core.uploads import (
     parse_upload,
     part_name,
     parts_prefix,
+    replaced_in,
     replaced_marker_name,
     swift_upload_container,
     swift_upload_prefix,
@@ -60,18 +64,19 @@ from objstore.object_access.contents import EmptyRecord
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
 from objstore.object_access.links import OVERRIDE_ETAG
 from objstore.object_access.order import Exactly
+from objstore.object_access.overwrites import guard_overwrite
 from objstore.object_access.permissions import other_object_denial, require
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import Applied, InDoubt, NameState, Refused, Written, is_gone
 from objstore.object_access.subrequests import path_of
-from objstore.object_access.terms import Check, WriteTerms
+from objstore.object_access.terms import WriteTerms
 from objstore.object_layer.parts import PartCleanup, UploadedObject
 from objstore.object_layer.unused_parts import Unused
 from objstore.object_layer.upload_manifests import part_numbers
 from objstore.object_layer.upload_marks import COMMIT_S_MAX as COMMIT_S_MAX
-from objstore.object_layer.upload_marks import NOT_STORED, CompletionMark, ReplacementMark, conflict
+from objstore.object_layer.upload_marks import NOT_STORED, CompletionMark, announce_replacement, conflict
 from objstore.object_layer.upload_records import RememberedRecords
-from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.runtime.concurrency.bounded_map import both, bounded_map
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED
 from objstore.wire.request import POLICY_INDEX
@@ -82,17 +87,16 @@ _log = logging.getLogger("objstore.uploads")
 
 @dataclass(frozen=True, slots=True)
 class UploadedPart:
-    """A stored part. modified has the format of Swift listings.
-
-    is_being_replaced: Whether a request may yet overwrite it. A row does not show that.
-    """
+    """A stored part. modified has the format of Swift listings."""
 
     number: int
     etag: str
     size: int
     modified: str = ""
     checksum: Checksum | None = None
-    is_being_replaced: bool = False
+
+    def is_later_than(self, ticks: int) -> bool:
+        return Timestamp.from_isoformat(self.modified).ticks > ticks
 
 
 class UploadContainer:
@@ -245,19 +249,25 @@ class StoredUpload:
             return [part for part in found if part.number > after][:most]
         return list(islice(self._listed(self.part_name(after) if after else "", most, others), most))
 
-    def current_parts(self, after: int = 0, most: int = PART_NUMBER_MAX) -> list[UploadedPart]:
-        """Works like parts(), but reads the parts that may have been replaced, whose rows can be out of date."""
-        markers: set[str] = set()
-        found = self._parts(after, most, markers)
-        # With strong consistency, a marker is listed before the part that it announces is written.
-        if not found or (self.is_native and len(found) < most and replaced_marker_name(self.id) not in markers):
+    def current_parts(
+        self, after: int = 0, most: int = PART_NUMBER_MAX, record: Mapping[str, str] | None = None
+    ) -> list[UploadedPart]:
+        """Works like parts(), but reads the parts that may have been replaced, whose rows can be out of date.
+
+        record: The headers of the upload's record, if the caller has read it.
+        """
+        names: set[str] = set()
+        if self.is_native:
+            found = self._parts(after, most, names)
+            # With strong consistency, a marker is listed before the part that it announces is written.
+            is_unmarked = not found or (len(found) < most and replaced_marker_name(self.id) not in names)
+            marker = None if is_unmarked else self._replaced_marker()
+        else:
+            found, marker = both(lambda: self._parts(after, most, names), self._replaced_marker)
+        suspects = self._suspects(found, marker, (self.open_record() or {}) if record is None else record)
+        if not suspects:
             return found
-        hundreds = self._replaced(sorted({part.number // 100 for part in found}))
-        if not hundreds:
-            return found
-        current = bounded_map(
-            _CONCURRENCY, lambda part: self.part(part.number) if part.number // 100 in hundreds else part, found
-        )
+        current = bounded_map(_CONCURRENCY, lambda it: self.part(it.number) if it.number in suspects else it, found)
         return [part for part in current if part is not None]
 
     def completed_part(self, position: int, count: int, etag: str = "") -> UploadedPart | None:
@@ -296,7 +306,7 @@ class StoredUpload:
             return None
         checksum, at = Checksum.load(headers.get(BODY_CHECKSUM, "")), timestamp_in(headers, "x-timestamp")
         etag, size = headers["etag"].strip('"'), int(headers["content-length"])
-        return UploadedPart(number, etag, size, at.isoformat, checksum, COMMITTING in headers)
+        return UploadedPart(number, etag, size, at.isoformat, checksum)
 
     def _listed(self, after: str, expected: int, others: set[str]) -> Iterator[UploadedPart]:
         for row in self._store.rows(self._at(""), self._prefix, after=after, expected=expected):
@@ -309,17 +319,21 @@ class StoredUpload:
             else:
                 others.add(row["name"])
 
-    def _replaced(self, hundreds: Sequence[int]) -> Collection[int]:
-        """Returns those groups of 100 parts in which a part may have been replaced."""
+    def _replaced_marker(self, hundred: int | None = None) -> Mapping[str, str] | None:
+        """Returns the headers of a marker of replaced parts. An upload of Swift's counts as having all of them."""
+        return {} if self._is_swifts else self._head(self._at(replaced_marker_name(self.id, hundred)))
 
-        def marker(hundred: int | None) -> Mapping[str, str] | None:
-            return self._head(self._at(replaced_marker_name(self.id, hundred)))
-
-        of_all = {} if self._is_swifts else marker(None)  # Swift's servers do not record replacements.
-        if of_all is None or MARKS_HUNDREDS not in of_all:
-            return () if of_all is None else hundreds
-        markers = bounded_map(_CONCURRENCY, marker, hundreds)
-        return {hundred for hundred, found in zip(hundreds, markers, strict=True) if found is not None}
+    def _suspects(
+        self, parts: Sequence[UploadedPart], marker: Mapping[str, str] | None, record: Mapping[str, str]
+    ) -> set[int]:
+        """Returns the numbers of those parts that may have been replaced. `marker` is that of the whole upload."""
+        numbers = {part.number for part in parts}
+        hundreds = set() if marker is None else {number // 100 for number in numbers}
+        if marker is not None and MARKS_HUNDREDS in marker:
+            markers = bounded_map(_CONCURRENCY, self._replaced_marker, ordered := sorted(hundreds))
+            hundreds = {hundred for hundred, found in zip(ordered, markers, strict=True) if found is not None}
+        announced = replaced_in(record)
+        return {number for number in numbers if number // 100 in hundreds or number in announced}
 
     # The client's PUT, as the record, a part, a nested manifest or the object
 
@@ -334,28 +348,52 @@ class StoredUpload:
 
     def put_part(self, number: int, checksum: Callable[[], Checksum | None]) -> SubResponse:
         """Stores a part. checksum() is called when the body has arrived."""
-        return self._put(self.part_name(number), lambda: self._prepare_part(number, checksum()))
+        put = self._request.authorized_for(self._at(self.part_name(number)))
+
+        def check() -> None:
+            self._prepare_part(number, checksum())
+
+        if self.is_native:
+            guard_overwrite(put, check, lambda in_doubt: self._announce(number, in_doubt))
+        else:  # Promises would cost this part a further round.
+            put.before_commit(check)
+        return self._store.execute(put)
 
     def put_manifest(self, first: int, digest: str = "") -> SubResponse:
         name = self.manifest_name(first, digest)
-        return self._put(name, lambda: self.check_replacement(name))
-
-    def _put(self, name: str, check: Check) -> SubResponse:
         put = self._request.authorized_for(self._at(name))
-        put.before_commit(check)
+        put.before_commit(lambda: self.check_replacement(name))
         return self._store.execute(put)
 
     def _prepare_part(self, number: int, checksum: Checksum | None) -> None:
         """Refuses to replace a part that a completion may have chosen, and keeps later ones from choosing it."""
-        name = self._at(self.part_name(number))
-        if not (old := self._store.head(name)).is_there:
+        if (old := self._head(self._at(self.part_name(number)))) is None:
             return
-        old_checksum = Checksum.load(old.headers.get(BODY_CHECKSUM, ""))
-        self.note_replacement(number, old_checksum, checksum)
-        self._check_unused(old.headers)
-        if not (self._repeats(old.headers) or (checksum is not None and checksum == old_checksum)):
-            with self._if_available():
-                ReplacementMark(self._store, self._at(self.name), self._record).write(name, old)
+        old_checksum = Checksum.load(old.get(BODY_CHECKSUM, ""))
+        is_retry = self._repeats(old) or (checksum is not None and checksum == old_checksum)
+        if not self.is_native or self._store.stored_format() < CHECKSUMS_FORMAT:
+            self.note_replacement(number, old_checksum, checksum)  # Earlier releases do not read the announcement.
+        if is_retry or not self.is_native:  # Otherwise every completion has left its mark.
+            self._check_unused(old)
+        if not is_retry:
+            self._announce(number, timestamp_in(old, "x-timestamp"))
+
+    def _announce(self, number: int, old: Timestamp) -> None:
+        """Returns once no completion will choose a write of the part up to that time."""
+        steps = self._store, self._at(self.name), self._record
+        self._require_mark(
+            announce_replacement(
+                *steps, number, old.ticks, check_unused=self._check_unused, unfinished=self._unfinished
+            )
+        )
+
+    def _unfinished(self, replaced: Mapping[int, int]) -> dict[int, int]:
+        """Returns the announced replacements that have not been stored. Markers take the place of the others."""
+        parts = bounded_map(_CONCURRENCY, self.part, list(replaced))
+        finished = {part.number for part in parts if part is not None and part.is_later_than(replaced[part.number])}
+        for hundred in {number // 100 for number in finished}:
+            self.note_replacement(hundred * 100, None, None)
+        return {number: ticks for number, ticks in replaced.items() if number not in finished}
 
     def check_replacement(self, name: str, note: Callable[[Checksum | None], None] | None = None) -> None:
         """Refuses a PUT that would change the content of an object. The upload can be completed while a body arrives.
@@ -368,8 +406,8 @@ class StoredUpload:
             note(Checksum.load(old.get(BODY_CHECKSUM, "")))
         self._check_unused(old)
 
-    def _check_unused(self, old: Mapping[str, str]) -> None:
-        if not self._repeats(old) and self.owner() is not None:
+    def _check_unused(self, old: Mapping[str, str] | None = None) -> None:
+        if not (old is not None and self._repeats(old)) and self.owner() is not None:
             raise conflict("An object already uses the parts of this upload.")
 
     def _repeats(self, old: Mapping[str, str]) -> bool:
@@ -377,7 +415,7 @@ class StoredUpload:
         return old["etag"].strip('"') == self._request.header("etag")
 
     def note_replacement(self, number: int, old: Checksum | None, new: Checksum | None) -> None:
-        """Records that the row of a part may be out of date. If two uploads of a new part race, neither does so."""
+        """Records that the row of a part may be out of date."""
         if self._is_swifts or (new is not None and new == old):
             return
         # The marker for this group of 100 parts comes first, because readers check it only if the other marker exists.
@@ -401,21 +439,31 @@ class StoredUpload:
 
         record: The headers of the completion record. A native upload has none.
         unused: The parts that the object does not have. They stay if another completion may have chosen them.
-        chosen: The parts that it has. The completion gets 409 if one of them is replaced meanwhile.
+        chosen: The parts that it has. The completion is refused with PartReplaced if one of them may be replaced.
         """
         is_native, mark = self.is_native, CompletionMark(self._store, self._at(self.name), self._record)
         own_marker, has_passed = ZERO, False
 
+        def prepare(found: Mapping[str, str]) -> None:
+            nonlocal own_marker
+            if REPLACED in found or COMMITTING in found:  # The mark of release 0.5 erases the announcements.
+                self._check_chosen(chosen, found)
+            if COMMITTING in found:
+                # Either completion may store its object after the other has ended the upload, and its object is gone.
+                self._write_commit_marker(self._store)
+                own_marker = ZERO
+            elif not is_native and not own_marker.is_set():
+                own_marker = self._write_commit_marker(self._store)
+
         def check_commit() -> None:
-            nonlocal own_marker, has_passed
+            nonlocal has_passed
             if has_passed:  # A versioned PUT may store its version again.
                 self._record()
                 return
-            if not is_native:
-                own_marker = self._write_commit_marker(self._store)
-            self._mark_record(mark)
-            if mark.may_have_replacements and not self._are_unchanged(chosen):
-                raise conflict("A part is being replaced.")
+            known = self._uploads.records.get(self._at(self.name))
+            self._require_mark(
+                mark.write(known if known and COMMITTING not in known else self._record().headers, prepare)
+            )
             has_passed = True
 
         self._uploads.prepare()
@@ -426,10 +474,13 @@ class StoredUpload:
                 if mark.is_first and response.status < HTTPStatus.INTERNAL_SERVER_ERROR and self.owner() is None:
                     mark.withdraw()
             return response
-        is_late = self._store.clock.monotonic() - began_s >= COMMIT_S_MAX / 2
-        if is_late and (self._head(self._at(self.name)) is None or not self._are_unchanged(chosen)):
-            response.discard()
-            raise StoreUnavailable("The upload has ended or changed during its completion, so its parts may be gone.")
+        if self._store.clock.monotonic() - began_s >= COMMIT_S_MAX / 2:
+            try:
+                self._check_chosen(chosen, self._record().headers)
+            except OperationRefused:
+                response.discard()
+                why = "The upload has ended or changed during its completion, so its parts may be gone."
+                raise StoreUnavailable(why) from None
         if not is_native:
             version = response.headers.get(VERSION_ID.lower())
             own = {UPLOAD_ID: self.id, **({COMPLETED_VERSION: version} if version else {})}
@@ -444,25 +495,17 @@ class StoredUpload:
                 raise StoreUnavailable(NOT_STORED)
         return response
 
-    def _mark_record(self, mark: CompletionMark) -> None:
-        """Returns once aborts, replacements and other completions will notice this one. Raises if it is too late."""
-        if mark.write_first(self._uploads.records.get(self._at(self.name)) or self._record().headers):
-            return
-        record = self._record().headers
-        with self._if_available():
-            if COMMITTING in record or self._is_strong:
-                # Either completion may store its object after the other has ended the upload, and its object is gone.
-                self._write_commit_marker(self._store)
-            mark.write_further(record)
+    def _check_chosen(self, chosen: Sequence[UploadedPart], record: Mapping[str, str]) -> None:
+        """Raises if one of these parts has been replaced, or if the record lets a request replace it."""
+        suspects, announced = self._suspects(chosen, self._replaced_marker(), record), replaced_in(record)
 
-    def _are_unchanged(self, chosen: Sequence[UploadedPart]) -> bool:
-        hundreds = self._replaced(sorted({part.number // 100 for part in chosen})) if chosen else ()
-
-        def is_unchanged(part: UploadedPart) -> bool:
+        def check(part: UploadedPart) -> None:
             found = self.part(part.number)
-            return found is not None and found.etag == part.etag and not found.is_being_replaced
+            if found is None or found.etag != part.etag or not found.is_later_than(announced.get(part.number, 0)):
+                self._record()  # The upload may have ended, and its unused parts with it.
+                raise OperationRefused(response_for_error(HTTPStatus.CONFLICT, PartReplaced(part.number)))
 
-        return all(bounded_map(_CONCURRENCY, is_unchanged, [part for part in chosen if part.number // 100 in hundreds]))
+        bounded_map(_CONCURRENCY, check, [part for part in chosen if part.number in suspects])
 
     def _end(self, mark: CompletionMark, unused: Sequence[int]) -> None:
         """Deletes the record, and the unused parts unless another completion may have chosen them."""
@@ -470,14 +513,10 @@ class StoredUpload:
         self._uploads.records.note(self._at(self.name), None)
         self.delete([*map(self.part_name, unused)] if is_alone else [self.name])
 
-    @contextmanager
-    def _if_available(self) -> Iterator[None]:
-        """Lets a request go on without its mark in an eventually consistent policy, whose writes need no primaries."""
-        try:
-            yield
-        except StoreUnavailable:
-            if self._is_strong:
-                raise
+    def _require_mark(self, is_stored: bool) -> None:
+        """A request goes on without its mark only in an eventually consistent policy, which needs no primaries."""
+        if not is_stored and self._store.is_strong_for(self._request.info.policy_index):
+            raise StoreUnavailable(NOT_STORED)
 
     def _write_commit_marker(self, store: BoundStore) -> Timestamp:
         """Returns the timestamp of the marker, or ZERO for an upload of Swift's, which cannot have one."""
@@ -557,10 +596,6 @@ class StoredUpload:
     def _info(self) -> ContainerInfo:
         """The bucket's current settings. Those of the request may be older than an object's versions."""
         return self._store.info(self._key)
-
-    @property
-    def _is_strong(self) -> bool:
-        return self._store.is_strong_for(self._request.info.policy_index)
 
     def _missing(self) -> OperationRefused:
         return OperationRefused(response_for_error(HTTPStatus.NOT_FOUND, NoSuchUpload(self.id)))

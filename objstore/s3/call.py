@@ -32,7 +32,7 @@ from objstore.core.snapshots import READS_SNAPSHOT, SnapshotRefused
 from objstore.core.stubs import ClassUnsupported
 from objstore.core.timestamp import http_date
 from objstore.core.undo import AT, S3_AT
-from objstore.core.uploads import NoSuchUpload
+from objstore.core.uploads import NoSuchUpload, PartReplaced
 from objstore.core.version_names import is_plain_time
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -367,6 +367,9 @@ class S3Call:
             return S3Error(answer.error.problem.value, answer.error.reason)
         if isinstance(answer.error, NoSuchUpload):
             return S3Error("NoSuchUpload", fields={"UploadId": str(answer.error)})
+        if isinstance(answer.error, PartReplaced):
+            why = f"Part {answer.error} cannot be used: a request is replacing it, or has tried to. Upload it again."
+            return S3Error("InvalidPart", why, {"PartNumber": str(answer.error)})
         if isinstance(answer.error, ClassUnsupported):
             return S3Error("NotImplemented", str(answer.error))
         if isinstance(answer.error, LockRefused | SnapshotRefused):

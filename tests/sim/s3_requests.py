@@ -10,6 +10,8 @@ from xml.etree.ElementTree import Element, fromstring
 import eventlet
 from greenlet import GreenletExit
 
+from objstore.proxy.handlers.object_change import ObjectChange, ObjectChanges
+from objstore.proxy.policy_types.interface import ObjectWriter
 from tests.s3.signing import Signer, sha256
 from tests.sim.host import HOST, Ended
 from tests.sim.world import Proxy
@@ -19,6 +21,17 @@ from tests.support.storage_nodes import Answer
 _TIMEOUT_S = 120.0
 _SIGNER = Signer("main:owner", "secret")
 _USERS = {**both_apis.USERS, "user_main_operator": "secret .admin .reseller_admin"}
+_STALL = "simulator.stall"
+_writer = ObjectChanges.writer
+
+
+def _stalled_writer(changes: ObjectChanges, change: ObjectChange) -> ObjectWriter:
+    if (stall := change.request.environ.get(_STALL)) is not None:
+        stall()
+    return _writer(changes, change)
+
+
+ObjectChanges.writer = _stalled_writer
 
 
 class S3Requests:
@@ -35,14 +48,19 @@ class S3Requests:
         body: bytes = b"",
         headers: Mapping[str, str] = {},
         delay_s: float = 0.0,
+        stall: Callable[[], None] | None = None,
     ) -> Answer | None:
-        """Sends a request of the buckets' owner, whose body arrives after `delay_s`."""
+        """Sends a request of the buckets' owner, whose body arrives after `delay_s`.
+
+        stall: Is called before each write of the request is sent, when all its checks have passed.
+        """
         path, _, query = target.partition("?")
 
         def request(site: both_apis.Site) -> Answer:
             named = {"host": both_apis.HOST, **headers}
             named |= _SIGNER.header(method, target, named, sha256(body), time.time())
-            return site.request(method, path, named, body, query, environ={"wsgi.input": _LateBody(body, delay_s)})
+            environ = {"wsgi.input": _LateBody(body, delay_s), _STALL: stall}
+            return site.request(method, path, named, body, query, environ=environ)
 
         return self._run(proxy, f"S3 {method} {target} {dict(headers) or ''}".rstrip(), request)
 

@@ -145,6 +145,7 @@ FEATURES_CAUGHT_BY = {
     "second shard skipped": "splits",
     "unused parts always deleted": "races",
     "replacements unmarked": "races",
+    "parts unpromised": "races",
 }
 """Mutations that the mix `versions` detects only with one of its features."""
 CRASHES = ("unexpected: ", "stuck: ", "the run ended with status ")

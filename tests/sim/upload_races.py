@@ -1,12 +1,15 @@
 """Steps of one multipart upload that race with each other, in the mix `versions`.
 
-Each race has its own key and upload. A completion runs beside two other steps, and a last one follows them. A step
-completes the upload with the same list of parts or with another one, replaces a part, or aborts the upload.
+Each race has its own key and upload, and is of one of two kinds:
+
+- A completion runs beside two other steps, and a last one follows them. A step completes the upload with the same list
+  of parts or with another one, replaces a part, or aborts the upload.
+- Several clients upload different bytes as one part, which may be new. Each then completes the upload with its own
+  bytes, even if it has got no acknowledgement. Their proxies stall before some writes. Only native uploads have this
+  kind, because the parts of the others are not written conditionally (decision 85).
 
 Any step may be refused. But an acknowledged object must stay readable with the bytes that its completion chose, and so
 must any other object that a client can find. Without versioning, one completion may replace another's object.
-
-All replacements in a race have the same bytes, because two that differ may still race with a completion (decision 55).
 """
 
 from __future__ import annotations
@@ -20,6 +23,7 @@ from xml.etree.ElementTree import fromstring
 
 import eventlet
 
+from objstore.core.uploads import is_native_id
 from tests.sim.s3_requests import S3Requests, document_of
 from tests.sim.world import Proxy, World
 from tests.support.storage_nodes import Answer
@@ -29,6 +33,8 @@ _LISTS = ((1, 2, 3), (1, 2), (1, 3), (2, 3), (1,), (3,))
 _RIVALS = 2
 _DELAYS_S = (0.002, 0.02, 0.06, 0.15)
 """The longest delays of a step. A completion takes about as long as the middle ones."""
+_STALLS_S = (0.0, 0.0, 0.0, 0.1, 0.5, 6.0)
+"""The last one outlasts a promise."""
 _PART_BYTES = 20
 Parts = Mapping[int, bytes]
 
@@ -73,8 +79,24 @@ class UploadRace:
                 self._put_part(number, body, chance.choice(self.world.proxies))
 
     def run(self, chance: random.Random) -> None:
-        if not self._target:
-            return
+        if is_native_id(self._target.rpartition("=")[2]) and chance.random() < 0.4:
+            self._race_for_one_part(chance)
+        elif self._target:
+            self._race_with_completion(chance)
+
+    def _race_for_one_part(self, chance: random.Random) -> None:
+        number = chance.choice((_NUMBERS[-1], _NUMBERS[-1] + 1))
+
+        def upload_and_complete(own: random.Random) -> None:
+            body, proxy = own.randbytes(_PART_BYTES), own.choice(self.world.proxies)
+            eventlet.sleep(own.uniform(0, own.choice(_DELAYS_S)))
+            self._put_part(number, body, proxy, lambda: eventlet.sleep(own.choice(_STALLS_S)))
+            self._complete(self._parts | {number: body}, proxy)
+
+        for each in [eventlet.spawn(upload_and_complete, random.Random(chance.random())) for _ in range(1 + _RIVALS)]:
+            each.wait()
+
+    def _race_with_completion(self, chance: random.Random) -> None:
         chosen = {number: self._parts[number] for number in chance.choice(_LISTS)}
         replaced, new_body = chance.choice([*chosen]), chance.randbytes(_PART_BYTES)
         newest = self._parts | ({replaced: new_body} if chance.random() < 0.5 else {})
@@ -95,8 +117,8 @@ class UploadRace:
             each.wait()
         draw()(chance.choice(proxies))
 
-    def _put_part(self, number: int, body: bytes, proxy: Proxy) -> None:
-        self.requests.send(proxy, "PUT", f"{self._target}&partNumber={number}", body)
+    def _put_part(self, number: int, body: bytes, proxy: Proxy, stall: Callable[[], None] | None = None) -> None:
+        self.requests.send(proxy, "PUT", f"{self._target}&partNumber={number}", body, stall=stall)
 
     def _abort(self, proxy: Proxy) -> None:
         self.requests.send(proxy, "DELETE", self._target)

@@ -6,7 +6,9 @@ from collections.abc import Callable
 
 from objstore.http.wsgi.environ import CONDITION
 from objstore.object_access import store
-from objstore.object_layer.upload_marks import CompletionMark, ReplacementMark
+from objstore.object_layer import uploads
+from objstore.object_layer.upload_marks import CompletionMark
+from objstore.object_layer.uploads import StoredUpload
 from objstore.object_layer.versions import commit, promotion
 from objstore.object_layer.versions.key import CurrentObject, KeyVersions
 from objstore.storage import keys
@@ -56,7 +58,12 @@ def _unused_parts_always_deleted() -> None:
 
 def _replacements_unmarked() -> None:
     """An UploadPart replaces a part without regard to a completion that is running."""
-    ReplacementMark.write = lambda *_: None
+    StoredUpload._announce = lambda *_: None
+
+
+def _parts_unpromised() -> None:
+    """An UploadPart overwrites whatever has been stored since its check."""
+    uploads.guard_overwrite = lambda put, check, check_in_doubt: put.before_commit(check)
 
 
 MUTATIONS: dict[str, Callable[[], None]] = {
@@ -68,4 +75,5 @@ MUTATIONS: dict[str, Callable[[], None]] = {
     "keys unpromised": _keys_unpromised,
     "unused parts always deleted": _unused_parts_always_deleted,
     "replacements unmarked": _replacements_unmarked,
+    "parts unpromised": _parts_unpromised,
 }

@@ -45,3 +45,9 @@ def bounded_map(most: int, function: Callable[[T], R], items: Sequence[T]) -> li
     if errors:
         raise errors[0]
     return cast("list[R]", results)
+
+
+def both(first: Callable[[], T], second: Callable[[], R]) -> tuple[T, R]:
+    """Calls two functions concurrently, as bounded_map() does, and returns their results."""
+    functions: list[Callable[[], object]] = [first, second]
+    return cast("tuple[T, R]", tuple(bounded_map(2, lambda function: function(), functions)))

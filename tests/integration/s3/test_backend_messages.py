@@ -70,7 +70,7 @@ PutObject over a multipart object          19            18         18         2
 PutObject, bucket with uploads              6            22         22         11             31          31
 DeleteObject, bucket with uploads           6            16         16          7             24          24
 ListObjectsV2, bucket with uploads          2             2          2          2              2           2
-UploadPart, replacement                    59            61         61         83             85          85
+UploadPart, replacement                    46            48         48         66             68          68
 UploadPartCopy                             16            20         20         23             29          29
 AbortMultipartUpload                       19            21         21         18             20          20
 CreateBucket                                9             9          9          9              9           9
@@ -110,8 +110,8 @@ DeleteObject                                6             6          6          
 DeleteObjects, 2 keys                      12            12         12         14             22          22
 CreateMultipartUpload, first               20            20         20         25             25          25
 CreateMultipartUpload                       6             6          6         11             11          11
-UploadPart                                 12            12         12         17             17          17
-UploadPart, 5 MiB                          15            15         15         21             21          21
+UploadPart                                 12            12         12         18             18          18
+UploadPart, 5 MiB                          15            15         15         22             22          22
 ListParts                                   4             4          4          5              5           5
 ListMultipartUploads                        5             5          5          5              5           5
 CompleteMultipartUpload, 3 parts           23            23         23         31             31          31
@@ -123,8 +123,8 @@ PutObject over a multipart object           9             6          6         1
 PutObject, bucket with uploads              6             6          6         11             11          11
 DeleteObject, bucket with uploads           6             6          6          7             11          11
 ListObjectsV2, bucket with uploads          2             2          2          2              2           2
-UploadPart, replacement                    56            58         58         80             82          82
-UploadPartCopy                             16            16         16         23             23          23
+UploadPart, replacement                    30            30         30         42             42          42
+UploadPartCopy                             16            16         16         24             24          24
 AbortMultipartUpload                       16            16         16         20             20          20
 CreateBucket                                9             9          9          9              9           9
 DeleteBucket                               14            14         14         14             14          14
@@ -269,7 +269,7 @@ def use_bucket(s3, recorder, names):
     return {"CreateBucket": creation, "DeleteBucket": deletion}
 
 
-@pytest.fixture(scope="module", params=[4, 5], ids=["swift", "native"])
+@pytest.fixture(scope="module", params=[4, 6], ids=["swift", "native"])
 def stored_format(request):
     return request.param
 

@@ -28,6 +28,7 @@ from objstore.core.uploads import (
     KEY,
     PART_NUMBER_MAX,
     PARTS,
+    REPLACED,
     S3_ETAG,
     UPLOAD_ID,
 )
@@ -62,7 +63,7 @@ _is_md5 = re.compile(r"[0-9a-f]{32}").fullmatch
 _OBJECT_SIZE = "HTTP_X_AMZ_MP_OBJECT_SIZE"
 _INHERITED = ("cache-control", "content-disposition", "content-encoding", "content-language", "expires")
 _INHERITED_PREFIXES = ("x-object-meta-", "x-object-sysmeta-", "x-object-transient-sysmeta-")
-_NOT_INHERITED = frozenset({COMMITTING, KIND, POLICY_VALUES, ROW_ETAG})
+_NOT_INHERITED = frozenset({COMMITTING, REPLACED, KIND, POLICY_VALUES, ROW_ETAG})
 _SWIFTS_TYPE, _SWIFTS_HAS_TYPE = "x-object-sysmeta-s3api-content-type", "x-object-sysmeta-s3api-has-content-type"
 _PUT_MANIFEST = "multipart-manifest=put"
 _ROW_SIZE = f"{SENT_OVERRIDE}size"
@@ -113,7 +114,7 @@ def _complete(
     """Validates the parts, and stores the object."""
     encryption.of_part(call, upload_headers, is_key_optional=True)
     announce_object(call, upload_headers, None)
-    known = {part.number: part for part in upload.current_parts()}
+    known = {part.number: part for part in upload.current_parts(record=upload_headers)}
     parts = bounded_map(_CONCURRENCY, lambda each: _matching_part(upload, each, known.get(each.number)), requested)
     _check_sizes(call, parts)
     announce_object(call, upload_headers, sum(part.size for part in parts))
@@ -158,8 +159,6 @@ def _matching_part(upload: StoredUpload, requested: RequestedPart, known: Upload
         part = upload.part(requested.number)
     if part is None or part.etag != requested.etag:
         raise _invalid(requested, "it is missing, or its ETag does not match")
-    if part.is_being_replaced:
-        raise _invalid(requested, "a request is replacing it, or has failed to do so; upload it again")
     checksum = part.checksum
     if checksum is not None and requested.checksums.get(checksum.algorithm, checksum.value) != checksum.value:
         raise _invalid(requested, f"its {checksum.algorithm.upper()} checksum does not match")

@@ -15,6 +15,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import IteratorInput, SubResponse
 from objstore.object_layer.service import ObjectService
+from objstore.object_layer.uploads import StoredUpload, UploadedPart
 from objstore.s3 import encryption
 from objstore.s3.auth.payload import Payload
 from objstore.s3.call import S3Call
@@ -175,9 +176,12 @@ def _span(call: S3Call, size: int) -> ByteSpan:
 def list_parts(call: S3Call) -> Response:
     limit = limit_of(call, "max-parts", call.settings.max_parts_listing)
     marker = limit_of(call, "part-number-marker", PART_NUMBER_MAX) if call.query.get("part-number-marker") else 0
-    upload, upload_headers, found = as_uploader_if_denied(
-        call, "HEAD", lambda stored: (stored.id, stored.record_headers(), stored.current_parts(marker, limit + 1))
-    )
+
+    def read(stored: StoredUpload) -> tuple[str, Mapping[str, str], list[UploadedPart]]:
+        record = stored.record_headers()
+        return stored.id, record, stored.current_parts(marker, limit + 1, record)
+
+    upload, upload_headers, found = as_uploader_if_denied(call, "HEAD", read)
     kind = kind_of(upload_headers)
     shown, is_truncated = found[:limit], 0 < limit < len(found)
     content: list[tuple[str, Content]] = [

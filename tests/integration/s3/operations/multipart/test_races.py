@@ -4,19 +4,25 @@ Whatever the order of their steps, every stored object is readable and reports i
 """
 
 import json
+import os
+from dataclasses import replace
 from functools import partial
 from itertools import count
 
 import pytest
 
 from objstore.account.passes.uploads import AccountUploadReaper, ReapUploads
+from objstore.core.entries import ENTRIES_FORMAT
 from objstore.core.uploads import hidden_container, parts_prefix, swift_upload_container
-from objstore.http.wsgi.environ import BEFORE_COMMIT
+from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION
+from objstore.http.wsgi.hooks import OverwriteCondition
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.response import page
 from objstore.object_access.store import Applied
 from objstore.object_layer import upload_marks
+from objstore.proxy.policy_types.replicated_writer import ReplicatedWriter
 from objstore.runtime import green
+from objstore.runtime.disk.fs import Fs
 from tests.integration.account.passes.test_uploads import DAY_S, LateClock
 from tests.integration.s3.operations.multipart.test_endings import Steps, site_of
 from tests.integration.s3.operations.multipart.test_multipart import SWIFTS, crc32, etag_of, md5
@@ -120,9 +126,13 @@ class Race:
 
 
 class Stalled:
-    """A request that has passed its last check, and writes only when finish() is called."""
+    """A request that has passed its last check, and writes only when finish() is called.
 
-    def __init__(self, s3, request):
+    is_checked: With False, it stalls just before that check instead.
+    """
+
+    def __init__(self, s3, request, is_checked=True):
+        self._is_checked = is_checked
         self._s3, self._checked, self._resumed = s3, green.Future(), green.Future()
         s3.swift.faults.append(self._stall)
         self._task = green.spawn(request, s3)
@@ -131,15 +141,23 @@ class Stalled:
 
     def _stall(self, environ):
         is_nested = environ["PATH_INFO"].replace("\0", "/").rpartition("/")[2].startswith("m0")
-        if (check := environ.get(BEFORE_COMMIT)) and not is_nested:
-            self._s3.swift.faults.remove(self._stall)
+        if isinstance(condition := environ.get(CONDITION), OverwriteCondition):
+            environ[CONDITION] = replace(condition, check=self._stalling(condition.check))
+        elif (check := environ.get(BEFORE_COMMIT)) and not is_nested:
+            environ[BEFORE_COMMIT] = self._stalling(check)
 
-            def stalling():
-                refused = check()
-                self._checked.set(None)
-                return self._resumed.wait() or refused
+    def _stalling(self, check):
+        self._s3.swift.faults.remove(self._stall)
+        unused = [self._checked]
 
-            environ[BEFORE_COMMIT] = stalling
+        def stalling():
+            if not unused:
+                return check()
+            refused = check() if self._is_checked else None
+            unused.pop().set(None)
+            return self._resumed.wait() or (refused if self._is_checked else check())
+
+        return stalling
 
     def finish(self, failure=None):
         self._resumed.set(failure and page(failure))
@@ -340,15 +358,29 @@ def test_a_part_whose_replacement_has_failed_can_be_uploaded_again_or_left_out(n
         assert (race.complete(race.first, OTHER if is_left_out else ONE).status, race.check()) == (200, 1)
 
 
-def test_a_replacement_that_another_has_overtaken_marks_the_new_part(new_race):
-    race, others = new_race(), [b"second", b"first"]
+def test_a_replacement_that_another_has_overtaken_succeeds(new_race):
+    race, others = new_race(), [b"other's"]
 
     def overtake(environ):
-        if others and environ["REQUEST_METHOD"] == "POST" and environ["PATH_INFO"].endswith("00002"):
+        if others and environ["REQUEST_METHOD"] == "POST" and "\0open\0" in environ["PATH_INFO"]:
             assert race.put(race.first, body=others.pop()).status == 200
 
     race.second.swift.faults.append(overtake)
     assert (race.put(race.second).status, others) == (200, [])
+    assert (race.complete(race.first, ONE, BODIES | {2: NEW}).status, race.check()) == (200, 1)
+
+
+def test_announcements_that_are_finished_make_room_for_others(new_race, monkeypatch):
+    monkeypatch.setattr(upload_marks, "REPLACED_MAX", 2)
+    race = new_race()
+    stalled = Stalled(race.first, race.complete, is_checked=False)
+    assert Stalled(race.second, partial(race.put, number=3)).finish(503).status == 503
+    assert race.put(race.second, 2).status == 200
+    assert Stalled(race.second, partial(race.put, number=4)).finish(503).status == 503
+    assert race.put(race.second, 1).status == 503
+    assert race.put(race.second, 4, BODIES[4]).status == 200
+    assert b"Part 2 cannot be used" in stalled.finish().body
+    assert b"Part 3 cannot be used" in race.complete_other(race.first).body
     assert (race.complete(race.first, ONE, BODIES | {2: NEW}).status, race.check()) == (200, 1)
 
 
@@ -376,6 +408,57 @@ def test_marks_are_confirmed_by_a_read_while_the_replicas_are_not_in_sync(new_ra
     assert (alone.numbers(), alone.check()) == (ONE, 1)
     stalled = Stalled(race.first, race.complete)
     assert (race.complete_other(race.second).status, stalled.finish().status, race.check()) == (200, 200, 1)
+
+
+# Two uploads of one part
+
+
+@pytest.fixture
+def native_race(new_race, stored_format):
+    if stored_format < ENTRIES_FORMAT:
+        pytest.skip("Only the parts of native uploads are conditional writes.")
+    return new_race("versioned")
+
+
+def test_a_replacement_does_not_overwrite_another_that_a_completion_has_chosen(native_race):
+    race, bodies = native_race, BODIES | {2: b"chosen"}
+    late = Stalled(race.second, race.put)
+    assert race.put(race.first, 2, bodies[2]).status == race.complete(race.first, ONE, bodies).status == 200
+    assert (late.finish().code, race.check()) == ("NoSuchUpload", 1)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("size", [5, 2 << 20], ids=["record", "staged"])
+def test_a_new_part_does_not_overwrite_another_that_a_completion_has_chosen(native_race, monkeypatch, size):
+    race, bodies, stalled, resumed = native_race, BODIES | {5: b"chosen"}, green.Future(), green.Future()
+    put, late_body = ReplicatedWriter.put, b"x" * size
+
+    def put_late(writer, plan, headers, body, etag, *more):
+        if etag == md5(late_body):
+            monkeypatch.setattr(ReplicatedWriter, "put", put)
+            stalled.set(None)
+            resumed.wait()
+        return put(writer, plan, headers, body, etag, *more)
+
+    monkeypatch.setattr(ReplicatedWriter, "put", put_late)
+    late = green.spawn(race.put, race.second, 5, late_body)
+    with green.deadline(60):
+        stalled.wait()
+    assert race.put(race.first, 5, bodies[5]).status == race.complete(race.first, (1, 5), bodies).status == 200
+    resumed.set(None)
+    assert (late.join().code, race.check()) == ("NoSuchUpload", 1)
+
+
+def test_a_new_part_takes_one_sync_on_each_of_its_drives(native_race, monkeypatch):
+    race, synced = native_race, []
+    for name in ("sync", "sync_data", "sync_directory", "sync_with_directory"):
+        monkeypatch.setattr(Fs, name, lambda fs, target, *_: synced.append(path_of(target)))
+    assert race.put(race.first, 5).status == 200
+    assert 0 < sum("/containers/" not in path and "/accounts/" not in path for path in synced) <= 3
+
+
+def path_of(target):
+    return target if isinstance(target, str) else os.readlink(f"/proc/self/fd/{target}")
 
 
 # Every step
