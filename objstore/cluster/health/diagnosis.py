@@ -52,6 +52,7 @@ STEPS = {
     "ring": "Distribute the current rings: objstore ring push --cluster {directory}",
     "unconfirmed": "Start or reconnect the other nodes, or repair the file that the cause names.",
     "config": "Compare the nodes, and set the right value: objstore config diff --cluster {directory}",
+    "damaged-file": "Restart the node. Its start restores the file from the drives, or says what else to do.",
     "site": "Check that the other site is running and reachable: objstore site status --cluster {directory}",
     "unknown": "Check that all nodes are running, and that their agents can reach each other.",
 }

@@ -329,6 +329,11 @@ def config_problem(node: str, text: str) -> HealthProblem:
     return _degraded("unconfirmed" if UNCONFIRMED in text else "config", node, text)
 
 
+def damaged_file_problem(node: str, text: str) -> HealthProblem:
+    """Returns the problem for a damaged or missing file in DIR/etc."""
+    return _degraded("damaged-file", node, text)
+
+
 def event_problem(node: str, queue: EventBacklog, now_s: float) -> HealthProblem | None:
     """Returns the problem with the backlog of an event target, to which this node delivers."""
     age_s = 0.0 if queue.oldest_s is None else now_s - queue.oldest_s

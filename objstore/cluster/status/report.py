@@ -21,12 +21,14 @@ from objstore.cluster.health.rules import (
     HealthProblem,
     ProcessSnapshot,
     config_problem,
+    damaged_file_problem,
     event_problem,
     health_problems,
     lag_problem,
     sharding_problem,
 )
 from objstore.cluster.local.servers import recon_directories
+from objstore.cluster.recovery.etc_checksums import damaged_files
 from objstore.cluster.status.collect import ProbedDrives, gather, load_rings_in
 from objstore.cluster.status.consistency import consistency
 from objstore.cluster.status.engines import engine_rows
@@ -163,6 +165,7 @@ def cluster_status(
         *filter(None, (lag_problem(node, lag) for node, lag in lags)),
         *filter(None, (sharding_problem(node, report) for node, report in sharding)),
         *(config_problem(node, text) for node, text in config_problems(configs)),
+        *(damaged_file_problem(own_name, each.describe(directory.etc)) for each in damaged_files(directory.etc)),
     ]
     reasons.sort(key=lambda reason: reason.severity is not ClusterHealth.DATA_AT_RISK)
     running = {process.node for process in facts.processes if process.state == "ready"}
