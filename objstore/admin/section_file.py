@@ -11,6 +11,7 @@ from contextlib import AbstractContextManager
 from pathlib import Path
 
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.recovery.etc_checksums import require_intact
 from objstore.config.factories import parse_use
 from objstore.config.inifile import IniEntry, read_ini
 from objstore.core.text_files import decoded
@@ -62,6 +63,7 @@ class SectionFile:
         self._edit(entry.file, lambda lines: lines.pop(entry.line - 1))
 
     def _edit(self, file: Path, change: Callable[[list[str]], object]) -> None:
+        require_intact(file)
         lines = decoded(file.read_bytes()).split("\n")
         change(lines)
         self._fs.replace_file(str(file), "\n".join(lines).encode(), mode=file.stat().st_mode & 0o777)

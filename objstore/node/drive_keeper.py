@@ -6,14 +6,16 @@ every directory has exactly one: the agent, or the steps of ring changes.
 A pass also records the hardware of each usable drive (cluster/status/hardware.py).
 
 A configuration that could not be started is not copied. In particular, the copies outlive a deletion of DIR.
+Neither is one with a damaged file, which a pass restores from the drives instead.
 """
 
 from __future__ import annotations
 
 import logging
+import math
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -28,8 +30,11 @@ from objstore.cluster.local.identity import inspecting_guards
 from objstore.cluster.local.servers import read_servers, recon_directories
 from objstore.cluster.recovery.drive_copies import CopyWriter, EtcSnapshot
 from objstore.cluster.recovery.drive_places import node_places, remember_links
+from objstore.cluster.recovery.etc_checksums import MISSING, DamagedFile, damaged_files, record_checksums
 from objstore.cluster.recovery.etc_files import EtcSignature, NotCopied, signature_of
-from objstore.cluster.recovery.recovery_key import read_recovery_key, recovery_secret
+from objstore.cluster.recovery.etc_repair import restore_files
+from objstore.cluster.recovery.recovery_key import FILE_NAME as RECOVERY_KEY
+from objstore.cluster.recovery.recovery_key import is_well_formed, read_recovery_key, recovery_secret
 from objstore.cluster.recovery.sealed_copy import SealingSecret
 from objstore.cluster.setup.linked_drives import adopt_replacement
 from objstore.cluster.status.hardware import HardwareRecorder
@@ -38,6 +43,7 @@ from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.node.keymaster_check import keymaster_problems
+from objstore.ring.builder.file import load_builder
 from objstore.ring.identity.drive_guard import DriveGuard
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import is_mounted
@@ -51,19 +57,49 @@ _POLLS_PER_PASS = 5
 """The drives are checked at this interval even if nothing has changed, because they may return or be replaced."""
 _DRIVES_S, _SUPERVISOR_S = 10.0, 1.0
 """How long a pass waits for the drives, in the thread and in the supervisor."""
+_SMALL_BYTES = 1 << 18
+"""Every pass verifies the files up to this size. Large rings and builders are verified before they are copied."""
 _log = logging.getLogger("objstore.drives")
 
 
 def directory_secrets(directory: ClusterDirectory) -> Iterator[SealingSecret]:
     """Yields the secrets with which a directory seals its copies. Raises OSError."""
+    for source in _SECRET_SOURCES:
+        yield from source(directory)
+
+
+def _recovery_secrets(directory: ClusterDirectory) -> Iterator[SealingSecret]:
     if key := read_recovery_key(directory.etc):
         yield recovery_secret(key)
+
+
+def _peers_secrets(directory: ClusterDirectory) -> Iterator[SealingSecret]:
     if (peers := read_key(directory.etc)) is not None:
         yield SealingSecret("peers", peers.key)
+
+
+def _owner_secrets(directory: ClusterDirectory) -> Iterator[SealingSecret]:
     with suppress(ConfigError):  # The node has no proxy, or no users of its own.
         pairs = [pair for pair in AccessKeyFile.open(directory, Fs()).pairs() if pair.is_owners]
         for pair in sorted(pairs, key=lambda each: not each.is_chosen)[:1]:
             yield SealingSecret("chosen-owner" if pair.is_chosen else "owner", pair.secret.encode())
+
+
+_SECRET_SOURCES = (_recovery_secrets, _peers_secrets, _owner_secrets)
+
+
+def repair_files(
+    directory: ClusterDirectory,
+    damaged: Sequence[DamagedFile],
+    given: Sequence[SealingSecret] = (),
+    drives: Sequence[Path] = (),
+) -> tuple[list[str], list[str]]:
+    """Works like restore_files(), with these secrets and all that can still be read from the directory."""
+    secrets = list(given)
+    for source in _SECRET_SOURCES:
+        with suppress(DomainError, OSError):
+            secrets += source(directory)
+    return restore_files(directory, damaged, secrets, Fs(), drives)
 
 
 def keep_now(directory: ClusterDirectory) -> list[str]:
@@ -108,13 +144,22 @@ class DriveKeeper:
     def run_pass(self, deadline_s: float) -> list[str]:
         """Updates the drives, and returns a message for each problem."""
         try:
-            problems = self._current_writer().write(self._drives, deadline_s)
-            return [f"{drive}: its copy of the configuration is not updated: {why}" for drive, why in problems.items()]
+            restored, failed = self._repair()
+            problems = {} if failed else self._current_writer().write(self._drives, deadline_s)
+            stale = [f"{drive}: its copy of the configuration is not updated: {why}" for drive, why in problems.items()]
+            return [*restored, *failed, *stale]
         except (DomainError, ConfigError, OSError) as error:
             return [f"the configuration is not copied to the drives: {error}"]
         except Exception as error:  # A failed pass must neither end the loop nor prevent a start.
             _log.exception("unexpected error")
             return [f"the configuration is not copied to the drives: {error!r}"]
+
+    def _repair(self) -> tuple[list[str], list[str]]:
+        """Restores damaged files. Only a start restores a missing one, because DIR may be about to be deleted."""
+        size_bytes_max = _SMALL_BYTES if self._current_signature() == self._signature else math.inf
+        found = damaged_files(self._directory.etc, size_bytes_max=size_bytes_max)
+        present = [each for each in found if each.symptom != MISSING]
+        return repair_files(self._directory, present) if present else ([], [])
 
     def _current_signature(self) -> EtcSignature | None:
         try:
@@ -132,6 +177,8 @@ class DriveKeeper:
         _require_usable(directory)
         secrets = list(directory_secrets(directory))
         writer = CopyWriter(directory, EtcSnapshot.take(directory.etc, signature), secrets, Fs())
+        with suppress(OSError):  # A full directory keeps its older record, to which later changes are edits.
+            record_checksums(directory.etc, signature, Fs())
         self._drives, caches = {}, recon_directories(directory)
         for node in nodes:
             guards = inspecting_guards(node.servers)
@@ -144,13 +191,19 @@ class DriveKeeper:
 
 
 def _require_usable(directory: ClusterDirectory) -> None:
-    """Raises NotCopied or ConfigError if a directory that is restored from these files could not be started."""
+    """Raises DomainError or ConfigError if a directory that is restored from these files could not be started."""
+    for damaged in damaged_files(directory.etc):
+        raise NotCopied(f"{damaged.describe(directory.etc)}; the next start restores it from the drives")
+    for builder in sorted(directory.etc.glob("*.builder")):
+        load_builder(builder)
     cluster, servers = load_cluster(directory.etc), read_servers(directory)
     read_policy(directory.etc)
     problems = list(ring_problems(cluster, servers))
     problems += [line for each in servers if each.role == "proxy-server" for line in keymaster_problems(each.ini)]
-    if not read_recovery_key(directory.etc):
+    if not (key := read_recovery_key(directory.etc)):
         problems.append("there is no recovery key; the next start creates one")
+    elif not is_well_formed(key):
+        problems.append(f"{directory.etc / RECOVERY_KEY} has no valid key; replace it with objstore recovery-key --new")
     if problems:
         raise NotCopied(problems[0])
 

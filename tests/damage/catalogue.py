@@ -87,7 +87,8 @@ KINDS = (
     FileKind("server settings", r"etc/[^/]+/\w+-server\.conf", Scope.CLUSTER, 2, structures.of_settings),
     FileKind("root secrets", r"etc/keymaster\.conf", Scope.CLUSTER, 2, structures.of_settings),
     FileKind("key", r"etc/(cluster|recovery)\.key", Scope.CLUSTER, 1),
-    FileKind("generation", r"(etc/)?\.generation", Scope.NOTHING, 2),
+    FileKind("generation", r"(etc/)?\.generation|etc/\.generation\.files", Scope.NOTHING, 2),
+    FileKind("damaged configuration", r"etc\.damaged-\d+/.+", Scope.NOTHING, 0),  # Only damage creates it.
     FileKind("sync record", r"cache/[^/]+/votes-[^/]+", Scope.DRIVE, 2),
     FileKind("daemon cache", r"cache/[^/]+/([^/]+\.(recon|agreements)|rows-[^/]+)", Scope.NOTHING, 3),
     # Only the supervisor's processes have these, and test_real_directory.py damages them.

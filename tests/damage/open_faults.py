@@ -50,10 +50,6 @@ OPEN_FAULTS = (
         "The status does not know that a drive's servers cannot read this file.",
         False, "read error in layout state:", {Broken.STATUS_OK},
     ),
-    OpenFault(
-        "Damage to DIR/etc passes for an operator's edit, and replaces the copy on every drive.",
-        False, " in (ring builder|cluster settings|key):", {Broken.SPREAD},
-    ),
     # Tolerated damage
     OpenFault(
         "A setting has no checksum, and the greater value or the later timestamp wins.",
@@ -71,10 +67,6 @@ OPEN_FAULTS = (
     OpenFault(
         "An unreadable write is not taken for damage, so it stays, and ends the check of its drive.",
         True, "read error in (volume|object file):", {Broken.NOT_REPAIRED},
-    ),
-    OpenFault(
-        "The start ends if it cannot read this file, although it does without a missing one.",
-        True, "read error in generation:", {Broken.FAILURE},
     ),
 )  # fmt: skip
 

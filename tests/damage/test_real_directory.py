@@ -41,7 +41,11 @@ def test_a_file_of_an_unknown_kind_is_noticed(tmp_path):
 
 
 def test_only_real_processes_and_damage_create_the_kinds_that_no_seed_chooses():
-    assert {each.name for each in KINDS if not each.weight} == {*SUPERVISORS_KINDS, "quarantined file"}
+    assert {each.name for each in KINDS if not each.weight} == {
+        *SUPERVISORS_KINDS,
+        "quarantined file",
+        "damaged configuration",
+    }
 
 
 @pytest.mark.long

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from objstore.cluster.recovery.etc_checksums import require_intact
 from objstore.config.inifile import DEFAULT, IniEntry, IniFile, read_ini
 from objstore.core.text_files import decoded
 from objstore.runtime.disk.fs import Fs
@@ -32,6 +33,7 @@ class IniDraft:
 
     def read(self, path: Path) -> IniFile:
         if path not in self._parsed:
+            require_intact(path)
             self._parsed[path] = read_ini(path, _encoding(path), self._texts)
         return self._parsed[path]
 

@@ -17,6 +17,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.formation.secret import PeerKey
 from objstore.cluster.recovery import drive_places, restore
 from objstore.cluster.recovery.drive_copies import EtcSnapshot, GenerationRecord, read_record, write_record
+from objstore.cluster.recovery.etc_checksums import damaged_files
 from objstore.cluster.recovery.recovery_key import create_recovery_key, read_recovery_key, recovery_secret
 from objstore.cluster.recovery.restore import WrongSecret
 from objstore.cluster.recovery.sealed_copy import SealingSecret
@@ -24,7 +25,7 @@ from objstore.cluster.recovery.survey import FoundDrive, survey
 from objstore.cluster.setup.init import InitError, check_directory
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
-from objstore.node.drive_keeper import directory_secrets
+from objstore.node.drive_keeper import directory_secrets, repair_files
 from objstore.ring.identity.drive_label import COPY_PATH
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import expendable
@@ -50,6 +51,7 @@ def recover(directory: ClusterDirectory, drives: Sequence[Path], terminal: Termi
     """
     given = [path.expanduser().absolute() for path in drives]
     with _as_command_errors():
+        restore_damaged(directory, given, terminal)
         if directory.exists:
             generation = _replace_outdated(directory, given, terminal)
         else:
@@ -65,6 +67,17 @@ def recover(directory: ClusterDirectory, drives: Sequence[Path], terminal: Termi
     if directory.members_file.exists() and (message := expendable.result_of(partial(_catch_up, directory))):
         terminal.say(message)
     return True
+
+
+def restore_damaged(directory: ClusterDirectory, drives: Sequence[Path], terminal: Terminal) -> None:
+    """Restores the damaged files of DIR/etc from the drives. Raises CommandError if one remains."""
+    if damaged := damaged_files(directory.etc):
+        repair = partial(repair_files, directory, damaged, _given_secrets(terminal.environ), drives)
+        restored, failed = expendable.result_of(repair)
+        for message in restored:
+            terminal.report_problem(f"warning: {message}")
+        if failed:
+            raise CommandError(*failed)
 
 
 def announce_recovery_key(directory: ClusterDirectory, terminal: Terminal, *, shows_key: bool) -> None:

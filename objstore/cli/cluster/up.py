@@ -25,6 +25,7 @@ from objstore.cli.terminal import EX_CONFIG, OK, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import ServerFile
 from objstore.cluster.rebalance.coordinator import RingCoordinator
+from objstore.cluster.recovery.etc_checksums import damaged_files
 from objstore.cluster.setup import addresses, console_file, linked_drives
 from objstore.cluster.setup.init import InitError, check_directory
 from objstore.cluster.state.members import MembersError
@@ -267,6 +268,8 @@ def supervise(
 
     def plan() -> list[Program]:
         nonlocal lease
+        if damaged := damaged_files(directory.etc):
+            raise CannotStart([each.describe(directory.etc) for each in damaged])
         opening.finish_pending(directory)
         lease = config_follower.lease_after_reload(directory, lease)
         servers, lines, notes = check_cluster_directory(directory)

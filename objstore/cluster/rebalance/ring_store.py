@@ -17,6 +17,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from pathlib import Path
 
+from objstore.cluster.recovery.etc_checksums import require_intact
 from objstore.cluster.state.ring_manifest import (
     BUILDER_SUFFIX,
     FILE_MODE,
@@ -63,6 +64,7 @@ class RingStore:
 
     def builder(self, name: str) -> RingBuilder:
         """Raises BuilderFileError."""
+        require_intact(self.builder_path(name))
         return load_builder(self.builder_path(name))
 
     def ring(self, name: str) -> Ring:

@@ -64,18 +64,30 @@ def encoded(etc: Path, signature: EtcSignature) -> bytes:
 
 def extract(content: bytes, draft: Path, fs: Fs) -> None:
     """Durably writes the files of a copy's content into an empty directory. Raises UnusableCopy or OSError."""
+    for name, mode, data in _entries(content):
+        path = draft / name
+        fs.make_directories(str(path if data is None else path.parent))
+        if data is None:
+            path.chmod(mode | stat.S_IRWXU)
+        else:
+            fs.replace_file(str(path), data, mode)
+
+
+def contents_of(content: bytes) -> dict[str, bytes]:
+    """Returns the files of a copy's content by their paths. Raises UnusableCopy."""
+    return {name: data for name, _, data in _entries(content) if data is not None}
+
+
+def _entries(content: bytes) -> Iterator[tuple[str, int, bytes | None]]:
+    """Yields the path, the mode and the data of each file. A folder has None."""
     try:
         files = Fields.parse(zlib.decompressobj().decompress(content, BYTES_MAX), "content")
         for name in files.names(_FILES_MAX):
-            if not {"", ".", ".."}.isdisjoint(name.split("/")):
+            if not {"", ".", ".."}.isdisjoint(name.split("/")) or "\0" in name:
                 raise ValueError(name)
-            entry, path = files.object(name), draft / name
-            mode = entry.number("mode", 0, 0o777)
-            fs.make_directories(str(path.parent if "data" in entry else path))
-            if "data" in entry:
-                fs.replace_file(str(path), base64.b64decode(entry.long_text("data", BYTES_MAX)), mode)
-            else:
-                path.chmod(mode | stat.S_IRWXU)
+            entry = files.object(name)
+            data = base64.b64decode(entry.long_text("data", BYTES_MAX)) if "data" in entry else None
+            yield name, entry.number("mode", 0, 0o777), data
     except (BadFields, ValueError, zlib.error):
         raise UnusableCopy("has invalid content") from None
 

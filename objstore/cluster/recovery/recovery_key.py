@@ -24,6 +24,10 @@ def read_recovery_key(etc: Path) -> str:
         return ""
 
 
+def is_well_formed(key: str) -> bool:
+    return len(recovery_secret(key).value) == _KEY_BYTES * 8 // 5
+
+
 def create_recovery_key(etc: Path, fs: Fs) -> str:
     """Stores a new key in the place of any other, and returns it. Raises OSError."""
     key = "-".join(textwrap.wrap(base64.b32encode(secrets.token_bytes(_KEY_BYTES)).decode(), 4))

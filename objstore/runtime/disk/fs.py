@@ -319,7 +319,11 @@ class Fs:
 
     def update_file(self, path: str, data: bytes, mode: int = 0o644) -> None:
         """Works like replace_file(), but leaves an identical file alone, which also succeeds on a full file system."""
-        if self.content(path) != data or stat.S_IMODE(os.stat(path).st_mode) != mode:
+        try:
+            is_identical = self.content(path) == data and stat.S_IMODE(os.stat(path).st_mode) == mode
+        except OSError:  # A file that cannot be read can still be replaced.
+            is_identical = False
+        if not is_identical:
             self.replace_file(path, data, mode)
 
     # Extended attributes. Their names are given without the "user." prefix.

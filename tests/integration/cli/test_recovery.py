@@ -13,6 +13,7 @@ from objstore.cli.terminal import CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.identity import drive_guard
 from objstore.cluster.recovery.drive_places import node_places
+from objstore.cluster.recovery.etc_checksums import RECORD_FILE
 from objstore.cluster.recovery.recovery_key import read_recovery_key
 from objstore.cluster.recovery.sealed_copy import read_copy
 from objstore.config.cluster import load_cluster
@@ -87,7 +88,9 @@ class Site:
 
 def files_in(folder):
     paths = [
-        path for path in folder.rglob("*") if path.is_file() and path.suffix != ".lock" and path.name != ".generation"
+        path
+        for path in folder.rglob("*")
+        if path.is_file() and path.suffix != ".lock" and not path.name.startswith(".generation")
     ]
     return {path.relative_to(folder): (path.read_bytes(), path.stat().st_mode) for path in paths}
 
@@ -299,6 +302,7 @@ def test_an_old_backup_yields_to_the_drives_but_a_rollback_does_not(site, place)
 
 def test_a_backup_of_an_earlier_release_needs_the_drives_to_be_named(site):
     backup = site.backup()
+    (backup / RECORD_FILE).unlink()
     for path in backup / "drives.json", backup / "recovery.key", *site.root.glob(f"?/*/{COPY_PATH}"):
         path.unlink()
     site.lose(backup)
