@@ -14,6 +14,7 @@ The account and container brokers are built on this module. It keeps these rules
 - A *preview* merges the pending rows in a transaction that is rolled back, so it writes nothing. It serves a view while
   few rows are pending, and any query on a full drive. A logged change is a preview whose effect is appended as records.
 - If SQLite or a missing stat row shows that a database is damaged, it is quarantined at once and Corrupt is raised.
+- Every change of the settings is then written to their second copy (db/second_copy.py), without a sync.
 - While a partition power is raised, a database may be in the partition of another power, and may move at any time
   (replication/databases/relocation.py). An instance from Databases.at() that finds no file follows it, and tries again.
 - The event loop only queues work and waits for it. Every system call runs in a thread of the drive
@@ -35,6 +36,7 @@ from typing import Any, ParamSpec, TypeVar
 
 from objstore.core.errors import (
     Corrupt,
+    Damaged,
     DeviceUnavailable,
     DomainError,
     DriveFull,
@@ -42,6 +44,8 @@ from objstore.core.errors import (
     LockTimeout,
     NotFound,
 )
+from objstore.core.stored_formats import CHECKSUMS_FORMAT
+from objstore.db import damage, second_copy
 from objstore.db.connection import (
     BUSY_TIMEOUT_S,
     CACHE_KIB,
@@ -55,6 +59,7 @@ from objstore.db.connection import (
     is_corrupt,
     is_full,
     is_missing,
+    is_read_failure,
     is_write_failure,
     leaves_directory_unsynced,
     retry_while_busy,
@@ -62,10 +67,14 @@ from objstore.db.connection import (
 from objstore.db.kind import DatabaseKind
 from objstore.db.live_copy import keep_journal
 from objstore.db.location import Location, device_path_of
+from objstore.db.lost_rows import mark_lost_rows
 from objstore.db.pending import records as pending
+from objstore.db.pending.codec import with_checksums
+from objstore.db.pending.contents import read_contents
 from objstore.db.pending.group_commit import AppendGroups
 from objstore.db.pending.tail import Tail, Tails
 from objstore.db.quarantine import quarantine
+from objstore.db.second_copy import SavedSettings
 from objstore.db.sql import Connection
 from objstore.runtime import green
 from objstore.runtime.concurrency.background_steps import REPAIR_FLOOR, BackgroundSteps
@@ -99,6 +108,7 @@ PREVIEW_BYTES_MAX = 8192
 PREVIEWS_PER_MERGE_BYTES = 24_576
 """A merge starts in the background when previews have read this much, and have thus cost about as much as it will."""
 _PREVIEW_COST_BYTES = 512
+_LOST = damage.Loss.SETTINGS
 
 REMEMBERED = 4096
 """The number of Database objects that a process caches."""
@@ -106,6 +116,14 @@ REMEMBERED = 4096
 
 class MissingStat(Exception):
     """The database has no stat row. Read functions raise this, and Database converts it to Corrupt."""
+
+
+class ReadFailed(Damaged):
+    """The drive has failed a read of a database. Only the auditor decides that this is permanent."""
+
+    def __init__(self, path: str, reason: str) -> None:
+        super().__init__("A listing")
+        self.path, self.reason = path, reason
 
 
 class _NeedsWrite(Exception):
@@ -126,9 +144,11 @@ class Databases:
         *,
         idle_connections: int = IDLE_CONNECTIONS,
         prefers_repair: bool = False,
+        stored_format: int = 4,
     ) -> None:
         """`fs` performs file changes, from the event loop and from native threads. Tests pass one that fails."""
         self.kind = kind
+        self.stored_format = stored_format
         self.logger = logger
         self.fs = fs or GreenFs()
         self._evicted: deque[Handle] = deque()
@@ -144,6 +164,11 @@ class Databases:
         self.syncs_directory = leaves_directory_unsynced()
         self._known: dict[tuple[str, str, str], Database] = {}
         IDLE_RESOURCES.add(self)
+
+    @property
+    def creates_copies(self) -> bool:
+        """Whether databases gain a second copy of their settings. Every process updates those that exist."""
+        return self.stored_format >= CHECKSUMS_FORMAT
 
     def at(self, device_path: str, partition: str, hash_hex: str) -> Database:
         """Returns the database in this partition or, if there is none, in its partition under another power."""
@@ -177,7 +202,9 @@ class Databases:
 class Database:
     """A database that may or may not exist. An instance is cheap to create and keeps no file open."""
 
-    __slots__ = ("shared", "location", "derived", "_follows", "_key", "_begun", "_merged", "_previewed_bytes")
+    __slots__ = (
+        "shared", "location", "derived", "verified", "_follows", "_key", "_begun", "_merged", "_previewed_bytes",
+    )  # fmt: skip
 
     def __init__(self, shared: Databases, location: Location, *, follows: bool = False) -> None:
         self._follows = follows
@@ -186,6 +213,8 @@ class Database:
         self.location = location
         # An immutable value that the broker has computed from the rows, and checks before it uses it again.
         self.derived: Any = None
+        # The signature of the file when it last agreed with the second copy of its settings (db/losses.py).
+        self.verified: tuple[str, int, int, int] | None = None
         # The number of transactions that this instance has begun, and that of the last one which it has committed.
         self._begun = self._merged = 0
         self._previewed_bytes = 0
@@ -210,6 +239,10 @@ class Database:
         """Calls Location.current() in a thread of the drive."""
         files = self.files()
         return files[-1] if files else None
+
+    def loss(self) -> damage.Loss:
+        """Returns what the replica's markers say. Unlike losses.inspect(), this looks for no unmarked loss."""
+        return self.read_in_thread(damage.loss_of, self.shared.fs, self.location)
 
     def read_in_thread(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Calls a function that only reads from the database's drive, in one of the drive's threads."""
@@ -291,11 +324,14 @@ class Database:
                 return self._query(call, None, False)
         return self._query(call, None, True)
 
-    def log(self, function: Callable[[Connection], tuple[T, Sequence[bytes] | None]]) -> T:
+    def log(
+        self, function: Callable[[Connection], tuple[T, Sequence[bytes] | None]], *, changes_settings: bool = False
+    ) -> T:
         """Works like write(), but usually makes the change durable by an append, with one sync instead of five.
 
         function: Returns its result, and the pending records whose merge has the same effect as the function. If it
         returns None for these, or if a merge is due, it is called again in a transaction that is committed.
+        changes_settings: Whether the records must also reach the second copy.
         """
         shared, location = self.shared, self.location
         synced_bytes = shared.tails.synced_bytes(location)
@@ -306,7 +342,11 @@ class Database:
                 if records is None:
                     raise _NeedsWrite(is_old=False)
                 if records:
-                    _append_at(shared.fs, location, kept, records)
+                    _append_at(shared, location, kept, records)
+                if records and changes_settings and (saved := second_copy.read(shared.fs, location)) is not None:
+                    if (settings := shared.kind.read_settings(handle.connection, saved)) is not None:
+                        # The ROWIDs of a preview are not committed.
+                        self.update_copy(settings._replace(id=saved.id, max_row=saved.max_row))
                 return value
 
             return self._preview(change, synced_bytes, used)
@@ -360,7 +400,7 @@ class Database:
             )
             try:
                 # If the caller is killed, the handle stays with the thread that still uses it.
-                value, skipped = shared.threads.run(
+                value, quarantined = shared.threads.run(
                     self.location.device_path, self._transact, handle, pending_data, function
                 )
             except (Exception, sqlite3.Warning) as error:
@@ -371,8 +411,8 @@ class Database:
             shared.close_evicted()
             if pending_data:
                 self._forget(pending_data)
-        if skipped:
-            shared.logger.error("path=%r records=%d: unreadable pending rows skipped", handle.path, skipped)
+        if quarantined:
+            shared.logger.error("path=%r quarantined=%r: pending rows are damaged", handle.path, quarantined)
         return value
 
     def append(self, records: Sequence[bytes], *, is_batch: bool = False) -> None:
@@ -398,13 +438,20 @@ class Database:
 
         Raises InsufficientStorage or OSError.
         """
-        return self.create_file(lambda fd, path: _fill(path, initialize))
+        is_created = self.create_file(lambda fd, path: _fill(path, initialize, self.shared.stored_format))
+        if is_created and self.shared.creates_copies:
+            with suppress(NotFound, LockTimeout, InsufficientStorage):
+                self.write(lambda connection: None)  # It writes the second copy.
+        return is_created
 
-    def create_file(self, fill: Callable[[int, str], None]) -> bool:
-        """Works like create(). fill() gets the descriptor and the path of an empty file, in a native thread."""
+    def create_file(self, fill: Callable[[int, str], None], settings: SavedSettings | None = None) -> bool:
+        """Works like create(). fill() gets the descriptor and the path of an empty file, in a native thread.
+
+        settings: Those of the file, for their second copy.
+        """
         with self.shared.gates.held(self.location.directory, LOCK_TIMEOUT_S), disk_errors(self.location.device):
             try:
-                return self.shared.threads.run_short(self.location.device_path, self._create, fill)
+                return self.shared.threads.run_short(self.location.device_path, self._create, fill, settings)
             except Exception as error:  # Every error is translated and raised again.
                 raise self._translate_error(error, self.location.new_path) from error
 
@@ -501,6 +548,9 @@ class Database:
         if isinstance(error, sqlite3.Error):
             if is_corrupt(error):
                 return self.quarantine(path, str(error))
+            if is_read_failure(error):
+                self.shared.logger.error("path=%r problem=%s: the database cannot be read", path, error)
+                return ReadFailed(path, str(error))
             if is_missing(error) and not self.read_in_thread(_exists, path):
                 return NotFound(self.location.hash)
             # Without a free inode, SQLite reports only that it cannot open its journal.
@@ -577,6 +627,13 @@ class Database:
 
     # The following methods run in a native thread.
 
+    def update_copy(self, settings: SavedSettings) -> None:
+        """Writes durable settings to their second copy, unless the database has been removed or moved since."""
+        fs, location = self.shared.fs, self.location
+        with suppress(FileNotFoundError), fs.lock(location.lock_path, LOCK_TIMEOUT_S):
+            if location.files():
+                second_copy.update(fs, location, settings)
+
     def _read(
         self,
         function: Callable[[Handle], T],
@@ -626,11 +683,14 @@ class Database:
             if pending_bytes:
                 with shared.fs.lock(location.lock_path, GIVE_WAY_S):
                     data = pending.read_durable(shared.fs, location.pending_path, synced_bytes or 0)
-            rows, skipped = pending.parse(data, kind.parse_row)
-            if synced_bytes is not None and (skipped or kind.is_costly(connection, rows)):
+            found = read_contents(data, kind.parse_row)
+            is_irregular = found.torn_count or found.damaged_count
+            if synced_bytes is not None and (is_irregular or kind.is_costly(connection, found.rows)):
                 raise _NeedsWrite(is_old=False)
-            if rows:
-                kind.merge_rows(connection, rows)
+            if found.damaged_count:  # The drive has had no space for the marker.
+                raise Damaged("The listing")
+            if found.rows:
+                kind.merge_rows(connection, found.rows)
             self._previewed_bytes += 0 if synced_bytes is None else len(data) + _PREVIEW_COST_BYTES
             value = function(handle)
             connection.rollback()
@@ -683,14 +743,17 @@ class Database:
         for path in self.location.files():
             self.shared.handles.forget(path)
 
-    def _transact(self, handle: Handle, pending_data: bytes, function: Callable[[Connection], T]) -> tuple[T, int]:
-        """Completes the open transaction. Returns the function's result and the number of unreadable records."""
+    def _transact(self, handle: Handle, pending_data: bytes, function: Callable[[Connection], T]) -> tuple[T, str]:
+        """Completes the open transaction. Returns the function's result and that of _catch_up()."""
         connection = handle.connection
         connection.execute(f"PRAGMA cache_size = -{WRITE_CACHE_KIB}")
         try:
             keep_journal(connection, handle.path)
-            skipped = self._catch_up(handle, pending_data)
+            saved = self._check_rows(connection)
+            quarantined = self._catch_up(handle, pending_data)
             value = function(connection)
+            has_copy = saved is not None or self.shared.creates_copies
+            settings = self.shared.kind.read_settings(connection, saved) if has_copy else None
             retry_while_busy(lambda: connection.execute("COMMIT"), time.sleep)
         except BaseException:
             if connection.in_transaction:
@@ -701,19 +764,31 @@ class Database:
         if self.shared.syncs_directory:
             self.shared.fs.sync_directory(self.location.directory)
         self.location.note_change()
-        return value, skipped
+        if settings is not None and settings != saved:
+            self.update_copy(settings)
+        return value, quarantined
 
-    def _catch_up(self, handle: Handle, pending_data: bytes) -> int:
-        """Migrates the schema and merges the pending rows. Returns the number of unreadable records."""
+    def _check_rows(self, connection: Connection) -> SavedSettings | None:
+        """Returns the second copy, and marks a file that is older, before new rows could hide that."""
+        fs, location = self.shared.fs, self.location
+        saved = second_copy.read(fs, location)
+        settings = saved and self.shared.kind.read_settings(connection, saved)
+        if saved and settings and not settings.has_rows_of(saved) and damage.loss_of(fs, location) is not _LOST:
+            damage.mark(fs, location, _LOST)
+        return saved
+
+    def _catch_up(self, handle: Handle, pending_data: bytes) -> str:
+        """Migrates the schema and merges the pending rows. Returns the path in quarantine of damaged ones, or ""."""
         connection, kind = handle.connection, self.shared.kind
         if not handle.is_checked and kind.needs_migration(connection):
             kind.migrate(connection)
-        rows, skipped = pending.parse(pending_data, kind.parse_row)
-        if rows:
-            kind.merge_rows(connection, rows)
-        return skipped
+        found = read_contents(pending_data, kind.parse_row)
+        kept = mark_lost_rows(self.shared.fs, self.location, pending_data, ".pending") if found.damaged_count else ""
+        if found.rows:
+            kind.merge_rows(connection, found.rows)
+        return kept
 
-    def _create(self, fill: Callable[[int, str], None]) -> bool:
+    def _create(self, fill: Callable[[int, str], None], settings: SavedSettings | None) -> bool:
         fs, location = self.shared.fs, self.location
         changed = fs.create_directories(location.directory)
         fd, temporary = fs.open_temporary(location.directory, suffix=".db.tmp")
@@ -727,7 +802,11 @@ class Database:
             with fs.lock(location.lock_path, LOCK_TIMEOUT_S):
                 if location.current() is not None or (self._follows and location.elsewhere()):
                     return False
+                if second_copy.has_vanished(location) and not damage.marker_times(fs, location):
+                    damage.mark(fs, location, damage.Loss.SETTINGS)  # The new file must not hide that.
                 fs.rename_durable(temporary, location.new_path)
+                if settings is not None and self.shared.creates_copies:
+                    second_copy.update(fs, location, settings)
         finally:
             fs.unlink(temporary)
         location.note_change()
@@ -743,12 +822,14 @@ def _exists(path: str) -> bool:
     return True
 
 
-def _fill(path: str, initialize: Callable[[Connection], None]) -> None:
+def _fill(path: str, initialize: Callable[[Connection], None], stored_format: int) -> None:
     """Initializes a new file without a journal. The file still has a temporary name, so no reader can find it."""
     connection = connect(path)
     try:
         connection.execute("PRAGMA synchronous = OFF")
         connection.execute("PRAGMA journal_mode = MEMORY")
+        if stored_format >= CHECKSUMS_FORMAT:
+            connection.enable_checksums()
         connection.execute("BEGIN IMMEDIATE")
         initialize(connection)
         connection.execute("COMMIT")
@@ -760,7 +841,7 @@ def _append(database: Database, records: Sequence[bytes]) -> None:
     """Writes one batch of records to one database's pending file, on behalf of AppendGroups."""
     shared, location = database.shared, database.location
     with _holding_tail(shared, location) as kept:
-        size_bytes = shared.threads.run_batch(location.device_path, _append_at, shared.fs, location, kept, records)
+        size_bytes = shared.threads.run_batch(location.device_path, _append_at, shared, location, kept, records)
     if size_bytes > pending.PENDING_CAP_BYTES:
         _merge_later(database)
 
@@ -787,8 +868,11 @@ def _holding_tail(shared: Databases, location: Location) -> Iterator[list[Tail]]
         shared.gates.leave(location.directory)
 
 
-def _append_at(fs: Fs, location: Location, kept: list[Tail], records: Sequence[bytes]) -> int:
+def _append_at(shared: Databases, location: Location, kept: list[Tail], records: Sequence[bytes]) -> int:
     """Returns the new size of the pending file. `kept` is as in _holding_tail(). Raises NotFound."""
+    fs = shared.fs
+    if shared.stored_format >= CHECKSUMS_FORMAT:
+        records = with_checksums(records)
     for _ in range(REOPENED_MAX):
         tail = kept.pop() if kept else Tail.open(fs, location)
         try:

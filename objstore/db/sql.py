@@ -1,7 +1,382 @@
-"""The SQLite library for the databases of accounts and containers."""
+"""The SQLite library for the databases of accounts and containers: APSW, behind the interface of sqlite3.
+
+APSW has its own copy of SQLite, with the extension for page checksums. Two copies in one process break each other's
+locks, so no other code may open these files with sqlite3. All errors are those of sqlite3, with their codes.
+
+A page with a wrong checksum raises SQLITE_IOERR_DATA. Any SQLite can write to such a file, but leaves the checksums as
+they were. The header then names another writer, and the file is marked as having no checksums instead of being damaged.
+"""
 
 from __future__ import annotations
 
+import errno
+import os
 import sqlite3
+import traceback
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing, suppress
+from itertools import islice
+from typing import Any, NoReturn, Self
 
-Connection = sqlite3.Connection
+import apsw
+import apsw.sqlite_extra
+
+from objstore.db import file_header
+from objstore.db.file_header import FileHeader, PageFormat
+
+Parameters = Sequence[Any] | Mapping[str, Any]
+
+VERSION = apsw.SQLITE_VERSION_NUMBER
+WRONG_CHECKSUM = apsw.SQLITE_IOERR_DATA
+LIBRARY_PARENT = os.path.dirname(os.path.dirname(apsw.__file__))
+"""The directory from which APSW was imported."""
+
+_MODES = {
+    "ro": apsw.SQLITE_OPEN_READONLY,
+    "rw": apsw.SQLITE_OPEN_READWRITE,
+    "rwc": apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE,
+}
+_CLASSES: dict[int, type[sqlite3.Error]] = {
+    sqlite3.SQLITE_CORRUPT: sqlite3.DatabaseError,
+    sqlite3.SQLITE_NOTADB: sqlite3.DatabaseError,
+    sqlite3.SQLITE_CONSTRAINT: sqlite3.IntegrityError,
+    sqlite3.SQLITE_MISMATCH: sqlite3.IntegrityError,
+    sqlite3.SQLITE_TOOBIG: sqlite3.DataError,
+    sqlite3.SQLITE_MISUSE: sqlite3.ProgrammingError,
+}
+"""The class for each primary result code, if it is not OperationalError."""
+_VFS = "cksmvfs"
+_INCONSISTENT = "the header has a wrong count of reserved bytes"
+_READ_ERRNOS = frozenset({errno.EIO, errno.ENXIO, errno.ERANGE})
+"""The errors of a read that SQLite reports as a malformed database."""
+
+with closing(apsw.Connection(":memory:")) as _loader:
+    apsw.sqlite_extra.load(_loader, "cksumvfs")
+
+
+class Connection:
+    """A connection in autocommit mode, which any thread may use, one at a time.
+
+    mode: "ro", "rw", or "rwc" to create a missing file.
+    timeout_s: How long a statement waits for a lock.
+    """
+
+    __slots__ = ("_native", "_reserved_bytes", "__weakref__")
+
+    def __init__(self, path: str | os.PathLike[str], mode: str = "rw", timeout_s: float = 0.0) -> None:
+        self._reserved_bytes: int | None = None
+        name = os.fspath(path)
+        name = f"./{name}" if name.startswith("file:") else name  # URIs are allowed only for VACUUM INTO.
+        try:
+            self._native = apsw.Connection(name, _MODES[mode] | apsw.SQLITE_OPEN_URI, _VFS)
+        except apsw.Error as error:
+            raise _translated(error) from None
+        try:
+            if timeout_s:
+                self._native.set_busy_timeout(int(timeout_s * 1000))
+            self._check_file(name)
+        except BaseException:
+            self.close()
+            raise
+
+    def execute(self, statement: str, parameters: Parameters = (), /) -> Cursor:
+        try:
+            return Cursor(self, self._native.execute(statement, parameters))
+        except Exception as error:
+            self._fail(error)
+
+    def executemany(self, statement: str, rows: Iterable[Parameters], /) -> Cursor:
+        try:
+            return Cursor(self, self._native.executemany(statement, rows))
+        except Exception as error:
+            self._fail(error)
+
+    def executescript(self, script: str, /) -> Cursor:
+        self.commit()
+        cursor = self.execute(script)
+        cursor.fetchall()  # APSW pauses at each statement that returns a row.
+        return cursor
+
+    def cursor(self) -> Cursor:
+        return Cursor(self, self._call(self._native.cursor))
+
+    @property
+    def in_transaction(self) -> bool:
+        try:
+            return self._native.in_transaction
+        except apsw.Error as error:
+            self._fail(error)
+
+    @property
+    def total_changes(self) -> int:
+        return int(self._call(self._native.total_changes))
+
+    @property
+    def row_factory(self) -> Callable[[Any, tuple[Any, ...]], Any] | None:
+        return self._native.row_trace
+
+    @row_factory.setter
+    def row_factory(self, factory: Callable[[Any, tuple[Any, ...]], Any] | None) -> None:
+        self._native.row_trace = _named_row if factory is sqlite3.Row else factory
+
+    def commit(self) -> None:
+        if self.in_transaction:
+            self.execute("COMMIT")
+
+    def rollback(self) -> None:
+        if self.in_transaction:
+            self.execute("ROLLBACK")
+
+    def close(self) -> None:
+        self._call(self._native.close, True)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is None:
+            self.commit()
+        else:
+            self.rollback()
+
+    def create_function(
+        self, name: str, argument_count: int, function: Callable[..., Any], *, deterministic: bool = False
+    ) -> None:
+        self._native.create_scalar_function(name, function, argument_count, deterministic=deterministic)
+
+    def set_progress_handler(self, handler: Callable[[], Any] | None, step_count: int) -> None:
+        self._native.set_progress_handler(handler and (lambda: bool(handler())), step_count)
+
+    def set_trace_callback(self, callback: Callable[[str], object] | None) -> None:
+        def trace(cursor: apsw.Cursor, statement: str, parameters: object) -> bool:
+            assert callback is not None
+            callback(cursor.expanded_sql)
+            return True
+
+        self._native.exec_trace = None if callback is None else trace
+
+    def serialize(self) -> bytes:
+        return bytes(self._call(self._native.serialize, "main"))
+
+    def iterdump(self) -> Iterator[str]:
+        with closing(sqlite3.connect(":memory:")) as copy:
+            copy.deserialize(self.serialize())
+            yield from copy.iterdump()
+
+    def backup(self, target: Connection) -> None:
+        """Copies all pages to another database. Unlike sqlite3, it does not wait for a lock."""
+        try:
+            with target._native.backup("main", self._native, "main") as backup:
+                backup.step()
+        except apsw.Error as error:
+            self._fail(error)
+
+    def page_format(self) -> PageFormat:
+        header = self._header()
+        return PageFormat.PLAIN if header is None else header.page_format
+
+    def enable_checksums(self) -> None:
+        """Makes an empty database one with checksums. This writes page 1, without which no page would get one."""
+        self._native.reserve_bytes("main", file_header.CHECKSUM_BYTES)
+        self._reserved_bytes = file_header.CHECKSUM_BYTES
+        self.execute(f"PRAGMA application_id = {file_header.checksums_id(VERSION)}")
+
+    def suspend_checksums(self) -> None:
+        """Marks a file with checksums as one that any SQLite may write. This changes only page 1."""
+        self.execute(f"PRAGMA application_id = {file_header.SUSPENDED_ID}")
+
+    def check_reserved_bytes(self) -> None:
+        """Raises if SQLite has read another count of reserved bytes since the file was opened."""
+        if self._reserved_bytes not in (None, self._native.reserve_bytes()):
+            raise error_with(sqlite3.SQLITE_CORRUPT, _INCONSISTENT)
+
+    def raise_read_error(self) -> None:
+        """Raises SQLITE_IOERR_READ if the drive has failed a read. SQLite would blame the file's contents."""
+        from ctypes import addressof, c_int  # Only a failure needs this module.
+
+        number = c_int()
+        self._native.file_control("main", apsw.SQLITE_FCNTL_LAST_ERRNO, addressof(number))
+        if number.value in _READ_ERRNOS:
+            raise error_with(sqlite3.SQLITE_IOERR_READ, f"disk I/O error: {os.strerror(number.value)}")
+
+    def _header(self) -> FileHeader | None:
+        """Needs no lock, because SQLite changes the fields of a FileHeader by one small write."""
+        if not self._native.filename:
+            return None
+        return file_header.parse(self._call(self._native.read, "main", 0, 0, file_header.HEADER_BYTES)[1])
+
+    def _check_file(self, path: str) -> None:
+        """Finds the damage that the extension overlooks, and stops the verification of checksums that are not kept."""
+        if (header := self._header()) is None:
+            return
+        self._reserved_bytes = header.reserved_bytes
+        if not header.is_consistent:
+            raise error_with(sqlite3.SQLITE_CORRUPT, _INCONSISTENT)
+        self._stops_verifying(header)
+        with suppress(FileNotFoundError):
+            if header.page_bytes and os.stat(path).st_size % header.page_bytes:
+                self._check_length(header)
+
+    def _check_length(self, header: FileHeader) -> None:
+        """SQLite would fill a short last page with zeros. The lock excludes a writer that is extending the file."""
+        self.execute("BEGIN")
+        (page_count,) = self.execute("PRAGMA page_count").fetchone()
+        is_complete, _ = self._call(self._native.read, "main", 0, page_count * header.page_bytes - 1, 1)
+        self.execute("COMMIT")
+        if not is_complete:
+            raise error_with(sqlite3.SQLITE_CORRUPT, "the file ends within a page")
+
+    def _stops_verifying(self, header: FileHeader) -> bool:
+        """Switches the verification off if the checksums are suspended, or must be. Returns whether it has."""
+        is_suspended = header.page_format is PageFormat.SUSPENDED
+        if not is_suspended and not (header.page_format is PageFormat.CHECKSUMS and header.has_other_writer(VERSION)):
+            return False
+        native = self._native
+        if not is_suspended:
+            with suppress(apsw.Error):
+                native.read("main", 0, 0, header.page_bytes)
+                return False  # That writer had the extension too.
+        native.execute("PRAGMA checksum_verification = OFF")
+        if is_suspended:
+            return True
+        try:
+            # The statement stays open, so that its lock excludes writers until page 1 has been read.
+            with closing(native.execute("PRAGMA page_count")):
+                first = native.read("main", 0, 0, header.page_bytes)[1]
+            is_stale = not native.execute("SELECT verify_checksum(?)", (first,)).get
+            if is_stale and not native.readonly("main"):
+                if native.in_transaction:
+                    native.execute("ROLLBACK")
+                native.execute(f"PRAGMA application_id = {file_header.SUSPENDED_ID}")
+        except (apsw.Error, UnicodeDecodeError) as error:
+            native.execute("PRAGMA checksum_verification = ON")
+            raise _translated(error) from error
+        if not is_stale:
+            native.execute("PRAGMA checksum_verification = ON")
+        return is_stale
+
+    def _call(self, method: Callable[..., Any], *arguments: object) -> Any:
+        try:
+            return method(*arguments)
+        except apsw.Error as error:
+            self._fail(error)
+
+    def _fail(self, error: Exception) -> NoReturn:
+        translated = _translated(error)
+        if translated is error:
+            raise error
+        code = getattr(translated, "sqlite_errorcode", None)
+        if code == sqlite3.SQLITE_CORRUPT:
+            self.raise_read_error()
+        elif code == WRONG_CHECKSUM and (header := self._header()) and self._stops_verifying(header):
+            # Callers already repeat a transaction that has met a lock.
+            raise error_with(sqlite3.SQLITE_BUSY, "another program has changed the database") from error
+        raise translated from error
+
+
+class Cursor:
+    """The rows of a statement. The statement keeps its lock until the cursor is exhausted, closed or discarded."""
+
+    __slots__ = ("connection", "_native")
+
+    def __init__(self, connection: Connection, native: apsw.Cursor) -> None:
+        self.connection = connection
+        self._native = native
+
+    def fetchone(self) -> Any:
+        try:
+            return self._native.fetchone()
+        except Exception as error:
+            self.connection._fail(error)
+
+    def fetchall(self) -> list[Any]:
+        try:
+            return self._native.fetchall()
+        except Exception as error:
+            self.connection._fail(error)
+
+    def fetchmany(self, size: int = 1) -> list[Any]:
+        return list(islice(self, size))
+
+    def __iter__(self) -> Iterator[Any]:
+        try:
+            yield from islice(self._native, None)  # Without islice(), a loop that ends early would close the cursor.
+        except Exception as error:
+            self.connection._fail(error)
+
+    def __next__(self) -> Any:
+        return next(iter(self))
+
+    def execute(self, statement: str, parameters: Parameters = (), /) -> Self:
+        self.close()
+        self._native = self.connection.execute(statement, parameters)._native
+        return self
+
+    def executemany(self, statement: str, rows: Iterable[Parameters], /) -> Self:
+        self.close()
+        self._native = self.connection.executemany(statement, rows)._native
+        return self
+
+    @property
+    def rowcount(self) -> int:
+        """The number of rows that the connection's latest statement has changed."""
+        return self.connection._native.changes()
+
+    @property
+    def lastrowid(self) -> int:
+        return self.connection._native.last_insert_rowid()
+
+    @property
+    def description(self) -> tuple[tuple[Any, ...], ...] | None:
+        try:
+            return self._native.description or None
+        except apsw.ExecutionCompleteError:
+            return None
+
+    def close(self) -> None:
+        self._native.close(True)
+
+
+def write_pages(path: str, pages: Iterable[tuple[int, bytes]]) -> None:
+    """Overwrites pages of a file that no connection has opened, given by offset. Raises sqlite3.Error.
+
+    Page 1 must come first. If it has room for a checksum, the extension computes one for every page.
+    """
+    try:
+        file = apsw.VFSFile(_VFS, os.path.abspath(path), [apsw.SQLITE_OPEN_MAIN_DB | apsw.SQLITE_OPEN_READWRITE, 0])
+        try:
+            for offset, page in pages:
+                file.xWrite(bytearray(page), offset)  # The extension puts the checksum into this buffer.
+        finally:
+            file.xClose()
+    except apsw.Error as error:
+        raise _translated(error) from error
+
+
+def error_with(code: int, message: str) -> sqlite3.Error:
+    """Returns the error that sqlite3 would raise for an extended result code."""
+    error = _CLASSES.get(code & 0xFF, sqlite3.OperationalError)(message)
+    error.sqlite_errorcode = code
+    error.sqlite_errorname = str(apsw.mapping_extended_result_codes.get(code) or apsw.mapping_result_codes.get(code))
+    return error
+
+
+def _translated(error: Exception) -> Exception:
+    """Returns the error of sqlite3 for one that a call of APSW has raised, or the same if it is the caller's own."""
+    if isinstance(error, apsw.Error):
+        code = getattr(error, "extendedresult", 0)
+        code = code if code > 0 else getattr(error, "result", 0)
+        message = "a page has a wrong checksum" if code == WRONG_CHECKSUM else str(error)
+        return error_with(code if code > 0 else sqlite3.SQLITE_MISUSE, message)
+    if isinstance(error, UnicodeDecodeError):
+        return error_with(sqlite3.SQLITE_CORRUPT, "the database contains text that is not UTF-8")
+    if any(frame.f_code.co_name.startswith("user-defined") for frame, _ in traceback.walk_tb(error.__traceback__)):
+        return error_with(sqlite3.SQLITE_ERROR, f"user-defined function raised exception: {error!r}")
+    return error
+
+
+def _named_row(cursor: apsw.Cursor, values: tuple[Any, ...]) -> sqlite3.Row:
+    """A Row takes its names only from a cursor of sqlite3."""
+    names = ", ".join('0 AS "{}"'.format(name.replace('"', '""')) for name, _ in cursor.get_description())
+    with closing(sqlite3.connect(":memory:")) as connection:
+        return sqlite3.Row(connection.execute(f"SELECT {names}"), values)
