@@ -11,9 +11,12 @@ The functions raise OperationRefused. `read` returns the record as a quorum has 
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import NamedTuple
 
 from objstore.consistency.conflicts import CONTENTION_TIMEOUT_S, ConflictOutcome, WriteAttempts
+from objstore.core.errors import LockTimeout
 from objstore.core.names import ClientPath
 from objstore.core.uploads import COMMITTING, FIRST_COMPLETION, REPLACED, dump_replaced, replaced_in
 from objstore.http.status import HTTPStatus
@@ -23,6 +26,7 @@ from objstore.object_access.errors import OperationRefused, StoreUnavailable
 from objstore.object_access.store import Applied, InDoubt, NameState, Refused, WriteResult
 from objstore.object_access.terms import WriteTerms
 from objstore.runtime import green
+from objstore.runtime.concurrency.keyed_lock import KeyedLock
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED
 
@@ -34,9 +38,8 @@ REPLACED_MAX = 128
 NOT_STORED = "The state of the upload could not be stored."
 _MARK = "yes"
 _FAILURES_MAX = 3
-"""How many writes of a mark may fail for another reason than a concurrent mark."""
-_PAUSE_S = 0.02
-"""The longest pause after the first conflict. It grows with each further one."""
+"""How many writes of a mark may fail while no other request changes the record."""
+_PAUSE_S_MAX = 2.0
 
 Read = Callable[[], NameState]
 
@@ -56,7 +59,7 @@ class CompletionMark:
 
         record: The last known headers of the record.
         """
-        retries = _Retries(self._store)
+        retries = _Retries(self._store, self._read)
         while True:
             prepare(record)
             value = _MARK if COMMITTING in record else FIRST_COMPLETION
@@ -65,10 +68,9 @@ class CompletionMark:
             if isinstance(result, Applied) and (result.is_on_quorum or self._read().headers.get(COMMITTING) == value):
                 self.is_first = value == FIRST_COMPLETION
                 return True
-            may_retry = retries.pause(result)
-            record = self._read().headers
-            if not may_retry:
+            if (found := retries.next_state(record, result)) is None:
                 return False
+            record = found.headers
 
     def _post(self, record: Mapping[str, str], value: str) -> WriteResult:
         """Unlike a touch, this POST has the current time, from which the age of the mark counts."""
@@ -96,43 +98,79 @@ class CompletionMark:
         return self.is_first and isinstance(self._store.delete(self._name, terms=WriteTerms(check_alone)), Applied)
 
 
+class Replacement(NamedTuple):
+    """A request may overwrite the writes of the part `number` up to the time `ticks`."""
+
+    number: int
+    ticks: int
+
+
+class ReplacementQueues:
+    """The replacements that the requests of one worker are about to announce, by record.
+
+    They take turns, and each also announces those that wait. Otherwise they would mostly conflict with each other.
+    """
+
+    def __init__(self) -> None:
+        self._lock = KeyedLock()
+        self._waiting: dict[ClientPath, list[Replacement]] = {}
+
+    @contextmanager
+    def turn(self, name: ClientPath, own: Replacement) -> Iterator[Sequence[Replacement]]:
+        """Waits for the turn of a replacement, and yields all that are waiting."""
+        waiting = self._waiting.setdefault(name, [])
+        waiting.append(own)
+        try:
+            with self._lock.held(repr(name), CONTENTION_TIMEOUT_S):
+                yield waiting
+        except LockTimeout:
+            raise StoreUnavailable(NOT_STORED) from None
+        finally:
+            waiting.remove(own)
+            if not waiting:
+                del self._waiting[name]
+
+
 def announce_replacement(
     store: BoundStore,
     name: ClientPath,
     read: Read,
-    number: int,
-    ticks: int,
+    own: Replacement,
     *,
+    waiting: Sequence[Replacement],
     check_unused: Callable[[], None],
-    unfinished: Callable[[Mapping[int, int]], Mapping[int, int]],
+    unfinished: Callable[[Mapping[int, int]], dict[int, int]],
 ) -> bool:
-    """Makes every later completion refuse the writes of a part up to a time. Returns False if that cannot be stored.
+    """Makes every later completion refuse what a request replaces. Returns False if that cannot be stored.
 
     It raises if a completion may already have chosen the part.
 
+    waiting: Other replacements, which are announced too if there is room.
     check_unused: Raises if a completion whose mark has expired has stored its object.
     unfinished: Returns those announcements of a full record that are still needed.
     """
-    retries, found = _Retries(store), read()
-    while True:
+    retries = _Retries(store, read)
+    found: NameState | None = read()
+    while found is not None:
         if is_marked := COMMITTING in found.headers:
             if store.clock.now().seconds - found.changed.seconds < COMMIT_S_MAX:
                 raise conflict("A request may be completing the upload. Complete it again, or abort it.")
             check_unused()
-        replaced: Mapping[int, int] = replaced_in(found.headers)
-        if replaced.get(number, 0) >= ticks:
+        replaced = replaced_in(found.headers)
+        if replaced.get(own.number, 0) >= own.ticks:
             return True
-        if number not in replaced and len(replaced) >= REPLACED_MAX:
+        if own.number not in replaced and len(replaced) >= REPLACED_MAX:
             if len(replaced := unfinished(replaced)) >= REPLACED_MAX:
                 raise StoreUnavailable("Too many replacements of this upload's parts are in progress or have failed.")
-        result = store.touch(name, found, more={REPLACED: dump_replaced({**replaced, number: ticks})})
+        for number, ticks in (own, *waiting):
+            if number in replaced or len(replaced) < REPLACED_MAX:
+                replaced[number] = max(ticks, replaced.get(number, 0))
+        result = store.touch(name, found, more={REPLACED: dump_replaced(replaced)})
         # A late completion checks the record after it has stored its object, so look for that object once more.
         if isinstance(result, Applied) and result.is_on_quorum and not is_marked:
             return True
-        may_retry = retries.pause(result)
-        found = read()
-        if not may_retry:
-            return False
+        found = retries.next_state(found.headers, result)
+    return False
 
 
 def conflict(why: str) -> OperationRefused:
@@ -142,14 +180,19 @@ def conflict(why: str) -> OperationRefused:
 class _Retries:
     """The attempts to change a record."""
 
-    def __init__(self, store: BoundStore) -> None:
-        self._attempts = WriteAttempts(timeout_s=CONTENTION_TIMEOUT_S, monotonic=store.clock.monotonic)
-        self._failure_count = 0
+    def __init__(self, store: BoundStore, read: Read) -> None:
+        self._read, self._monotonic = read, store.clock.monotonic
+        self._attempts = WriteAttempts(timeout_s=CONTENTION_TIMEOUT_S, monotonic=self._monotonic)
+        self._failure_count, self._began_s = 0, self._monotonic()
 
-    def pause(self, result: WriteResult) -> bool:
-        """Waits for the next attempt after one with this result. Returns False if none is left."""
-        self._failure_count += isinstance(result, Refused | InDoubt)
-        if self._failure_count >= _FAILURES_MAX or self._attempts.decide() is not ConflictOutcome.RETRIED:
-            return False
-        green.sleep(random.uniform(0, _PAUSE_S * self._attempts.count))
-        return True
+    def next_state(self, tried: Mapping[str, str], result: WriteResult) -> NameState | None:
+        """Returns the record for the next attempt after one with these headers and this result, or None to give up."""
+        may_retry = self._attempts.decide() is ConflictOutcome.RETRIED
+        if may_retry and not isinstance(result, Applied):
+            # The pause depends on the duration of an attempt, because that is how long a competitor needs.
+            longest_s = (self._monotonic() - self._began_s) * 2 ** min(self._attempts.count - 1, 10)
+            green.sleep(random.uniform(0, min(longest_s, _PAUSE_S_MAX)))
+        self._began_s, found = self._monotonic(), self._read()
+        is_unchanged = found.changed == timestamp_in(tried, CHANGED)
+        self._failure_count += is_unchanged and isinstance(result, Refused | InDoubt)
+        return found if may_retry and self._failure_count < _FAILURES_MAX else None

@@ -9,12 +9,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from objstore.core.names import ClientPath
+from objstore.object_layer.upload_marks import ReplacementQueues
 
 _RECORDS_MAX = 256
 
 
 class RememberedRecords:
+    """replacements: What the worker's requests are about to announce on records."""
+
     def __init__(self) -> None:
+        self.replacements = ReplacementQueues()
         self._headers: dict[ClientPath, Mapping[str, str]] = {}
 
     def get(self, name: ClientPath) -> Mapping[str, str] | None:

@@ -74,7 +74,7 @@ from objstore.object_layer.parts import PartCleanup, UploadedObject
 from objstore.object_layer.unused_parts import Unused
 from objstore.object_layer.upload_manifests import part_numbers
 from objstore.object_layer.upload_marks import COMMIT_S_MAX as COMMIT_S_MAX
-from objstore.object_layer.upload_marks import NOT_STORED, CompletionMark, announce_replacement, conflict
+from objstore.object_layer.upload_marks import NOT_STORED, CompletionMark, Replacement, announce_replacement, conflict
 from objstore.object_layer.upload_records import RememberedRecords
 from objstore.runtime.concurrency.bounded_map import both, bounded_map
 from objstore.wire.consistency.times import timestamp_in
@@ -380,12 +380,18 @@ class StoredUpload:
 
     def _announce(self, number: int, old: Timestamp) -> None:
         """Returns once no completion will choose a write of the part up to that time."""
-        steps = self._store, self._at(self.name), self._record
-        self._require_mark(
-            announce_replacement(
-                *steps, number, old.ticks, check_unused=self._check_unused, unfinished=self._unfinished
+        name, own = self._at(self.name), Replacement(number, old.ticks)
+        with self._uploads.records.replacements.turn(name, own) as waiting:
+            is_stored = announce_replacement(
+                self._store,
+                name,
+                self._record,
+                own,
+                waiting=waiting,
+                check_unused=self._check_unused,
+                unfinished=self._unfinished,
             )
-        )
+        self._require_mark(is_stored)
 
     def _unfinished(self, replaced: Mapping[int, int]) -> dict[int, int]:
         """Returns the announced replacements that have not been stored. Markers take the place of the others."""

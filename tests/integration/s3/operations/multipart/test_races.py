@@ -370,6 +370,14 @@ def test_a_replacement_that_another_has_overtaken_succeeds(new_race):
     assert (race.complete(race.first, ONE, BODIES | {2: NEW}).status, race.check()) == (200, 1)
 
 
+def test_concurrent_replacements_of_one_worker_share_their_announcements(new_race):
+    race, posts = new_race(), []
+    race.first.swift.faults.append(lambda environ: posts.extend(["POST"] * (environ["REQUEST_METHOD"] == "POST")))
+    puts = [green.spawn(race.put, race.first, number) for number in BODIES]
+    assert [each.join().status for each in puts] == [200] * 4 and 0 < len(posts) < 4
+    assert (race.complete(race.second, ONE, dict.fromkeys(BODIES, NEW)).status, race.check()) == (200, 1)
+
+
 def test_announcements_that_are_finished_make_room_for_others(new_race, monkeypatch):
     monkeypatch.setattr(upload_marks, "REPLACED_MAX", 2)
     race = new_race()
