@@ -54,9 +54,13 @@ def use_default_cluster(parser: argparse.ArgumentParser, argv: Sequence[str], en
             raise CommandError("--cluster is empty; expected the cluster's directory", code=USAGE)
         _replace(parser, directory, "--cluster ", options["cluster"])
         return ""
-    if options.keys() & {"conf", *vars(directory).get("alternatives", ())} or (first and _names_cluster(first)):
+    text = value_of(environ, _VARIABLE)
+    # A name that the command needs as another argument is not DIR, even if the working directory has such a cluster.
+    is_needed = bool(text) and len(words) < sum(action.required for action in positionals)
+    is_named = _is_path(first) or (bool(first) and not is_needed and _is_cluster(first))
+    if options.keys() & {"conf", *vars(directory).get("alternatives", ())} or is_named:
         return ""
-    if text := value_of(environ, _VARIABLE):
+    if text:
         # A command without this mark reads the variable itself.
         if "alternatives" in vars(directory):
             _replace(parser, directory, f"{_VARIABLE}=", text)
@@ -95,8 +99,12 @@ def _options_and_words(parser: argparse.ArgumentParser, argv: Sequence[str]) -> 
     return vars(options), [word for word in rest if not word.startswith("-")]
 
 
-def _names_cluster(word: str) -> bool:
+def _is_path(word: str) -> bool:
     """Returns whether a word is an address or a path, as opposed to the name of a node, a user or a setting."""
     is_path = word.startswith(_PATH_STARTS) or word.endswith((".conf", ".conf.d"))
     is_relative_path = "/" in word and not {"=", ":"} & set(word)
-    return is_path or is_relative_path or any(os.path.exists(Path(word, name)) for name in _CLUSTER_FILES)
+    return is_path or is_relative_path
+
+
+def _is_cluster(word: str) -> bool:
+    return any(os.path.exists(Path(word, name)) for name in _CLUSTER_FILES)

@@ -47,6 +47,14 @@ def test_the_variable_stands_for_dir_unless_another_is_named(roots, line, monkey
     assert run(other, environ) == run(other.name, environ) == run(other)
 
 
+def test_a_node_is_not_taken_for_dir_if_the_command_would_lack_an_argument(roots, tmp_path, monkeypatch):
+    line, environ = ("drive", "replace", "n1", "absent"), {"OBJSTORE_CLUSTER": str(roots[0])}
+    monkeypatch.chdir(tmp_path)
+    expected = objstore(*line, environ=environ)
+    (tmp_path / "n1").symlink_to(roots[1])
+    assert objstore(*line, environ=environ) == expected
+
+
 def test_a_mistyped_directory_or_an_alternative_option_never_selects_the_default(roots, tmp_path):
     environ = {"OBJSTORE_CLUSTER": str(roots[0])}
     assert "no cluster here" in objstore("user", "remove", tmp_path / "typo", "admin:admin", environ=environ)[2]
