@@ -24,6 +24,7 @@ from tests.damage.open_faults import is_open
 from tests.damage.store import BUCKETS
 from tests.damage.violations import Broken, Outcome
 from tests.support.memory_files import directory_for_tests
+from tests.support.seed_lists import parse_seeds
 
 _SEEDS_SHOWN = 6
 _Run = tuple[str, str, Outcome]
@@ -110,8 +111,8 @@ def _parser() -> argparse.ArgumentParser:
         allow_abbrev=False,
     )
     add = parser.add_argument
-    add("--seeds", type=_seeds, default=[], metavar="A..B", help="a range, or a list such as 3,7..9")
-    add("--controls", type=_seeds, default=[], metavar="A..B", help="seeds to run without damage")
+    add("--seeds", type=parse_seeds, default=[], metavar="A..B", help="a range, or a list such as 3,7..9")
+    add("--controls", type=parse_seeds, default=[], metavar="A..B", help="seeds to run without damage")
     add("--layout", nargs="+", default=list(LAYOUTS), choices=LAYOUTS, help="the layouts of the seeds (default: all)")
     add("--case", nargs="+", default=[], choices=CASES, metavar="NAME", help=f"directed damage: {', '.join(CASES)}")
     add("--only", default="", metavar="PATTERN", help="damage only the kinds of file whose names match")
@@ -120,11 +121,6 @@ def _parser() -> argparse.ArgumentParser:
     add("--verbose", action="store_true", help="show every violation, and not only the first of each class")
     add("--trace", action="store_true", help="show the requests, the passes and the logs")
     return parser
-
-
-def _seeds(text: str) -> list[int]:
-    ranges = (each.partition("..") for each in text.split(","))
-    return [seed for first, _, last in ranges for seed in range(int(first), int(last or first) + 1)]
 
 
 if __name__ == "__main__":

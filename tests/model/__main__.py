@@ -25,6 +25,7 @@ from tests.model.generator import FEATURES, LINKS, generate
 from tests.model.outcome import Outcome
 from tests.model.program import SITES, Program
 from tests.model.shrink import shrink
+from tests.support.seed_lists import parse_seeds
 
 
 def main() -> int:
@@ -76,7 +77,7 @@ def _parser() -> argparse.ArgumentParser:
         allow_abbrev=False,
     )
     add = parser.add_argument
-    add("--seeds", type=_seeds, default=range(1, 21), metavar="A..B", help="a range, or a list such as 3,7..9")
+    add("--seeds", type=parse_seeds, default=range(1, 21), metavar="A..B", help="a range, or a list such as 3,7..9")
     names = [*FEATURES, *filter(None, LINKS)]
     add("--only", nargs="+", default=[], choices=names, metavar="NAME", help=f"draw only from: {', '.join(names)}")
     native = "the sites with the native format of versions; without a site, both have Swift's (default: 0 1)"
@@ -90,11 +91,6 @@ def _parser() -> argparse.ArgumentParser:
     add("--trace", action="store_true", help="in the simulator, also show the messages between servers")
     add("--counts", action="store_true", help="show how often each kind of step has succeeded")
     return parser
-
-
-def _seeds(text: str) -> list[int]:
-    ranges = (each.partition("..") for each in text.split(","))
-    return [seed for first, _, last in ranges for seed in range(int(first), int(last or first) + 1)]
 
 
 if __name__ == "__main__":
