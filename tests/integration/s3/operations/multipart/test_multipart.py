@@ -585,8 +585,8 @@ def test_an_abort_that_overtakes_a_completion_leaves_a_whole_object(s3, bucket, 
     assert s3.request("GET", f"/{bucket}/k").body == (b"xxxx" if is_checked else b"old")
     part = [part_name(upload.id, 1)]
     assert to_go(s3, bucket) == ([] if is_checked else part)
-    # The abort writes the marker of a native upload, and the completion that of any other.
-    left_to_the_reaper = [commit_marker_name(upload.id)] if is_checked == is_native_id(upload.id) else []
+    # The abort writes the marker of a native upload. The completion of any other deletes its own.
+    left_to_the_reaper = [commit_marker_name(upload.id)] if is_checked and is_native_id(upload.id) else []
     assert [
         name for name in behind(s3, bucket) if upload.id in name and "done" not in name
     ] == part + left_to_the_reaper
@@ -603,7 +603,7 @@ def test_a_part_that_arrives_after_the_completion_leaves_the_object_readable(s3,
             upload.complete()
 
     s3.swift.faults.append(complete_first)
-    assert upload.put(1, b"late").code == "OperationAborted"
+    assert upload.put(1, b"late").code == ("NoSuchUpload" if is_native_id(upload.id) else "OperationAborted")
     assert s3.request("GET", f"/{bucket}/k").body == b"kept"
 
 
