@@ -41,10 +41,6 @@ OPEN_FAULTS = (
         "An anonymous request gets 404 while the account's servers refuse their drives.",
         False, " in drive label:", {Broken.FALSE_404},
     ),
-    OpenFault(
-        "Damage to DIR/etc passes for an operator's edit, and replaces the copy on every drive.",
-        False, " in (ring builder|cluster settings|key):", {Broken.SPREAD},
-    ),
     # Tolerated damage
     OpenFault(
         "A setting has no checksum, and the greater value or the later timestamp wins.",
@@ -58,10 +54,6 @@ OPEN_FAULTS = (
     OpenFault(
         "A replica with an invalid timestamp responds with 500, and is never replaced.",
         True, "flipped bit in container database: stat row", {Broken.NOT_REPAIRED},
-    ),
-    OpenFault(
-        "The start ends if it cannot read this file, although it does without a missing one.",
-        True, "read error in generation:", {Broken.FAILURE},
     ),
 )  # fmt: skip
 
