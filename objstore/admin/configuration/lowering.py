@@ -13,7 +13,8 @@ from functools import partial
 from pathlib import Path
 
 from objstore.admin.check.drives import ACCOUNT_RING, CONTAINER_RING, UNSUPPORTED, ClusterDrives, RingDrive
-from objstore.admin.reloads import POLL_S, RELOAD_S, ClusterMachines
+from objstore.admin.configuration.upload_lowering import mark_replacements
+from objstore.admin.reloads import POLL_S, RELOAD_S, THIS_MACHINE, ClusterMachines
 from objstore.admin.reports.stored_totals import local_drives
 from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.directory import ClusterDirectory
@@ -25,7 +26,7 @@ from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.db.account import broker as accounts
 from objstore.db.container import broker as containers
 from objstore.db.database import Databases
-from objstore.db.maintenance.lowering import lower_drive
+from objstore.db.maintenance.lowering import LoweredDrive, lower_drive
 from objstore.http.client.peer_identity import calling_as
 from objstore.ring.formats.ring_file import load
 from objstore.runtime import green
@@ -44,7 +45,7 @@ class LoweringUnfinished(DomainError):
         listed = "; ".join(f"{name}: {problem}" for name, problem in sorted(problems.items()))
         super().__init__(
             f"the setting is stored, but some drives may still have data of format {CHECKSUMS_FORMAT} ({listed}); "
-            "do not start an earlier release or Swift yet; repair or remove those drives, and repeat the command"
+            "do not start an earlier release or Swift yet; resolve that, and repeat the command"
         )
 
 
@@ -52,21 +53,29 @@ def lower_cluster(directory: ClusterDirectory) -> int:
     """Returns the number of databases that have been changed, once no drive of any node has the higher format."""
     if is_multi_node(directory) or lock.is_held(directory.run):
         _await_old_processes(ClusterMachines(directory))
-        return green.in_hub(partial(_through_servers, load_cluster(directory.etc)))
+        return lower_through_servers(load_cluster(directory.etc))
     drives = {ring: local_drives(directory, ring) for ring in _KINDS}
-    count = sum(lower_local_drives(directory.etc, ring, own) for ring, own in drives.items())
-    if missing := {str(drive): "it is missing" for own in drives.values() for drive in own if not drive.is_dir()}:
-        raise LoweringUnfinished(missing)
-    return count
+    results = [each for ring, own in drives.items() for each in lower_local_drives(directory.etc, ring, own)]
+    problems = {str(drive): "it is missing" for own in drives.values() for drive in own if not drive.is_dir()}
+    if any(each.uploads for each in results):
+        problems[THIS_MACHINE] = "it has open multipart uploads, for which it must be running"
+    if problems:
+        raise LoweringUnfinished(problems)
+    return sum(each.changed for each in results)
 
 
-def lower_local_drives(etc: Path, ring: str, drives: Iterable[Path]) -> int:
-    """Works like lower_cluster() for the accounts or the containers on drives of this machine."""
+def lower_through_servers(cluster: Cluster) -> int:
+    """Works like lower_cluster(), if no process with the higher format is running any more."""
+    return green.in_hub(partial(_through_servers, cluster))
+
+
+def lower_local_drives(etc: Path, ring: str, drives: Iterable[Path]) -> list[LoweredDrive]:
+    """Lowers the accounts or the containers on drives of this machine, without their servers."""
     power = load(etc / f"{ring}.ring.gz").part_power
 
-    def lower() -> int:
+    def lower() -> list[LoweredDrive]:
         with closing(Databases(_KINDS[ring], logging.getLogger("objstore.format"))) as databases:
-            return sum(lower_drive(databases, str(drive), power)[0] for drive in drives if drive.is_dir())
+            return [lower_drive(databases, str(drive), power) for drive in drives if drive.is_dir()]
 
     return green.in_hub(lower)
 
@@ -89,18 +98,19 @@ def _is_busy(state: EngineState) -> bool:
 
 
 def _through_servers(cluster: Cluster) -> int:
-    total = 0
+    total, uploads = 0, set[str]()
     with calling_as(identity_of(cluster)):
         drives = ClusterDrives(cluster, {}, {})
         with closing(drives.client):
             every = [drive for ring in _KINDS for drive in drives.of_ring(ring)]
             current = [drive for drive, can in drives.each(every, partial(_can_lower, drives)).items() if can]
             for _ in range(_PASSES_MAX):
-                counts = drives.each(current, partial(_lower, drives))
+                counts = drives.each(current, partial(_lower, drives, uploads))
                 total += sum(counts.values())
                 if not any(counts.values()):
                     break
-    problems = {drive.label: "it keeps getting more" for drive, count in counts.items() if count}
+        problems = mark_replacements(cluster, sorted(uploads)) if uploads else {}
+    problems |= {drive.label: "it keeps getting more" for drive, count in counts.items() if count}
     if problems := problems | {label: reason for label, reason in drives.silent.items() if reason != UNSUPPORTED}:
         raise LoweringUnfinished(problems)
     return total
@@ -114,10 +124,11 @@ def _can_lower(drives: ClusterDrives, drive: RingDrive) -> bool:
     return stored_format is not None
 
 
-def _lower(drives: ClusterDrives, drive: RingDrive) -> int:
+def _lower(drives: ClusterDrives, uploads: set[str], drive: RingDrive) -> int:
     total, after = 0, list[object]()
     while (result := drives.call(drive, CheckOperation.LOWER, after=after)) is not None:
         total, after = total + result[0], result[1]
+        uploads.update(result[2])
         if after is None:
             break
     return total

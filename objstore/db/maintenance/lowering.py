@@ -8,13 +8,19 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, suppress
 from itertools import islice
+from typing import NamedTuple
 
 from objstore.core.errors import Corrupt, NotFound
+from objstore.core.listing import after_prefix
+from objstore.core.names import RESERVED
 from objstore.core.part_power import partition_at
+from objstore.core.uploads import UploadState, is_native_id
 from objstore.db import losses, on_disk, second_copy
+from objstore.db.container import shards
+from objstore.db.container.broker import read_info
 from objstore.db.database import LOCK_TIMEOUT_S, Database, Databases
 from objstore.db.file_header import PageFormat
-from objstore.db.location import Location
+from objstore.db.location import CONTAINERS, Location
 from objstore.db.sql import Connection
 from objstore.runtime.disk.fs import Fs
 
@@ -22,6 +28,20 @@ Place = tuple[int, str, str]
 """The partition, the suffix and the hash of a database, by which on_disk.py orders those of a drive."""
 
 _LISTED_AT_ONCE = 500
+_NAMES = "SELECT name FROM object WHERE deleted = 0 AND name > ? AND name < ?"
+
+
+class LoweredDrive(NamedTuple):
+    """The result of lower_drive().
+
+    changed: The number of databases that still had the higher format.
+    after: The place at which the work has paused, or None if it is complete.
+    uploads: The records of open native uploads, as account/container/name. Only a proxy can lower these.
+    """
+
+    changed: int
+    after: Place | None
+    uploads: list[str]
 
 
 def lower_database(database: Database) -> bool:
@@ -42,27 +62,38 @@ def lower_database(database: Database) -> bool:
     return has_copy or has_checksums
 
 
+def _open_uploads(connection: Connection) -> list[str]:
+    prefix = UploadState.OPEN.prefix
+    names = [name for (name,) in connection.execute(_NAMES, (prefix, after_prefix(prefix))).fetchall()]
+    names = [name for name in names if is_native_id(name.rpartition(RESERVED)[2])]
+    return [f"{shards.root_of(read_info(connection))}/{name}" for name in names]
+
+
 def lower_drive(
     databases: Databases,
     drive: str,
     power: int,
     after: Sequence[object] = (),
     must_pause: Callable[[], bool] = lambda: False,
-) -> tuple[int, Place | None]:
-    """Lowers a drive's databases after a place. Returns how many needed that, and the place at which it has paused.
+) -> LoweredDrive:
+    """Lowers a drive's databases after a place.
 
     power: The ring's partition power, under which a database is restored that has only its second copy left.
     """
     count, datadir, threads = 0, databases.kind.datadir, databases.threads
+    uploads: list[str] = []
     while locations := threads.read(drive, _following, drive, datadir, tuple(after)):
         for location in locations:
-            count += lower_database(Database(databases, location, follows=True))
+            count += lower_database(database := Database(databases, location, follows=True))
+            with suppress(NotFound, Corrupt):
+                uploads += database.read(_open_uploads, fresh=False) if datadir == CONTAINERS else []
             after = _place(location)
             if must_pause():
-                return count, after
+                return LoweredDrive(count, after, uploads)
     for name in filter(on_disk.is_hash, threads.read(drive, second_copy.hashes, drive, datadir)):
         count += lower_database(databases.at(drive, str(partition_at(name, power)), name))
-    return count + threads.run(drive, second_copy.remove_all, databases.fs, drive, (datadir,)), None
+    count += threads.run(drive, second_copy.remove_all, databases.fs, drive, (datadir,))
+    return LoweredDrive(count, None, uploads)
 
 
 def _remove_copy(fs: Fs, location: Location) -> None:
