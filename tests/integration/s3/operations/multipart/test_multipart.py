@@ -226,7 +226,7 @@ def test_what_an_earlier_release_noted_has_every_part_asked_for(s3, bucket, uplo
 @pytest.mark.long
 def test_a_part_whose_replacement_cannot_be_noted_stays(s3, bucket, upload):
     upload.put(1, b"old!")
-    s3.swift.faults.append(fails("PUT", "again"))
+    s3.swift.faults.append(fails("POST", "\0open\0"))
     assert upload.put(1, b"new!").code == "ServiceUnavailable"
     s3.swift.faults.clear()
     assert upload.complete().status == 200
