@@ -13,9 +13,10 @@ from functools import partial
 
 from objstore.core.errors import BadRequest, Corrupt, NotFound
 from objstore.db import metadata as meta
+from objstore.db.connection import is_read_failure
 from objstore.db.container import broker as container
 from objstore.db.container import current
-from objstore.db.database import Database
+from objstore.db.database import Database, ReadFailed
 from objstore.db.live_copy import is_large
 from objstore.db.location import CONTAINERS
 from objstore.db.maintenance.audit import DatabaseAuditResult, audit, recount, shows_damage
@@ -73,7 +74,7 @@ class AuditOperations:
         found, until_s = [], self.server.clock.monotonic() + BUDGET_S
         for path in paths:
             result = DatabaseAuditResult()
-            with suppress(NotFound, FileNotFoundError, Corrupt):  # The next description shows a quarantine.
+            with suppress(NotFound, FileNotFoundError, Corrupt, ReadFailed):  # The next description shows these.
                 result = self._audit(self.database(device, path), is_thorough, repairs)
             found.append((result.damage, result.miscount))
             if self.server.clock.monotonic() > until_s:
@@ -127,6 +128,8 @@ class AuditOperations:
                 except sqlite3.Error as error:
                     if path not in database.files():
                         raise NotFound(location.hash) from error
+                    if repairs and is_read_failure(error):
+                        raise database.quarantine(path, str(error)) from error
                     return DatabaseAuditResult(damage=f"the file cannot be read: {error}")
                 if found.problem and repairs:
                     repair(database, path, found, has_peers=has_peers(self.server.ring))

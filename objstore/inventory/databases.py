@@ -1,6 +1,7 @@
 """The CHECK operations of the account server and the container server. See doc/formats/check.md.
 
-They read a database as a client's request does: pending rows are merged first, and a damaged file is quarantined.
+They read a database as a client's request does: pending rows are merged first, and a damaged file is quarantined. A
+replica with an unreadable block counts as missing, and INSPECT tells the two apart.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from objstore.db.account import broker as accounts
 from objstore.db.connection import read_transaction
 from objstore.db.container import shards
 from objstore.db.container.broker import SHARDED, SHARDING, ContainerBroker
-from objstore.db.database import Database
+from objstore.db.database import Database, ReadFailed
 from objstore.db.location import ACCOUNTS, Location
 from objstore.db.sql import Connection
 from objstore.dbserver.server import DatabaseServer
@@ -117,7 +118,7 @@ class _DatabaseReader:
             require_valid_settings(database)
             losses.inspect(database)
             return _account(database) if database.location.datadir == ACCOUNTS else _container(database)
-        except (NotFound, Corrupt):
+        except (NotFound, Corrupt, ReadFailed):
             return None
 
     def _page(self, database: Database, first: str, end: str | None, limit: int) -> RowPage | None:
@@ -128,7 +129,7 @@ class _DatabaseReader:
             for path in retiring:  # While Swift shards a container, both files have rows.
                 with suppress(NotFound):
                     found += database.read(read, path=path, fresh=False)
-        except (NotFound, Corrupt):
+        except (NotFound, Corrupt, ReadFailed):
             return None
         found.sort(key=lambda row: row[:4])
         if len(found) <= limit:

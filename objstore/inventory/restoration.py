@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
-from objstore.core.errors import BadRequest
+from objstore.core.errors import BadRequest, Corrupt, NotFound
 from objstore.core.listing import Selection
 from objstore.core.part_power import partition_at
 from objstore.core.timestamp import InvalidTimestamp, Timestamp, decode, mark_of, with_mark
@@ -19,7 +19,7 @@ from objstore.db.container.broker import ContainerBroker, new_replica_id
 from objstore.db.container.schema import INFO_COLUMNS
 from objstore.db.container.shard_files import initialize_shard
 from objstore.db.damage import Loss, marker_name
-from objstore.db.database import Database
+from objstore.db.database import Database, ReadFailed
 from objstore.db.location import ACCOUNTS
 from objstore.db.merge import ObjectRow
 from objstore.db.salvage import Value, quarantined_files, single_rows
@@ -62,11 +62,23 @@ class DatabaseRestoration:
             found.append(list(map(_times_of, rows)))
         return found
 
-    def inspect(self, device: str, hash_hex: str) -> Mapping[str, int]:
-        """Restores a replica's settings from their second copy if it needs them, and returns its markers' times."""
-        database = self._at(device, hash_hex)
-        losses.inspect(database)
-        return losses.marker_times(database)
+    def inspect(self, device: str, hash_hex: str, reads: bool, repairs: bool) -> tuple[Mapping[str, int], bool]:
+        """Restores a replica's settings if they are lost. Returns its markers' times, and whether it is unreadable.
+
+        reads: Reads all pages, and not only those of the settings.
+        repairs: Quarantines an unreadable file. No server does that by itself, because the error may pass.
+        """
+        database, statement = self._at(device, hash_hex), "PRAGMA quick_check" if reads else "PRAGMA schema_version"
+        try:
+            with suppress(NotFound, Corrupt):
+                database.read(lambda connection: connection.execute(statement).fetchall(), fresh=False)
+            losses.inspect(database)
+        except ReadFailed as error:
+            if not repairs:
+                return losses.marker_times(database), True
+            database.quarantine(database.current() or database.location.new_path, str(error))
+            losses.inspect(database)
+        return losses.marker_times(database), False
 
     def end_loss(self, device: str, hash_hex: str, times: Mapping[str, int] | None) -> bool:
         """Ends a replica's markers, unless it has had another loss since inspect() returned these times."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import errno
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain, repeat
@@ -20,6 +19,7 @@ from objstore.object.context import ObjectContext
 from objstore.object.passes.audit.reading import READ_AT_ONCE_BYTES, ChecksumReader
 from objstore.object.updates.stored_row import row_of
 from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.errors import is_read_error
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress, is_hash
 from objstore.storage.census import DriveCensus
@@ -35,8 +35,6 @@ from objstore.wire.replication.records import ReplicatedRecord
 _OBJECTS_PER_CALL = 250
 _CHUNK_BYTES = 1 << 20
 _READ_ERRORS = (OSError, InsufficientStorage)
-_BLOCK_ERRNOS = (errno.EIO, errno.EBADMSG)
-"""A bad sector, and the file system's own checksums."""
 
 Item = Sequence[Any]
 """An object's hash, the timestamp of its data, and the index of its fragment or None."""
@@ -199,10 +197,9 @@ def _until_read_error(packed: PackedObjects, power: int, items: Sequence[Item]) 
 
 def _read_problem(error: Exception) -> str:
     """Describes the error of an unreadable block, which concerns only its object. Raises any other error."""
-    cause = error if isinstance(error, OSError) else error.__cause__
-    if not isinstance(cause, OSError) or cause.errno not in _BLOCK_ERRNOS:
+    if not is_read_error(error):
         raise error
-    return f"a block cannot be read: {cause.strerror}"
+    return "a block cannot be read"
 
 
 def _advance(reader: ChecksumReader) -> str | None:

@@ -30,7 +30,13 @@ def find_damaged_listings(context: CheckContext) -> Iterator[StepProgress]:
     context.state.scans_drives = not context.options.bucket or bool(needs_objects)
 
 
-def note_damaged_listings(context: CheckContext) -> None:
+def find_new_damage(context: CheckContext) -> Iterator[StepProgress]:
+    """Finds the databases that the verification has quarantined. Only the next check can rebuild them."""
+    yield from scan_markers(context)
+    note_damaged_listings(context, is_late=True)
+
+
+def note_damaged_listings(context: CheckContext, *, is_late: bool = False) -> None:
     """Fills the table `damaged_listings`, and suspects these databases."""
     spool = context.spool
     has_markers = spool.value(f"SELECT 1 FROM markers WHERE NOT ({OF_OBJECTS})") is not None
@@ -38,13 +44,13 @@ def note_damaged_listings(context: CheckContext) -> None:
         hash_hex = context.drives.hash_of(path)
         is_marked = has_markers and spool.run("UPDATE markers SET path = ? WHERE hash = ?", path, hash_hex)
         if is_marked or (is_expected and not context.scanned(path).replicas):
-            _note(context, path, root)
+            note_damaged_listing(context, path, root)
     for datadir, hash_hex in list(spool.rows(_NAMELESS)):
         if (found := salvaged_settings(context, datadir, hash_hex)) is not None:
             spool.run("UPDATE markers SET path = ? WHERE hash = ?", found.path, hash_hex)
-            _note(context, found.path, found.path)
+            note_damaged_listing(context, found.path, found.path)
     for (path,) in list(spool.rows("SELECT path FROM damaged_listings WHERE marker_times IS NULL")):
-        _inspect(context, path)
+        _inspect(context, path, is_late=is_late)
 
 
 def suspect_markers(context: CheckContext) -> None:
@@ -57,22 +63,27 @@ def suspect_markers(context: CheckContext) -> None:
             spool.suspect(SuspectKind.OBJECT, hash_hex, path, reads=True)
 
 
-def _note(context: CheckContext, path: str, root: str) -> None:
+def note_damaged_listing(context: CheckContext, path: str, root: str) -> None:
+    if context.spool.value("SELECT 1 FROM damaged_listings WHERE path = ? AND ? IN (root, path)", path, root):
+        return
     if context.options.covers(*subject_of(root)[:2]) and ("/" in path or not context.options.bucket):
-        statement = (
-            "INSERT INTO damaged_listings VALUES (?, ?, NULL) ON CONFLICT (path) DO UPDATE SET root = excluded.root"
-        )
-        context.spool.run(f"{statement} WHERE root = path", path, root)
+        statement = "INSERT INTO damaged_listings (path, root) VALUES (?1, ?2) ON CONFLICT (path) DO UPDATE"
+        context.spool.run(f"{statement} SET root = ?2 WHERE root = path", path, root)
         context.spool.suspect(_kind_of(datadir_of(database_ring(path))), context.drives.hash_of(path), path)
 
 
-def _inspect(context: CheckContext, path: str) -> None:
+def _inspect(context: CheckContext, path: str, *, is_late: bool) -> None:
     """Lets the drives restore the settings from their second copies, and notes what they have then."""
     drives, spool = context.drives, context.spool
     asked = filter(drives.knows_markers, drives.of_ring(database_ring(path)))
-    times = drives.each(asked, partial(drives.call, operation=CheckOperation.INSPECT, hash_hex=drives.hash_of(path)))
-    by_label = json.dumps({drive.label: each for drive, each in times.items() if each})
-    spool.run("UPDATE damaged_listings SET marker_times = ? WHERE path = ?", by_label, path)
+    hash_hex, repairs = drives.hash_of(path), context.options.repairs
+    reads = spool.value("SELECT 1 FROM markers WHERE hash = ?", hash_hex) is None
+    call = partial(drives.call, operation=CheckOperation.INSPECT, hash_hex=hash_hex, reads=reads, repairs=repairs)
+    found = drives.each(asked, call)
+    times = {drive.label: own for drive, (own, _) in found.items() if own and not is_late}
+    unreadable = [drive.label for drive, (_, is_unreadable) in found.items() if is_unreadable]
+    statement = "UPDATE damaged_listings SET marker_times = ?, unreadable = ? WHERE path = ?"
+    spool.run(statement, json.dumps(times), json.dumps(unreadable), path)
     replicas = context.listings.states([path])[path].replicas
     rows = ((path, json.dumps(drive), json.dumps(each)) for drive, each in replicas.items())
     spool.run_many("INSERT OR REPLACE INTO replicas VALUES (?, ?, ?)", rows)

@@ -94,6 +94,12 @@ class _DamagedListing:
     markers: Sequence[DriveMarkers]
 
     def finding(self) -> CheckFinding | None:
+        query = "SELECT unreadable FROM damaged_listings WHERE path = ?"
+        if labels := json.loads(self.context.spool.value(query, self.listing.path)):
+            others = [each for each in self.listing.replicas if each.label not in labels]
+            kind = FindingKind.CORRUPT_COPY if others else FindingKind.INCOMPLETE_LISTING
+            # With --repair, the scan has already quarantined such a file, so this repair is only announced.
+            return replace(self._finding(kind, "a block of it cannot be read"), drives=labels, repair=lambda: None)
         if not self.listing.replicas:
             return self._without_replicas()
         return self._with_replicas() if self.markers else None

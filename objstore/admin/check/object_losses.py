@@ -31,7 +31,7 @@ _UNREADABLE = (FindingKind.LOST, FindingKind.CORRUPT, FindingKind.UNREACHABLE)
 _OF_ROWS = (FindingKind.UNLISTED, FindingKind.OUTDATED_ROW)
 _OF_COPIES = (FindingKind.MISSING_COPY, FindingKind.OUTDATED_COPY)
 _WRITE_NAMES = {DATA: "its last write", META: "the last change of its metadata", TOMBSTONE: "its deletion"}
-_ROUNDS_MAX = 3
+_ROUNDS_MAX = 5
 """A replicator can bring a copy, a row or a marker back to one drive while the next one is being cleared."""
 
 
@@ -58,7 +58,7 @@ def with_markers(context: CheckContext, facts: ObjectFacts, findings: Sequence[C
 
 def loss_of_dependent(context: CheckContext, facts: ObjectFacts) -> AcceptableLoss | None:
     """Offers to give up an intact object that cannot be read because it needs a lost one."""
-    return None if context.drives.has_stale_drives() else _loss(context, facts, is_unusable=True)
+    return None if context.drives.has_stale_drives() else _loss(context, facts, is_unusable=True, is_dependent=True)
 
 
 def _lost_writes(facts: ObjectFacts) -> list[MarkedWrite]:
@@ -163,7 +163,9 @@ def _timestamp_of(state: ObjectCopies | None) -> str:
 # Acceptance
 
 
-def _loss(context: CheckContext, facts: ObjectFacts, *, is_unusable: bool) -> AcceptableLoss | None:
+def _loss(
+    context: CheckContext, facts: ObjectFacts, *, is_unusable: bool, is_dependent: bool = False
+) -> AcceptableLoss | None:
     """is_unusable: Whether the newest data on the drives is given up too."""
     if context.options.bucket and not facts.path:
         return None
@@ -173,7 +175,7 @@ def _loss(context: CheckContext, facts: ObjectFacts, *, is_unusable: bool) -> Ac
     given_up = _timestamp_of(state) if is_unusable else ""
     is_body_lost = is_unusable or not lost or any(each.kind == DATA for each in lost)
     text = consequence_of(context, facts, DATA if is_body_lost else lost[-1].kind, _remaining(state, given_up))
-    return AcceptableLoss(text, f"{until} {given_up}", partial(_accept, context, facts, until, given_up))
+    return AcceptableLoss(text, f"{until} {given_up}", partial(_accept, context, facts, until, given_up * is_dependent))
 
 
 def _remaining(state: ObjectCopies | None, given_up: str) -> ObjectCopies | None:
@@ -184,15 +186,19 @@ def _remaining(state: ObjectCopies | None, given_up: str) -> ObjectCopies | None
     return state if state is not None and state.is_live and state.is_readable else None
 
 
-def _accept(context: CheckContext, facts: ObjectFacts, until: str, given_up: str) -> None:
+def _accept(context: CheckContext, facts: ObjectFacts, until: str, dependent: str) -> None:
+    """dependent: The timestamp of an intact write that is given up too, or "".
+
+    If only a POST was corrupt, its drive keeps the body. The POST's new marker then needs an acceptance of its own.
+    """
     drives = context.drives
     for number in range(_ROUNDS_MAX):
-        (facts,) = read_facts(context, {facts.hash_hex: facts.path})
+        (facts,) = read_facts(context, {facts.hash_hex: facts.path}, [facts.hash_hex])
         state, markers = facts.state, _markers_until(facts, until)
         if drives.silent:
             return
         if state is not None and state.is_live and state.timestamp <= until:
-            if state.timestamp == given_up or not state.is_readable:
+            if state.timestamp == dependent or not state.is_readable:
                 for drive, index in state.holders.items():
                     item = state.hash_hex, state.timestamp, index
                     drives.call(drive, CheckOperation.SET_ASIDE, policy=state.policy.index, item=item)

@@ -15,7 +15,7 @@ from objstore import __version__
 from objstore.admin.check import scan
 from objstore.admin.check.comparison import compare
 from objstore.admin.check.context import CheckContext, StepProgress
-from objstore.admin.check.damaged_listings import find_damaged_listings
+from objstore.admin.check.damaged_listings import find_damaged_listings, find_new_damage
 from objstore.admin.check.drives import ClusterDrives, NodeNames
 from objstore.admin.check.markers import scan_markers
 from objstore.admin.check.options import CheckOptions
@@ -42,6 +42,7 @@ STEPS: tuple[tuple[str, Callable[[CheckContext], Iterator[StepProgress]]], ...] 
     ("measuring the drives", scan.scan_files),
     ("comparing the references", compare),
     ("verifying the suspects", partial(verify, kinds=(SuspectKind.LISTING, SuspectKind.OBJECT))),
+    ("finding new damage", find_new_damage),
     ("verifying damaged listings", partial(verify, kinds=(SuspectKind.DAMAGED_CONTAINER, SuspectKind.DAMAGED_ACCOUNT))),
     ("verifying unused data", partial(verify, kinds=(SuspectKind.UNUSED,))),
     ("summing up", record_the_rest),

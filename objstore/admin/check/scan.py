@@ -14,6 +14,7 @@ from typing import Any
 from objstore.admin.check.contents import audit_replicas, compare_with_row, row_digest
 from objstore.admin.check.context import CheckContext, StepProgress
 from objstore.admin.check.copies import ObjectCopies, describe, look_up, merged_holdings
+from objstore.admin.check.damaged_listings import note_damaged_listing
 from objstore.admin.check.deletions import note_queue_entries
 from objstore.admin.check.drives import ACCOUNT_RING, CONTAINER_RING, RingDrive
 from objstore.admin.check.listings import ListingState, ReplicaRows, merged_rows
@@ -133,6 +134,8 @@ def _read_page(context: CheckContext, listing: ListingState, first: str) -> tupl
     rows, following = context.listings.page(listing.path, replicas, first, None)
     if len(rows) < len(replicas):
         context.spool.suspect(SuspectKind.LISTING, listing.path)
+        if not context.drives.silent:
+            note_damaged_listing(context, listing.path, listing.root)
     return rows, following
 
 

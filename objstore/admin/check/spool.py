@@ -37,7 +37,7 @@ CREATE INDEX IF NOT EXISTS markers_by_path ON markers (path);
 CREATE INDEX IF NOT EXISTS markers_by_drive ON markers (datadir, drive);
 CREATE TABLE IF NOT EXISTS used_containers (
     path TEXT, policy INTEGER, object_count INTEGER, PRIMARY KEY (path, policy));
-CREATE TABLE IF NOT EXISTS damaged_listings (path TEXT PRIMARY KEY, root TEXT, marker_times TEXT);
+CREATE TABLE IF NOT EXISTS damaged_listings (path TEXT PRIMARY KEY, root TEXT, marker_times TEXT, unreadable TEXT);
 CREATE TABLE IF NOT EXISTS losses (
     kind INTEGER, key TEXT, path TEXT, reads INTEGER, identity TEXT, is_dependent INTEGER);
 CREATE TABLE IF NOT EXISTS findings (

@@ -13,7 +13,7 @@ from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NameCo
 from objstore.core.hashing import HashSecrets
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.checksum import crc32c
-from objstore.runtime.disk.errors import disk_errors
+from objstore.runtime.disk.errors import disk_errors, is_read_error
 from objstore.storage.address import ObjectAddress, is_partition
 from objstore.storage.body import BodyInMemory, StoredBody
 from objstore.storage.engine import Absent, StoredObject
@@ -249,6 +249,10 @@ class PolicyDrive:
                 try:
                     consistently(partial(self.look, address), partial(_verify, name=name))
                 except DamagedObject:
+                    damaged.append(name)
+                except OSError as error:
+                    if not is_read_error(error):
+                        raise
                     damaged.append(name)
         return self.remove(address, lambda live: damaged, is_damaged=True) if damaged else None
 
