@@ -74,14 +74,14 @@ def test_databases_of_an_account_are_lost_or_damaged_one_after_the_other(scene, 
 
 @pytest.mark.long
 @pytest.mark.parametrize("damage", DAMAGES, ids=lambda each: each.__name__)
-def test_two_of_three_databases_of_a_container_are_lost_or_damaged(scene, damage):
+def test_two_databases_of_a_container_are_lost_or_damaged_one_after_the_other(scene, damage):
     name = f"two-{damage.__name__}"
     fill(scene, name)
     scene.heal()
     for file in databases(scene, "container", name)[1:]:
         damage(file)
-    scene.ledger.put(name, "after", b"after")
-    scene.heal()
+        scene.ledger.put(name, f"after-{file.parts[-6]}", b"after")
+        scene.heal()
 
 
 @pytest.mark.long

@@ -209,7 +209,7 @@ def _damage(cluster: Cluster, disks: Disks) -> None:
     (file,) = Path(place.path).glob(f"containers/{limited.partition}/*/{limited.hash}/{limited.hash}.db")
     file.write_bytes(b"no database" * 1000)
     target = f"/{place.device}/{limited.partition}/AUTH_admin/limited"
-    assert cluster.ask("GET", target, address=place.address).status == 404
+    assert cluster.ask("GET", target, address=place.address).status in (404, 503)  # Before 0.6, it was 404.
 
 
 def _with_a_node_down(cluster: Cluster, owner: Owner) -> None:

@@ -26,6 +26,7 @@ from objstore.account.app import app_factory as account_factory
 from objstore.container import account_update
 from objstore.container.app import app_factory as container_factory
 from objstore.core.errors import DomainError
+from objstore.db import second_copy
 from objstore.http.server.listener import Server
 from objstore.http.wsgi.response import plain
 from objstore.http.wsgi.subrequest import BytesInput, IteratorInput, call
@@ -274,6 +275,7 @@ class Away:
     def __init__(self, nodes, number, kind="objects"):
         self._objects = nodes.device_root(number) / f"sd{number}" / kind
         self._kept = self._objects.with_name("kept")
+        self._kind = kind
 
     def __enter__(self):
         if self._objects.exists():
@@ -295,6 +297,12 @@ class Away:
             shutil.rmtree(missed, ignore_errors=True)
         if self._kept.exists():
             self._kept.rename(self._objects)
+        forget_settings(self._objects.parent, self._kind)
+
+
+def forget_settings(drive, datadir):
+    """Removes the second copies of a drive's settings, so that its missing or older databases do not count as lost."""
+    shutil.rmtree(drive / second_copy.DIRECTORY / datadir, ignore_errors=True)
 
 
 def eventually(condition, what, patience_s=20.0):

@@ -15,7 +15,7 @@ from objstore.replication.backfill import Backfill
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.fs import Fs
-from tests.support.storage_nodes import FILES, Away, StorageNodes
+from tests.support.storage_nodes import FILES, Away, StorageNodes, forget_settings
 
 pytestmark = pytest.mark.usefixtures("low_threshold")
 
@@ -48,6 +48,7 @@ def lose(nodes, number, kind):
     """Its drive is emptied, as far as this kind goes."""
     drive = nodes.device_root(number) / f"sd{number}"
     shutil.rmtree(drive / f"{kind}s", ignore_errors=True)
+    forget_settings(drive, f"{kind}s")
     mark_stale(Fs(), drive)
 
 

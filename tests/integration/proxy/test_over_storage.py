@@ -12,7 +12,7 @@ from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import call
 from objstore.runtime import green
 from tests.support.pipeline import make_environ
-from tests.support.storage_nodes import FILES, StorageNodes, eventually
+from tests.support.storage_nodes import FILES, StorageNodes, eventually, forget_settings
 
 BIG = bytes(range(251)) * 5000
 FAST = {"post_quorum_timeout": "0.05", "lend_timeout": "0.1", "concurrency_timeout": "0.05", "conn_timeout": "0.2"}
@@ -724,6 +724,7 @@ def test_a_container_can_be_made_while_most_primaries_of_its_account_are_new_and
     assert proxy.put("/v1/AUTH_moved/first").status == 201
     services = proxy.app._services
     for node in services.account_place("AUTH_moved").primaries[1:]:
-        shutil.rmtree(nodes.device_root(node.id) / f"sd{node.id}" / "accounts")
+        shutil.rmtree((drive := nodes.device_root(node.id) / f"sd{node.id}") / "accounts")
+        forget_settings(drive, "accounts")
     assert proxy.put("/v1/AUTH_moved/second").status in (201, 202)
     assert [row["name"] for row in json.loads(proxy.get("/v1/AUTH_moved/second").body)] == []

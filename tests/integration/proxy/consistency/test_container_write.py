@@ -6,6 +6,7 @@ import pytest
 
 from objstore.core.errors import InsufficientStorage
 from objstore.runtime.disk.devices import Devices
+from tests.support.storage_nodes import forget_settings
 
 ACCOUNT = "/v1/AUTH_a"
 CHANGES = [("PUT", "new", 201, ["c", "new"]), ("DELETE", "c", 204, [])]
@@ -77,6 +78,7 @@ def test_a_container_that_was_made_is_not_404_because_servers_lack_its_account(s
     for number in primaries[1:]:
         accounts = strong_nodes.device_root(number) / f"sd{number}" / "accounts"
         accounts.rename(accounts.with_name("lost"))
+        forget_settings(accounts.parent, "accounts")
     assert proxy.put(f"{ACCOUNT}/new").status == 201
     strong_nodes.unplug(primaries[0])
     assert "new" in [row["name"] for row in json.loads(machines[1].get(ACCOUNT).body)]
