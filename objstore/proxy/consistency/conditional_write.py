@@ -199,7 +199,7 @@ class PromisedWrite(ABC):
             round_s = green.monotonic() - started_s
             if outcome is PromiseOutcome.GIVEN:
                 if self._supersedes_unsettled(stamp):
-                    return self._promised(stamp, started_s)
+                    return self._promised_attempt(stamp, started_s)
                 self._withdraw(stamp)
                 if (fixed is not None or is_post) and not self._resolve():  # A new timestamp would supersede it.
                     break
@@ -213,7 +213,7 @@ class PromisedWrite(ABC):
             green.sleep(backoff_s(retry_count, round_s))
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
 
-    def _promised(self, stamp: Timestamp, started_s: float) -> WriteAttempt | Response:
+    def _promised_attempt(self, stamp: Timestamp, started_s: float) -> WriteAttempt | Response:
         """Returns the attempt that has its promises, unless a filter protects the in-doubt write that it supersedes."""
         if self._unsettled.is_set() and isinstance(check := self._request.environ.get(CONDITION), OverwriteCondition):
             if (refusal := check.before_superseding(self._unsettled)) is not None:
@@ -306,7 +306,7 @@ class ConditionalWrite(PromisedWrite):
         self._unsettled, self._has_read = promises.unsettled, False
         if outcome is PromiseOutcome.GIVEN:
             if self._supersedes_unsettled(stamp):
-                return self._promised(stamp, read.started_s)
+                return self._promised_attempt(stamp, read.started_s)
             self._withdraw(stamp)
         return None
 
