@@ -11,7 +11,7 @@ from contextlib import AbstractContextManager
 from pathlib import Path
 
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.recovery.etc_checksums import require_intact
+from objstore.cluster.etc_checksums import require_intact
 from objstore.config.factories import parse_use
 from objstore.config.inifile import IniEntry, read_ini
 from objstore.core.text_files import decoded

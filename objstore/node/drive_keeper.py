@@ -24,13 +24,13 @@ from pathlib import Path
 from objstore.admin.reports.progress_monitor import ProgressMonitor
 from objstore.admin.users.access_key_file import AccessKeyFile
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.etc_checksums import MISSING, DamagedFile, damaged_files, record_checksums
 from objstore.cluster.formation.secret import read_key
 from objstore.cluster.health.preflight import ring_problems
 from objstore.cluster.local.identity import inspecting_guards
 from objstore.cluster.local.servers import read_servers, recon_directories
 from objstore.cluster.recovery.drive_copies import CopyWriter, EtcSnapshot
 from objstore.cluster.recovery.drive_places import node_places, remember_links
-from objstore.cluster.recovery.etc_checksums import MISSING, DamagedFile, damaged_files, record_checksums
 from objstore.cluster.recovery.etc_files import EtcSignature, NotCopied, signature_of
 from objstore.cluster.recovery.etc_repair import restore_files
 from objstore.cluster.recovery.recovery_key import FILE_NAME as RECOVERY_KEY

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from objstore.cluster.recovery.etc_checksums import require_intact
+from objstore.cluster.etc_checksums import require_intact
 from objstore.config.inifile import DEFAULT, IniEntry, IniFile, read_ini
 from objstore.core.text_files import decoded
 from objstore.runtime.disk.fs import Fs

@@ -14,10 +14,10 @@ from objstore.cli.cluster.options.peers import SECRET_VARIABLE, given_secret
 from objstore.cli.environment import secret
 from objstore.cli.terminal import CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.etc_checksums import damaged_files
 from objstore.cluster.formation.secret import PeerKey
 from objstore.cluster.recovery import drive_places, restore
 from objstore.cluster.recovery.drive_copies import EtcSnapshot, GenerationRecord, read_record, write_record
-from objstore.cluster.recovery.etc_checksums import damaged_files
 from objstore.cluster.recovery.recovery_key import create_recovery_key, read_recovery_key, recovery_secret
 from objstore.cluster.recovery.restore import WrongSecret
 from objstore.cluster.recovery.sealed_copy import SealingSecret

@@ -23,9 +23,9 @@ from objstore.cli.cluster.options.initial_buckets import BucketCreation, Initial
 from objstore.cli.cluster.ring_changes import as_command_errors
 from objstore.cli.terminal import EX_CONFIG, OK, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.etc_checksums import damaged_files
 from objstore.cluster.local.servers import ServerFile
 from objstore.cluster.rebalance.coordinator import RingCoordinator
-from objstore.cluster.recovery.etc_checksums import damaged_files
 from objstore.cluster.setup import addresses, console_file, linked_drives
 from objstore.cluster.setup.init import InitError, check_directory
 from objstore.cluster.state.members import MembersError

@@ -17,7 +17,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from objstore.cluster.recovery.etc_checksums import require_intact
+from objstore.cluster.etc_checksums import require_intact
 from objstore.cluster.state.ring_manifest import (
     BUILDER_SUFFIX,
     FILE_MODE,

@@ -2,8 +2,7 @@
 
     sealed_copy    the format of a copy, and the secrets that open it
     etc_files      the files that a copy contains
-    etc_checksums  the record that tells damage to these files from an edit
-    etc_repair     the replacement of damaged files with their copies
+    etc_repair     the replacement of damaged files (cluster/etc_checksums.py) with their copies
     drive_copies   the generations of the copies, and their writer
     survey         what is found at the paths of drives
     drive_places   the assignment of these drives to the names in the rings

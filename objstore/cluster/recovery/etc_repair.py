@@ -1,4 +1,4 @@
-"""Restores the damaged files of DIR/etc (etc_checksums.py) from the copies on the drives.
+"""Restores the damaged files of DIR/etc (cluster/etc_checksums.py) from the copies on the drives.
 
 Any copy serves if it has the content with the recorded checksum. The damaged file is kept in DIR/etc.damaged-<time>.
 """
@@ -14,8 +14,8 @@ from functools import partial
 from pathlib import Path
 
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.etc_checksums import RECORD_FILE, DamagedFile, digest_of
 from objstore.cluster.recovery.drive_places import node_places
-from objstore.cluster.recovery.etc_checksums import RECORD_FILE, DamagedFile, digest_of
 from objstore.cluster.recovery.etc_files import contents_of
 from objstore.cluster.recovery.sealed_copy import SealedCopy, SealingSecret, UnusableCopy, read_copy
 from objstore.config.errors import ConfigError

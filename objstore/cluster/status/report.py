@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 
 from objstore.cluster.configuration.agreement import config_problems, local_summary
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.etc_checksums import damaged_files
 from objstore.cluster.health.diagnosis import RequestImpact, cause_indexes, health_fields, request_impact
 from objstore.cluster.health.known_losses import read_losses
 from objstore.cluster.health.rules import (
@@ -29,7 +30,6 @@ from objstore.cluster.health.rules import (
     sharding_problem,
 )
 from objstore.cluster.local.servers import recon_directories
-from objstore.cluster.recovery.etc_checksums import damaged_files
 from objstore.cluster.status.collect import ProbedDrives, gather, load_rings_in
 from objstore.cluster.status.consistency import consistency
 from objstore.cluster.status.damage import damage_problems

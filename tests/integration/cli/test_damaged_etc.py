@@ -11,7 +11,7 @@ import pytest
 from objstore.admin.section_file import SectionFile
 from objstore.admin.site.identities import ConfigurationItem
 from objstore.cli.terminal import CommandError
-from objstore.cluster.recovery.etc_checksums import RECORD_FILE
+from objstore.cluster.etc_checksums import RECORD_FILE
 from objstore.cluster.recovery.sealed_copy import read_copy
 from objstore.cluster.status.report import cluster_status
 from objstore.ring.identity.drive_label import COPY_PATH

@@ -11,9 +11,9 @@ from objstore.cli.cluster.credentials import main_user, pairs_of
 from objstore.cli.cluster.options import owner_key
 from objstore.cli.terminal import CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.etc_checksums import RECORD_FILE
 from objstore.cluster.local.identity import drive_guard
 from objstore.cluster.recovery.drive_places import node_places
-from objstore.cluster.recovery.etc_checksums import RECORD_FILE
 from objstore.cluster.recovery.recovery_key import read_recovery_key
 from objstore.cluster.recovery.sealed_copy import read_copy
 from objstore.config.cluster import load_cluster

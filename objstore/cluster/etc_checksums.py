@@ -16,16 +16,15 @@ import errno
 import json
 import math
 import stat
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from hashlib import sha256
 from pathlib import Path
 from typing import NamedTuple
 
-from objstore.cluster.recovery.etc_files import GENERATION_FILE, EtcSignature
 from objstore.runtime.disk.fs import Fs
 
-RECORD_FILE = f"{GENERATION_FILE}.files"
-"""Every release leaves a name with this prefix out of its copies."""
+RECORD_FILE = ".generation.files"
+"""Every release leaves a name that begins with .generation out of its copies."""
 MISSING = "is missing"
 _CHANGED = "is damaged (its content has changed, but not its modification time)"
 _UNREADABLE = "is damaged (it cannot be read)"
@@ -52,10 +51,10 @@ class DamagedFile(NamedTuple):
         return f"{etc / self.name} {self.symptom}"
 
 
-def record_checksums(etc: Path, signature: EtcSignature, fs: Fs) -> None:
-    """Records the files of a signature as intact. Raises OSError."""
+def record_checksums(etc: Path, names: Iterable[str], fs: Fs) -> None:
+    """Records the files among these paths as intact. Raises OSError."""
     files = {}
-    for name in sorted(name for name, (_, mode, *_) in signature.items() if stat.S_ISREG(mode)):
+    for name in sorted(name for name in names if (etc / name).is_file()):
         # In this order, an edit in between leaves an outdated time, and so does not look like damage.
         status, digest = (etc / name).stat(), digest_of((etc / name).read_bytes())
         files[name] = RecordedFile(digest, status.st_mtime_ns, status.st_ino, stat.S_IMODE(status.st_mode))
