@@ -72,10 +72,17 @@ def test_several_ranges_are_continued(replicas, size):
 
 def test_the_response_is_cut_before_a_block_that_is_damaged_everywhere(replicas):
     for file in replicas.files:
-        flip_bit(file, BAD)
+        flip_bit(file, len(BODY) - 1)
     response, received = replicas.proxy.open("GET", replicas.path), bytearray()
     with pytest.raises(BodyLost):
         for piece in response.body:
             received += piece
     response.close()
-    assert BODY[:BAD].startswith(received)
+    assert BODY[:-1].startswith(received)
+
+
+def test_a_read_fails_with_the_cause_if_its_first_block_is_damaged_everywhere(replicas):
+    for file in replicas.files:
+        flip_bit(file, 0)
+    for answer in (replicas.get(), replicas.get()):
+        assert answer.status == 503 and b"damaged" in answer.body

@@ -91,7 +91,7 @@ def test_threat_wrong_bytes_a_small_damaged_object_is_never_answered(node, damag
         as_swift(data_file(node))
     damage(data_file(node))
     answer = node.call("GET", PATH)
-    assert answer.status == 503 and "x-backend-timestamp" not in answer.headers
+    assert answer.status == 503 and "x-backend-objstore-damaged" in answer.headers
     assert is_quarantined(node)
 
 
@@ -104,7 +104,7 @@ def test_threat_wrong_bytes_no_range_of_a_small_damaged_object_is_answered(node,
     flip(-1)(data_file(node))
     answer = node.call("GET", PATH, {"range": wanted})
     assert answer.status == 503
-    assert "x-backend-timestamp" not in answer.headers
+    assert "x-backend-objstore-damaged" in answer.headers
     assert is_quarantined(node)
 
 

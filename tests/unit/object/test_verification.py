@@ -103,7 +103,7 @@ def test_a_body_in_memory_is_verified(tmp_path, size):
     (record,) = engine.drive("sdb1").find(node.address(PATH)).files.values()
     record.content = bytes(size)
     assert sent(get(node, 5, 9)) == b""
-    assert node.call("HEAD", PATH).status == 503
+    assert node.call("HEAD", PATH).status == 404
 
 
 @pytest.mark.parametrize("seed", range(3))
