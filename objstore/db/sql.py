@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from itertools import islice
 from typing import Any, NoReturn, Self
+from urllib.parse import quote
 
 import apsw
 import apsw.sqlite_extra
@@ -33,6 +34,7 @@ LIBRARY_PARENT = os.path.dirname(os.path.dirname(apsw.__file__))
 
 _MODES = {
     "ro": apsw.SQLITE_OPEN_READONLY,
+    "immutable": apsw.SQLITE_OPEN_READONLY,
     "rw": apsw.SQLITE_OPEN_READWRITE,
     "rwc": apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE,
 }
@@ -57,7 +59,7 @@ with closing(apsw.Connection(":memory:")) as _loader:
 class Connection:
     """A connection in autocommit mode, which any thread may use, one at a time.
 
-    mode: "ro", "rw", or "rwc" to create a missing file.
+    mode: "ro", "rw", "rwc" to create a missing file, or "immutable" to read without locks and without a journal.
     timeout_s: How long a statement waits for a lock.
     """
 
@@ -67,8 +69,9 @@ class Connection:
         self._reserved_bytes: int | None = None
         name = os.fspath(path)
         name = f"./{name}" if name.startswith("file:") else name  # URIs are allowed only for VACUUM INTO.
+        location = f"file:{quote(name)}?immutable=1" if mode == "immutable" else name
         try:
-            self._native = apsw.Connection(name, _MODES[mode] | apsw.SQLITE_OPEN_URI, _VFS)
+            self._native = apsw.Connection(location, _MODES[mode] | apsw.SQLITE_OPEN_URI, _VFS)
         except apsw.Error as error:
             raise _translated(error) from None
         try:

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import sqlite3
 from contextlib import closing
 from hashlib import md5
 from pathlib import Path
 
 import pytest
 
+from objstore.db.sql import Connection
 from objstore.proxy.write import body_budget, local_staging
 from objstore.runtime.checksum import crc32c
 from objstore.storage.address import ObjectAddress
@@ -79,7 +79,7 @@ def index_of(root):
 
 
 def edit_index(root, statement):
-    with closing(sqlite3.connect(index_of(root), isolation_level=None)) as connection:
+    with closing(Connection(index_of(root))) as connection:
         connection.execute(statement)
 
 

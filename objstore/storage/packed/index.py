@@ -9,8 +9,11 @@
     sums          the sums (sums.py) of each partition that has objects
     summed        the checkpoint and the power of `sums`, which is ignored if it does not match `progress`
 
-Only the holder of the index's lock (log.py) or a rebuild writes the index, and it merges a whole tail at once. SQLite
-has no checksums, so each row of `objects` carries its own. Every error is raised as an OSError.
+Only the holder of the index's lock (log.py) or a rebuild writes the index, and it merges a whole tail at once. Every
+error is raised as an OSError.
+
+Each page has a checksum, because damage to a page could hide an object. An index that release 0.5 has built has none,
+and so each row of `objects` carries its own. Pages that such a release writes later look damaged, and cause a rebuild.
 
 SQLite needs free space to open a database in WAL mode. On a full drive, a reader uses FullDriveIndex instead.
 """
@@ -26,9 +29,9 @@ from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from itertools import chain
 from typing import Any, NamedTuple
-from urllib.parse import quote
 from zlib import crc32
 
+from objstore.db.sql import Connection
 from objstore.runtime.disk.devices import is_exhausted
 from objstore.runtime.disk.finalizers import finalize
 from objstore.storage.packed.rows import fingerprint
@@ -70,7 +73,9 @@ _EXCLUSIVE = ("PRAGMA locking_mode = EXCLUSIVE", *_READ)
 _BUSY_S = 2.0
 _NO_SPACE = ("SQLITE_FULL", "SQLITE_IOERR_SHMSIZE", "SQLITE_IOERR_SHMOPEN")
 _ENVIRONMENT = ("SQLITE_IOERR", "SQLITE_BUSY", "SQLITE_LOCKED", "SQLITE_READONLY", "SQLITE_NOMEM", "SQLITE_PROTOCOL")
-"""The errors that say nothing about the content of the database."""
+"""The errors that say nothing about the content of the database, except for those of a bad page."""
+_BAD_PAGE = ("SQLITE_IOERR_DATA", "SQLITE_IOERR_READ")
+_PAGE_BYTES_MIN = 4096
 
 
 class IndexDamaged(OSError):
@@ -104,18 +109,18 @@ class Index:
     is_damaged: Whether any call has raised IndexDamaged.
     """
 
-    def __init__(self, path: str, connection: sqlite3.Connection) -> None:
+    def __init__(self, path: str, connection: Connection) -> None:
         self.path = path
         self.is_damaged = False
         self._connection = connection
-        self._execute = connection.cursor().execute
+        self._execute = connection.execute
         # With __del__, the collection of a cycle could finalize the connection first, in the event loop's thread.
         weakref.finalize(self, finalize, partial(_close, path, connection)).atexit = False
 
     @classmethod
     def open(cls, path: str, *, is_writer: bool = False, is_new: bool = False) -> Index:
         try:
-            return cls(path, _connect(path, "mode=rwc" if is_new else "mode=rw", _WRITE if is_writer else _READ))
+            return cls(path, _connect(path, "rwc" if is_new else "rw", _WRITE if is_writer else _READ))
         except OSError as error:
             if is_writer or error.errno != errno.ENOSPC:
                 raise
@@ -124,6 +129,10 @@ class Index:
     @classmethod
     def create(cls, path: str, checkpoint: int, power: int) -> Index:
         index = cls.open(path, is_writer=True, is_new=True)
+        try:
+            index._connection.enable_checksums()
+        except sqlite3.Error as error:
+            raise index._failure(error) from None
         index._all("PRAGMA journal_mode = WAL")
         with index._transaction("IMMEDIATE"):
             for statement in _SCHEMA.strip().splitlines():
@@ -135,11 +144,11 @@ class Index:
 
     def row(self, key: bytes) -> bytes:
         try:
-            found = self._execute("SELECT row, crc FROM objects WHERE key = ?", (key,)).fetchone()
-            if found is None:
+            found = self._execute("SELECT row, crc FROM objects WHERE key = ?", (key,)).fetchall()
+            if not found:
                 return b""
-            row: bytes = found[0]
-            if crc32(key + row) == found[1]:
+            row: bytes = found[0][0]
+            if crc32(key + row) == found[0][1]:
                 return row
         except (sqlite3.Error, TypeError) as error:
             raise self._failure(error) from None
@@ -202,6 +211,11 @@ class Index:
         if len(found) != 1 or not all(isinstance(value, int) for value in found[0]):
             raise self._failure("it has no checkpoint")
         return Progress(*found[0])
+
+    def is_truncated(self) -> bool:
+        """Returns whether the file is empty or ends within a page, which SQLite would read as zeros."""
+        size = os.stat(self.path).st_size
+        return not size or size % _PAGE_BYTES_MIN != 0
 
     def changes(self) -> tuple[Progress, dict[int, int]]:
         """Returns the progress, and the position of each partition's last change."""
@@ -396,7 +410,7 @@ class FullDriveIndex(Index):
             return
         before, was_damaged = self._files(), self.is_damaged
         has_log = before[-1] > 0
-        self._connection = _connect(self.path, "mode=rw" if has_log else "immutable=1", _EXCLUSIVE if has_log else ())
+        self._connection = _connect(self.path, "rw" if has_log else "immutable", _EXCLUSIVE if has_log else ())
         self._execute, self._is_connected = self._connection.execute, True
         try:
             yield
@@ -409,7 +423,7 @@ class FullDriveIndex(Index):
 
     def _connect_for_good(self) -> bool:
         try:
-            super().__init__(self.path, _connect(self.path, "mode=rw", _READ))
+            super().__init__(self.path, _connect(self.path, "rw", _READ))
             self._is_connected = True
         except OSError as error:
             self.is_damaged |= isinstance(error, IndexDamaged)
@@ -426,12 +440,11 @@ class FullDriveIndex(Index):
         return status.st_ino, status.st_mtime_ns, status.st_size, log_bytes
 
 
-def _connect(path: str, options: str, pragmas: Sequence[str]) -> sqlite3.Connection:
+def _connect(path: str, mode: str, pragmas: Sequence[str]) -> Connection:
     _wait_for_drive(path)
-    uri = f"file:{quote(path)}?{options}"
     try:
         with ExitStack() as on_error:
-            connection = sqlite3.connect(uri, timeout=_BUSY_S, isolation_level=None, check_same_thread=False, uri=True)
+            connection = Connection(path, mode, _BUSY_S)
             on_error.callback(connection.close)
             for pragma in pragmas:
                 connection.execute(pragma).fetchall()
@@ -446,7 +459,7 @@ def _translated(path: str, cause: object) -> OSError:
     cannot_open = code.startswith("SQLITE_CANTOPEN") and os.path.exists(path)
     if code in _NO_SPACE or (cannot_open and is_exhausted(path)):
         return OSError(errno.ENOSPC, str(cause), path)
-    if code.startswith(_ENVIRONMENT) or cannot_open:
+    if (code.startswith(_ENVIRONMENT) and code not in _BAD_PAGE) or cannot_open:
         return OSError(errno.EIO, str(cause), path)
     return IndexDamaged(path, cause)
 
@@ -457,10 +470,10 @@ def wait_for_sqlite() -> None:
     Call it before taking a lock under which an index is opened. The lock then stays free for the other processes.
     """
     with suppress(sqlite3.Error):
-        sqlite3.connect(f"file:{os.devnull}?mode=ro", uri=True).close()
+        Connection(os.devnull, "ro").close()
 
 
-def _close(path: str, connection: sqlite3.Connection) -> None:
+def _close(path: str, connection: Connection) -> None:
     _wait_for_drive(path)
     connection.close()
 

@@ -390,7 +390,7 @@ class Log:
                     return False
             with view.mutex:
                 is_current = view.index.progress().checkpoint >= head.checkpoint
-            return is_current and os.stat(view.index.path).st_size > 0
+            return is_current and not view.index.is_truncated()
         except (FileNotFoundError, IndexDamaged):
             return False
 

@@ -1,7 +1,11 @@
 """Damage to a log costs only what it hits, and never lets an older version pass as being in sync."""
 
+import errno
 import os
 import shutil
+import subprocess
+import sys
+from contextlib import suppress
 
 import pytest
 
@@ -69,9 +73,10 @@ def summary(engine):
         lambda root: index_of(root).write_bytes(b"not a database" * 1000),
         lambda root: os.truncate(index_of(root), 0),
         lambda root: os.truncate(index_of(root), 4096),
+        lambda root: os.truncate(index_of(root), index_of(root).stat().st_size - 100),
         lambda root: (log_directory(root) / "head").unlink(),
     ],
-    ids=["no index", "foreign index", "empty index", "truncated index", "no head"],
+    ids=["no index", "foreign index", "empty index", "truncated index", "short page", "no head"],
 )
 @pytest.mark.parametrize("is_restarted", [True, False], ids=["stopped", "running"])
 def test_the_index_is_rebuilt_without_an_operator(filled, start, tmp_path, clock, damage, is_restarted):
@@ -90,6 +95,47 @@ def test_an_index_from_an_earlier_time_is_rebuilt(filled, start, tmp_path):
     maintain(filled)
     os.replace(tmp_path / "saved", index_of(tmp_path))
     assert missing(start()) == list(BODIES)
+
+
+def settle_index(root):
+    edit_index(root, "PRAGMA wal_checkpoint(TRUNCATE)")
+    return index_of(root)
+
+
+def test_a_damaged_key_of_the_index_hides_no_object(filled, start, tmp_path):
+    index, key = settle_index(tmp_path), bytes.fromhex(address(3).hash_hex)
+    assert key in index.read_bytes()
+    index.write_bytes(index.read_bytes().replace(key, key[:-1] + bytes([key[-1] ^ 1])))
+    assert body_of(start(), 3) == BODIES[3]
+
+
+def test_an_index_to_which_a_release_without_checksums_has_written_is_usable(filled, start, tmp_path):
+    program = "import sqlite3, sys; sqlite3.connect(sys.argv[1], isolation_level=None).execute(sys.argv[2])"
+    subprocess.run([sys.executable, "-c", program, settle_index(tmp_path), "UPDATE progress SET floor = 1"], check=True)
+    assert (missing(start()), is_stale(tmp_path)) == ([], False)
+
+
+@pytest.mark.parametrize("bad_bytes", [1, 1 << 20], ids=["bad block", "failing drive"])
+def test_a_rebuild_reads_past_a_bad_block_but_not_past_a_failing_drive(engine, start, tmp_path, monkeypatch, bad_bytes):
+    for name in range(8):
+        store(engine, name, b"body %d " % name * 2000)
+    (volume,), pread = volumes(tmp_path), os.pread
+    bad, inode = volume.read_bytes().index(bytes.fromhex(address(0).hash_hex)), volume.stat().st_ino
+
+    def failing(fd, size, offset):
+        is_bad = os.fstat(fd).st_ino == inode and offset < bad + bad_bytes and offset + size > bad
+        if is_bad and any(pread(fd, 16, bad)):  # A write heals the block.
+            raise OSError(errno.EIO, os.strerror(errno.EIO))
+        return pread(fd, size, offset)
+
+    remove_index(tmp_path)
+    engine = start()
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "pread", failing)
+        with suppress(DomainError):
+            engine.open(address(7))
+    lost = [name for name in range(8) if body_of(engine, name) is None]
+    assert (lost, is_stale(tmp_path)) == (([0], True) if bad_bytes == 1 else ([], False))
 
 
 def test_a_damaged_row_of_the_index_is_not_taken_for_a_damaged_object(filled, start, tmp_path):
