@@ -39,15 +39,6 @@ OPEN_FAULTS = (
         "A pending file that is too short looks like one whose last append was never acknowledged.",
         False, "(truncation|missing file|older copy) in pending file:", {Broken.WRONG_LISTING, Broken.STATUS_OK},
     ),
-    OpenFault(
-        "Damage to DIR/etc passes for an operator's edit, and replaces the copy on every drive.",
-        False, " in (ring builder|cluster settings|key):", {Broken.SPREAD},
-    ),
-    # Tolerated damage
-    OpenFault(
-        "The start ends if it cannot read this file, although it does without a missing one.",
-        True, "read error in generation:", {Broken.FAILURE},
-    ),
 )  # fmt: skip
 
 

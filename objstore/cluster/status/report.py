@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 
 from objstore.cluster.configuration.agreement import config_problems, local_summary
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.etc_checksums import damaged_files
 from objstore.cluster.health.diagnosis import RequestImpact, cause_indexes, health_fields, request_impact
 from objstore.cluster.health.known_losses import read_losses
 from objstore.cluster.health.rules import (
@@ -22,6 +23,7 @@ from objstore.cluster.health.rules import (
     HealthProblem,
     ProcessSnapshot,
     config_problem,
+    damaged_file_problem,
     event_problem,
     health_problems,
     lag_problem,
@@ -166,6 +168,7 @@ def cluster_status(
         *filter(None, (lag_problem(node, lag) for node, lag in lags)),
         *filter(None, (sharding_problem(node, report) for node, report in sharding)),
         *(config_problem(node, text) for node, text in config_problems(configs)),
+        *(damaged_file_problem(own_name, each.describe(directory.etc)) for each in damaged_files(directory.etc)),
     ]
     reasons.sort(key=lambda reason: reason.severity is not ClusterHealth.DATA_AT_RISK)
     running = {process.node for process in facts.processes if process.state == "ready"}
