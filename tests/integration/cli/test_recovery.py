@@ -11,6 +11,7 @@ from objstore.cli.cluster.credentials import main_user, pairs_of
 from objstore.cli.cluster.options import owner_key
 from objstore.cli.terminal import CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.etc_checksums import RECORD_FILE
 from objstore.cluster.local.identity import drive_guard
 from objstore.cluster.recovery.drive_places import node_places
 from objstore.cluster.recovery.recovery_key import read_recovery_key
@@ -87,7 +88,9 @@ class Site:
 
 def files_in(folder):
     paths = [
-        path for path in folder.rglob("*") if path.is_file() and path.suffix != ".lock" and path.name != ".generation"
+        path
+        for path in folder.rglob("*")
+        if path.is_file() and path.suffix != ".lock" and not path.name.startswith(".generation")
     ]
     return {path.relative_to(folder): (path.read_bytes(), path.stat().st_mode) for path in paths}
 
@@ -299,6 +302,7 @@ def test_an_old_backup_yields_to_the_drives_but_a_rollback_does_not(site, place)
 
 def test_a_backup_of_an_earlier_release_needs_the_drives_to_be_named(site):
     backup = site.backup()
+    (backup / RECORD_FILE).unlink()
     for path in backup / "drives.json", backup / "recovery.key", *site.root.glob(f"?/*/{COPY_PATH}"):
         path.unlink()
     site.lose(backup)
