@@ -55,6 +55,7 @@ def findings_of(report, name):
 def checked(tmp_path_factory):
     cluster = prepared(tmp_path_factory.mktemp("contents") / "cluster")
     cluster.configure("app:container-server", "report_interval", 0.1, kind="container")
+    cluster.configure_cluster("objstore", "stored_format", 5)  # The second copy would reveal a changed setting.
     cluster.start("--no-daemons")
     try:
         drives, etc, found = Drives(cluster), cluster.directory.etc, SimpleNamespace(before={})
