@@ -28,9 +28,9 @@ from zlib import crc32
 
 from objstore.core.errors import LockTimeout
 from objstore.core.timestamp import TICKS_PER_SECOND
-from objstore.runtime.disk.bad_blocks import read_around
+from objstore.runtime.disk.bad_blocks import overwrite_bad_pages, read_around
 from objstore.storage.packed.head import witness_path
-from objstore.storage.packed.index import IndexDamaged
+from objstore.storage.packed.index import IndexDamaged, key_range
 from objstore.storage.packed.log import Log, Rebuilding
 from objstore.storage.packed.records import (
     ADDED,
@@ -214,6 +214,7 @@ class Compaction(NamedTuple):
         if records:
             self._move(view, file.fd, volume, records)
         if end >= HEADER_BYTES:
+            overwrite_bad_pages(fs, file.fd, HEADER_BYTES, 0)
             fs.write_at(file.fd, filler(volume.salt, 0, end), 0)
             fs.sync_data(file.fd)
             fs.punch_hole(file.fd, HEADER_BYTES, max(1, end - HEADER_BYTES))
@@ -234,7 +235,7 @@ class Compaction(NamedTuple):
             offset, size, kind, *_, is_erased = record
             if len(records) >= STEP_RECORDS or total >= bytes_max:
                 break
-            if kind == GAP and size >= HEADER_BYTES:
+            if kind == GAP and size >= HEADER_BYTES and _has_live_record(view, volume, offset, size):
                 raise IndexDamaged(view.index.path, f"{volume.name} is damaged at offset {offset}")
             if kind in (ONLY, ADDED):
                 records.append(record)
@@ -278,3 +279,20 @@ class Compaction(NamedTuple):
             fs.sync_directory(os.path.dirname(witness_path(directory)))
             fs.rename_durable(directory, removed)
             shutil.rmtree(removed)
+
+
+def _has_live_record(view: LogView, volume: Volume, offset: int, size: int) -> bool:
+    """Searches the whole index for a record in a damaged range.
+
+    Without one, the range had only dead or quarantined records. A rebuild would have to take it for a new loss.
+    """
+    start = volume.number << OFFSET_BITS | offset
+    first, last = key_range(0, 0)
+    while True:
+        with view.mutex:
+            rows = view.index.rows(first, last, STEP_RECORDS)
+        if any(start <= entry.position < start + size for row in rows.values() for entry in entries_of(row).values()):
+            return True
+        if len(rows) < STEP_RECORDS:
+            return False
+        first = max(rows) + b"\0"

@@ -176,6 +176,21 @@ def test_a_damaged_record_is_quarantined_alone(filled, tmp_path, place):
     assert len(list((tmp_path / "sda/quarantined/objects" / address(3).hash_hex).iterdir())) == 1
 
 
+@pytest.mark.parametrize("is_quarantined", [True, False])
+def test_compaction_takes_a_damaged_header_for_a_new_loss_only_if_its_record_is_live(filled, tmp_path, is_quarantined):
+    first = volumes(tmp_path)[0]
+    flip_header(tmp_path, 0)
+    if is_quarantined:
+        with pytest.raises(Corrupt):
+            filled.open(address(0))
+    for name in range(1, 20):
+        filled.delete(address(name), ts(NOW + 1))
+    with suppress(DeviceUnavailable):
+        maintain(filled)
+    assert (missing(filled), first.exists()) == (list(range(20)), False)
+    assert is_stale(tmp_path) != is_quarantined
+
+
 def test_the_audit_finds_a_damaged_tombstone(engine, tmp_path):
     engine.delete(address("gone"), ts(NOW))
     flip(tmp_path, b"/c/gone")
