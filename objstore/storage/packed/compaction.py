@@ -22,6 +22,7 @@ from __future__ import annotations
 import os
 import shutil
 from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import NamedTuple
 from zlib import crc32
@@ -65,10 +66,14 @@ _LOCK = ".lock-compaction"
 
 
 class Compaction(NamedTuple):
-    """The maintenance of one log. With is_retiring, a log without live records is removed altogether."""
+    """The maintenance of one log. With is_retiring, a log without live records is removed altogether.
+
+    quarantine: Takes the records of a key at some positions out of service. Without it, damage causes a rebuild.
+    """
 
     log: Log
     is_retiring: bool
+    quarantine: Callable[[bytes, range], None] | None = None
 
     def step(self) -> bool:
         """Does one bounded piece of work, and returns whether there may be more. Raises OSError or LockTimeout."""
@@ -235,13 +240,21 @@ class Compaction(NamedTuple):
             offset, size, kind, *_, is_erased = record
             if len(records) >= STEP_RECORDS or total >= bytes_max:
                 break
-            if kind == GAP and size >= HEADER_BYTES and _has_live_record(view, volume, offset, size):
-                raise IndexDamaged(view.index.path, f"{volume.name} is damaged at offset {offset}")
+            if kind == GAP and size >= HEADER_BYTES:
+                self._give_up(view, volume, offset, size)
             if kind in (ONLY, ADDED):
                 records.append(record)
             is_skipped = kind == FILLER or (is_erased and size > HOLE_BYTES_MIN)
             end, total = offset + size, total + (0 if is_skipped else size)
         return records, end
+
+    def _give_up(self, view: LogView, volume: Volume, offset: int, size: int) -> None:
+        """Quarantines the live records of a damaged range. The index can name them, whereas a rebuild could not."""
+        if self.quarantine is None:
+            raise IndexDamaged(view.index.path, f"{volume.name} is damaged at offset {offset}")
+        start = volume.number << OFFSET_BITS | offset
+        for key in _keys_with_records(view, positions := range(start, start + size)):
+            self.quarantine(key, positions)
 
     def _move(self, view: LogView, fd: int, volume: Volume, records: list[Scanned]) -> None:
         """Appends those of the records that are live."""
@@ -281,18 +294,15 @@ class Compaction(NamedTuple):
             shutil.rmtree(removed)
 
 
-def _has_live_record(view: LogView, volume: Volume, offset: int, size: int) -> bool:
-    """Searches the whole index for a record in a damaged range.
-
-    Without one, the range had only dead or quarantined records. A rebuild would have to take it for a new loss.
-    """
-    start = volume.number << OFFSET_BITS | offset
+def _keys_with_records(view: LogView, positions: range) -> Iterator[bytes]:
+    """Searches the whole index for the objects that have a record at one of these positions."""
     first, last = key_range(0, 0)
     while True:
         with view.mutex:
             rows = view.index.rows(first, last, STEP_RECORDS)
-        if any(start <= entry.position < start + size for row in rows.values() for entry in entries_of(row).values()):
-            return True
+        for key, row in rows.items():
+            if any(entry.position in positions for entry in entries_of(row).values()):
+                yield key
         if len(rows) < STEP_RECORDS:
-            return False
+            return
         first = max(rows) + b"\0"

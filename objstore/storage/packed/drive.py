@@ -11,6 +11,7 @@ from functools import partial
 
 from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NameCollision
 from objstore.core.hashing import HashSecrets
+from objstore.core.part_power import partition_at
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.disk.bad_blocks import read_around
@@ -255,6 +256,17 @@ class PolicyDrive:
                         raise
                     damaged.append(name)
         return self.remove(address, lambda live: damaged, is_damaged=True) if damaged else None
+
+    def quarantine_records(self, key: bytes, positions: range) -> None:
+        """Quarantines those live records of an object that are at one of these positions in the log."""
+        address = self.address(str(partition_at(key.hex(), self.power())), key.hex())
+        self.settle(address)  # Superseded parts go first, or they would become live.
+        with ExitStack() as marked, self.log.begin() as transaction:
+            parts = self.look_within(transaction, address)
+            if names := [name for name, entry in entries_of(parts.row).items() if entry.position in positions]:
+                marked.enter_context(self.markers.marking(address.hash_hex, names))
+                self._copy_to_quarantine(transaction.view, parts._replace(row=restricted(parts.row, names)))
+                transaction.keep(key, [name for name in names_of(parts.row) if name not in names])
 
     def quarantine_if(self, address: ObjectAddress, is_corrupt: Callable[[ObjectParts], bool]) -> str | None:
         """Quarantines both forms of an object if is_corrupt() confirms that under the lock. Returns its new place."""

@@ -340,7 +340,8 @@ class PackedEngine:
 
     def maintain(self, device: str, policy_index: int) -> bool:
         drive = self.drive(device, policy_index)
-        return Compaction(drive.log, is_retiring=not self._is_packing).step() or remove_postponed(drive)
+        compaction = Compaction(drive.log, is_retiring=not self._is_packing, quarantine=drive.quarantine_records)
+        return compaction.step() or remove_postponed(drive)
 
     def remove_postponed(self, device: str, policy_index: int) -> bool:
         return remove_postponed(self.drive(device, policy_index))

@@ -177,7 +177,7 @@ def test_a_damaged_record_is_quarantined_alone(filled, tmp_path, place):
 
 
 @pytest.mark.parametrize("is_quarantined", [True, False])
-def test_compaction_takes_a_damaged_header_for_a_new_loss_only_if_its_record_is_live(filled, tmp_path, is_quarantined):
+def test_compaction_names_the_record_with_a_damaged_header(filled, tmp_path, is_quarantined):
     first = volumes(tmp_path)[0]
     flip_header(tmp_path, 0)
     if is_quarantined:
@@ -185,10 +185,8 @@ def test_compaction_takes_a_damaged_header_for_a_new_loss_only_if_its_record_is_
             filled.open(address(0))
     for name in range(1, 20):
         filled.delete(address(name), ts(NOW + 1))
-    with suppress(DeviceUnavailable):
-        maintain(filled)
-    assert (missing(filled), first.exists()) == (list(range(20)), False)
-    assert is_stale(tmp_path) != is_quarantined
+    assert (missing(filled), first.exists(), is_stale(tmp_path)) == (list(range(20)), False, False)
+    assert filled.drive("sda", 0).markers.hashes() == [address(0).hash_hex]
 
 
 def test_the_audit_finds_a_damaged_tombstone(engine, tmp_path):
