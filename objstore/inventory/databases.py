@@ -115,6 +115,8 @@ class _DatabaseReader:
 
     def _described(self, database: Database) -> DatabaseDescription | None:
         try:
+            if not database.exists:
+                losses.inspect(database)  # It may have vanished.
             require_valid_settings(database)
             losses.inspect(database)
             return _account(database) if database.location.datadir == ACCOUNTS else _container(database)

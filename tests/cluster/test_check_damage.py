@@ -212,16 +212,31 @@ def tombstones_lost(bucket, drives):
 def one_database_lost(bucket, drives):
     bucket.put()
     drives.lose_database(bucket.name, 1)
+    drives.lose_second_copies(bucket.name)
+
+
+@case("damaged_copy", left="", key="")
+def one_database_vanished(bucket, drives):
+    bucket.put()
+    drives.lose_database(bucket.name, 1)
 
 
 @case("outdated_copy", left="", key="")
 def setting_missed(bucket, drives):
     assert bucket.cluster.request("POST", f"/{bucket.name}", headers={"X-Container-Meta-Color": "red"})[0] == 204
     drives.sql(bucket.name, "UPDATE container_info SET metadata = ''", count=1)
+    drives.lose_second_copies(bucket.name)
 
 
-@case("lost_listing lost_listing")
+@case("lost_listing", key="")
 def all_databases_lost(bucket, drives):
+    bucket.put()
+    drives.lose_database(bucket.name)
+    drives.lose_second_copies(bucket.name)
+
+
+@case("incomplete_listing", left="", key="")
+def all_rows_lost(bucket, drives):
     bucket.put()
     drives.lose_database(bucket.name)
 
@@ -254,7 +269,8 @@ def current_version_erased(bucket, drives):
     drives.erase(bucket.version(bucket.put()))
 
 
-@case("broken_reference", formats=BOTH_FORMATS)
+@case("broken_reference")
+@case("broken_reference broken_reference", formats=("swift",))  # The link is unreadable too.
 def shared_body_erased(bucket, drives):
     bucket.keep_versions()
     first, _ = bucket.put(body=BODY * 100), bucket.put()
@@ -286,7 +302,7 @@ def encrypted_part_erased(bucket, drives):
     drives.erase(bucket.part(bucket.upload(server_side_encryption="AES256")))
 
 
-@case("broken_reference")
+@case("broken_reference broken_reference")
 def nested_part_erased(bucket, drives):
     drives.erase(bucket.part(bucket.upload(count=130), 130))
 
@@ -353,19 +369,19 @@ def body_of_unlisted_stub(bucket, drives):
     drives.lose_row(bucket.path())
 
 
-@case("lost unused")
+@case("lost")
 def parts_of_lost_manifest(bucket, drives):
     bucket.upload()
     drives.lose(bucket.path())
 
 
-@case("corrupt unused")
+@case("corrupt")
 def parts_of_corrupt_manifest(bucket, drives):
     bucket.upload()
     drives.corrupt(bucket.path())
 
 
-@case("lost unused")
+@case("lost")
 def body_of_lost_stub(bucket, drives):
     bucket.put(storage_class="COLD")
     drives.lose(bucket.path())
@@ -376,7 +392,8 @@ STRAYS = ("notes.txt", "objects-2/7/core", "objects-9", "containers/junk", "obje
 
 ESSENTIAL = (
     "every-feature-packed", "one-copy-lost-coded", "one-copy-corrupt-files", "all-copies-lost-packed",
-    "row-lost-packed", "one-database-lost-packed", "old-version-lost-packed", "part-erased-coded",
+    "row-lost-packed", "one-database-lost-packed", "one-database-vanished-packed",
+    "old-version-lost-packed", "part-erased-coded",
     "nested-segment-corrupt-packed",
     "parts-leaked-packed", "parts-of-unlisted-version-packed", "parts-of-lost-manifest-packed",
     "old-version-lost-packed-swift", "parts-of-unlisted-version-packed-swift",
@@ -527,7 +544,7 @@ def test_a_leak_is_removed_only_with_proof(tmp_path):
         drives.lose_row("other/key")
         for file, _ in drives.bodies("other/key"):
             os.setxattr(file, "user.swift.metadata", b"nonsense")
-        assert details() == [(False, "other problems could hide a reference to it")]
+        assert details() == []  # The object without a name may be their owner.
         drives.lose("other/key")
         assert details() == [(True, "")]
 

@@ -1,7 +1,6 @@
 """`objstore check` names what is lost, rebuilds lost listings, and accepts a loss without recording a deletion."""
 
 import json
-import shutil
 import threading
 from contextlib import closing
 from pathlib import Path
@@ -47,10 +46,6 @@ class Store:
             damaged = file.with_name("new")
             damaged.write_bytes(bytes(512) + file.read_bytes()[512:])
             damaged.rename(file)
-
-    def remove_second_copies(self):
-        for place in self.drives.places():
-            shutil.rmtree(Path(place.path, "settings"), ignore_errors=True)
 
 
 @pytest.fixture
@@ -131,8 +126,8 @@ def test_the_plan_says_which_version_becomes_current(store):
     assert [each["consequence"] for each in plan] == [
         "These snapshots no longer have the key: monday.",
         "The version is no longer listed. The key's current version stays the same.",
-        f"The version is no longer listed, and the older version {kept} becomes current. If the lost one was a delete "
-        "marker, this reveals a deleted object.",
+        f"The delete marker is no longer listed, and the older version {kept} becomes current. This reveals a deleted "
+        "object.",
     ]
     assert problems_in(report) == []
     assert bucket.ask("GET", query="?versions").texts("Version/VersionId") == [first, kept]
@@ -252,7 +247,7 @@ def test_without_a_second_copy_an_operator_confirms_the_salvaged_settings(store,
     fill(bucket)
     before, policy = contents(bucket), bucket.ask("GET", query="?policy").body
     store.destroy("box", count)
-    store.remove_second_copies()
+    store.drives.lose_second_copies("box")
     assert store.findings(repairs=True, removal_age_s=0) == [("lost_listing", "", False)]
     assert "X-Container-Sysmeta-Versions-Enabled: True" in store.accept()[""]
     until(lambda: status_of(bucket, "") == 200, "the bucket is listed")
@@ -265,7 +260,7 @@ def test_without_any_file_the_versioning_is_inferred(store, has_swift_format):
     fill(bucket)
     before = contents(bucket)
     store.drives.lose_database("box")
-    store.remove_second_copies()
+    store.drives.lose_second_copies("box")
     assert store.findings(repairs=True, removal_age_s=0) == [("lost_listing", "", False)]
     assert len(store.drives.markers()) == 4
     assert "policy coded" in (text := store.accept()[""]) and "are gone; set them again" in text

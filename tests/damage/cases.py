@@ -20,7 +20,7 @@ class EarlyReads(Enum):
 class Case(NamedTuple):
     """The arguments of Candidates.find(), and the details of the damage.
 
-    database: The path of the database to damage.
+    database: The path of the database to damage, or its beginning.
     drives: The number of drives to damage.
     creates_again: Clients send CreateBucket for their buckets after the damage.
     """
@@ -72,6 +72,9 @@ CASES = {
     "wrong-etag": _guarded("table object", "guarded-public etag"),
     "truncated-log": Case("single", "volume", "object header", "/plain/plain-replaced", harm=Harm.TRUNCATION),
     "bad-row": Case("single", "container database", "table object", "plain-small name", "AUTH_admin/plain"),
+    "lost-root": _lost("sharded"),
+    "lost-shard": Case("single", "container database", "header", database=".shards_AUTH_admin/", harm=Harm.ZEROS),
+    "lost-account": Case("single", "account database", "header", database="AUTH_admin", harm=Harm.ZEROS),
     "iam-register": Case("single", "volume", "register body", r"^/\.iam/.directories"),
     "pending-row": Case("single", "pending file", "row", "native-recent", "AUTH_admin/native", position=0.02),
 }

@@ -34,6 +34,9 @@ SHOWN_BY = {
     "wrong-etag": set(),
     "truncated-log": {Broken.OLD_DATA, Broken.FALSE_404, Broken.STATUS_OK},
     "bad-row": set(),
+    "lost-root": set(),
+    "lost-account": set(),
+    "lost-shard": set(),
     "iam-register": {Broken.FALSE_REFUSAL, Broken.WEAKER_PROTECTION},
     "pending-row": set(),
 }

@@ -101,7 +101,7 @@ class Trial:
     def _damage(self, is_serving: bool) -> Damage:
         candidates = Candidates(self.root, self.earlier)
         if case := self.case:
-            directory = {path: name for name, path in self._names.items()}[case.database] if case.database else ""
+            directory = self._directory_of(case.database) if case.database else ""
             damage = candidates.find(case.kind, case.harm, case.structure, case.subject, directory)
             damage = damage._replace(places=damage.places[: case.drives], position=case.position, bit=case.bit)
         else:
@@ -117,6 +117,9 @@ class Trial:
         HOST.trace(f"damage: {self.outcome.description}")
         candidates.inflict(damage)
         return damage
+
+    def _directory_of(self, prefix: str) -> str:
+        return min((path, name) for name, path in self._names.items() if path.startswith(prefix))[1]
 
     def _database_of(self, damage: Damage) -> str:
         return self._names.get(Path(damage.places[0][0]).parent.name, "")

@@ -240,6 +240,12 @@ class Drives:
         for folder in folders:
             shutil.rmtree(folder)
 
+    def lose_second_copies(self, path):
+        """Removes the second copies of a database's settings, which would reveal a loss and make up for it."""
+        hash_hex = self.disks.cluster.secrets.hash_path(*_full(path).split("/"))
+        for file in self.etc.parent.glob(f"nodes/*/*/settings/*/{hash_hex}"):
+            file.unlink()
+
     def erase(self, path):
         """Removes every trace of an object: its copies and its rows."""
         self.lose(path)

@@ -16,7 +16,9 @@ from objstore.core.names import RESERVED, SYSTEM_ACCOUNT
 from objstore.core.object_lock import LOCK
 from objstore.core.snapshots import CATALOG_NAME, SNAPSHOTS_PREFIX
 from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import is_deleted
 from objstore.storage.resolve import META, TOMBSTONE
+from objstore.wire.check import RowContents
 
 _OF_REGISTERS = {
     "directories": "The IAM users, groups, policies and access keys of this account are gone. Their keys stop working, "
@@ -96,8 +98,12 @@ def _of_data(context: CheckContext, facts: ObjectFacts, remaining: ObjectCopies 
     )
     if not version_id:
         successor = f"the version {newest} is current" if newest else "the key gets 404"
-    return f"The version is no longer listed, and {successor}." + (
-        " If the lost one was a delete marker, this reveals a deleted object." if newest or version_id else ""
+    if facts.row is not None and facts.row.contents and version_id:
+        if is_deleted(RowContents(*facts.row.contents).content_type):
+            return f"The delete marker is no longer listed, and {successor}. This reveals a deleted object."
+        return f"The version is no longer listed, and {successor}."
+    return (
+        f"The version is no longer listed, and {successor}. If it was a delete marker, this reveals a deleted object."
     )
 
 

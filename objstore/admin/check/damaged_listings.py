@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from functools import partial
+from itertools import islice
 
 from objstore.admin.check.context import CheckContext, StepProgress
 from objstore.admin.check.drives import database_ring, datadir_of
@@ -19,11 +20,16 @@ from objstore.admin.check.subjects import subject_of
 from objstore.core.names import SHARDS_PREFIX
 from objstore.wire.check import CheckOperation
 
+_LOOK_UPS_AT_ONCE = 250
 _NAMELESS = f"SELECT DISTINCT datadir, hash FROM markers WHERE path = '' AND NOT ({OF_OBJECTS})"
 
 
 def find_damaged_listings(context: CheckContext) -> Iterator[StepProgress]:
     """Lists the markers again, because reading the databases may have revealed their damage."""
+    paths = (path for (path,) in context.spool.rows("SELECT DISTINCT path FROM replicas"))
+    short = (each for each in paths if set(context.listings.members(each)) - set(context.scanned(each).replicas))
+    while context.state.cursor is None and (some := list(islice(short, _LOOK_UPS_AT_ONCE))):
+        context.listings.states(some)  # A server notices a database that has vanished only when it is asked for it.
     yield from scan_markers(context)
     note_damaged_listings(context)
     needs_objects = context.spool.value("SELECT 1 FROM damaged_listings") or context.spool.value(_NAMELESS)

@@ -45,6 +45,12 @@ def with_markers(context: CheckContext, facts: ObjectFacts, findings: Sequence[C
     if facts.markers and not any(each.kind in _UNREADABLE for each in found):
         own = _marker_finding(context, facts, lost)
         found = [own, *(each for each in found if own.repair is None or each.kind not in _OF_COPIES)]
+    # The repair of a corrupt copy creates its marker, and has to end it too.
+    restore = partial(_restore, context, facts)
+    found = [
+        replace(each, repair=restore) if each.kind is FindingKind.CORRUPT_COPY and each.repair else each
+        for each in found
+    ]
     found = [_judged(context, facts, each) if each.kind in _UNREADABLE else each for each in found]
     if not any(each.kind in _UNREADABLE for each in found):
         found = [

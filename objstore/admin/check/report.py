@@ -16,7 +16,8 @@ from objstore.core.names import SYSTEM_ACCOUNT
 BUCKETS_SHOWN = 100
 _DAMAGED_NAMES = f"""
 SELECT count(*) FROM (
-    SELECT DISTINCT account, bucket, key FROM findings WHERE severity = '{FindingSeverity.DAMAGED}' AND NOT is_repaired)"""
+    SELECT DISTINCT account, bucket, key FROM findings
+    WHERE severity = '{FindingSeverity.DAMAGED}' AND NOT is_repaired)"""
 _COUNTS = ("buckets", "databases", "rows", "objects", "copies", "read_objects", "read_bytes", "opaque")
 
 
