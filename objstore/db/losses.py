@@ -181,12 +181,12 @@ def _restore(database: Database) -> None:
         connection.execute(f"UPDATE {database.shared.kind.stat_table} SET id = ?", (new_id,))
         _merge(connection, datadir, saved)
 
-    if database.exists or not database.create(lambda connection: _initialize(connection, datadir, saved, new_id)):
+    if database.exists or not _create(database, saved, new_id):
         try:
             database.write(merge)
         except (TypeError, ValueError) as error:
             database.quarantine(database.current() or database.location.new_path, str(error))
-            database.create(lambda connection: _initialize(connection, datadir, saved, new_id))
+            _create(database, saved, new_id)
     mark(database, Loss.ROWS)
     name = damage.marker_name(database.location, Loss.SETTINGS)
     if name in times and _on_drive(database, damage.end_markers, fs, database.location, {name: times[name]}):
@@ -195,6 +195,26 @@ def _restore(database: Database) -> None:
         )
     if datadir != ACCOUNTS:
         container.ContainerBroker(database).update_sync_link()
+
+
+def _create(database: Database, saved: SavedSettings, new_id: str) -> bool:
+    """Creates a database from its copy. Returns False if it already exists."""
+    location = database.location
+    if not database.create(lambda connection: _initialize(connection, location.datadir, saved, new_id)):
+        return False
+
+    def read_epoch(connection: Connection) -> str | None:
+        own = shards.own_range(connection) if shards.is_finished(connection) else None
+        return own and own.epoch
+
+    def rename() -> None:
+        if location.files() == [location.new_path]:
+            database.shared.fs.rename_durable(location.new_path, f"{location.directory}/{location.hash}_{epoch}.db")
+
+    # Only the name of its file shows that Swift's sharder has finished with a container.
+    if saved.ranges and not saved.generation and (epoch := database.read(read_epoch, fresh=False)):
+        database.locked(rename)
+    return True
 
 
 def _initialize(connection: Connection, datadir: str, saved: SavedSettings, new_id: str) -> None:
