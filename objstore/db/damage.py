@@ -41,6 +41,11 @@ def loss_of(fs: Fs, location: Location) -> Loss:
     return Loss.ROWS if names == [marker_name(location, Loss.ROWS)] and _has_file(location) else Loss.SETTINGS
 
 
+def has_any_marker(fs: Fs, location: Location) -> bool:
+    """Returns whether any database of this kind on the drive may have a marker. That is a single lookup."""
+    return _markers(fs, location).exist()
+
+
 def marker_name(location: Location, loss: Loss) -> str:
     assert loss is not Loss.NONE
     return f"{location.hash}.db.pending" if loss is Loss.ROWS else f"{location.hash}.db"

@@ -34,20 +34,25 @@ T = TypeVar("T")
 _Signature = tuple[str, int, int, int]
 """The path, inode, size and change time of a database's current file. A restore from a backup keeps the modification
 time."""
+FirstLook = tuple[Loss, _Signature | None]
+"""What the markers say, and the signature of a file that has yet to be compared with its copy."""
 
 
-def inspect(database: Database) -> Loss:
+def inspect(database: Database, first_look: FirstLook | None = None) -> Loss:
     """Returns what a replica may lack, after it has been compared with its second copy.
 
     A replica that has vanished or is older than its copy gets a marker. Lost settings are restored from a valid copy,
     and a copy that is missing, damaged or outdated is written again. While the file stays the same, this costs two
     system calls.
+
+    first_look: The result of look(), from a caller that has just needed a thread of the drive anyway.
     """
-    loss, unverified = database.read_in_thread(_look, database)
+    loss, unverified = first_look or database.read_in_thread(look, database)
     if unverified is not None:
         with suppress(NotFound, Corrupt):
             if loss is not Loss.SETTINGS and _compare(database):
                 database.verified = unverified
+                return loss
         loss = database.loss()
     if loss is Loss.SETTINGS:
         with suppress(NotFound, Corrupt, InsufficientStorage):
@@ -109,8 +114,8 @@ def end_loss(database: Database, times: MarkerTimes | None = None) -> bool:
     return _on_drive(database, end, database.location) and inspect(database) is Loss.NONE
 
 
-def _look(database: Database) -> tuple[Loss, _Signature | None]:
-    """Returns the loss, and the signature of a file that has yet to be compared. Runs in a native thread."""
+def look(database: Database) -> FirstLook:
+    """Performs the first step of inspect(). Unlike the other functions, it runs in a native thread."""
     shared, location, verified = database.shared, database.location, database.verified
     signature = None
     is_verified = verified is not None and _signature(verified[0]) == verified

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from objstore.core.errors import BadRequest, Corrupt, Damaged, NotFound
-from objstore.core.names import BackendPath
-from objstore.db import losses
+from objstore.db import damage, losses, second_copy
 from objstore.db.damage import Loss
 from objstore.db.database import Database
 from objstore.db.location import ACCOUNTS
@@ -14,6 +13,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.dispatch import Handler
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
+from objstore.runtime.disk.guarded_devices import GuardedDevices
 from objstore.wire import account_update, shard_range
 from objstore.wire.consistency.times import SPREAD, TIMES
 from objstore.wire.container_change import CLOSED_ITEM
@@ -22,12 +22,16 @@ from objstore.wire.name_claim import CLAIM
 from objstore.wire.row_feed import FEED
 from objstore.wire.sharding import SHARD
 
+FIRST_LOOK = "objstore.first_look"
+"""The environ key of losses.look() for the request's database, if the server has already called it."""
 _OF_ROWS = frozenset({"UPDATE", account_update.MANY})
 _GUARDED = frozenset({"GET", "HEAD", "PUT", "POST", "DELETE", TIMES, SPREAD, CLAIM, FEED, SHARD, *_OF_ROWS})
 _ACCEPTED = {OF_ROWS: Loss.ROWS, OF_SETTINGS: Loss.SETTINGS}
 
 
-def guarded(method: str, handler: Handler, datadir: str, database_at: Callable[..., Database]) -> Handler:
+def guarded(
+    method: str, handler: Handler, datadir: str, database_at: Callable[..., Database], devices: GuardedDevices
+) -> Handler:
     """Wraps a handler so that it raises Damaged if its response could be wrong because of the replica's loss.
 
     database_at: Returns a database, given a request's path and the database's names.
@@ -38,14 +42,14 @@ def guarded(method: str, handler: Handler, datadir: str, database_at: Callable[.
 
     def respond(request: Request) -> Response:
         try:
-            path: BackendPath = request.backend_path(2 + name_count, 3 + name_count)
+            path = request.backend_path(2 + name_count, 3 + name_count)
         except BadRequest:
             return handler(request)
         names = [name for name in (path.account, path.container, path.obj) if name is not None]
         accepted = _accepted_loss(request, is_row=len(names) > name_count)
-        # The order of a row's errors is the handler's, and its database is needed only after a failure.
+        # A request that accepts every loss, such as a row, needs its database only after a failure.
         database = None if accepted is Loss.SETTINGS else database_at(path, *names[:name_count])
-        if database is not None and losses.inspect(database) > accepted:
+        if database is not None and losses.inspect(database, request.environ.get(FIRST_LOOK)) > accepted:
             raise Damaged(subject)
         try:
             response = handler(request)
@@ -53,14 +57,23 @@ def guarded(method: str, handler: Handler, datadir: str, database_at: Callable[.
             if losses.inspect(database_at(path, *names[:name_count])):
                 raise Damaged(subject) from None
             raise
-        if response.status == HTTPStatus.NOT_FOUND:
-            if losses.inspect(database_at(path, *names[:name_count])):
-                raise Damaged(subject)
-        elif database is not None and database.loss() > accepted:  # The loss may have occurred during the request.
+        # The loss may have occurred during the request.
+        is_missing = response.status == HTTPStatus.NOT_FOUND
+        if database is not None and devices.is_in_memory(path.device) and _is_unharmed(database, is_missing):
+            return response
+        if is_missing and losses.inspect(database_at(path, *names[:name_count])):
+            raise Damaged(subject)
+        if not is_missing and database is not None and database.loss() > accepted:
             raise Damaged(subject)
         return response
 
     return respond
+
+
+def _is_unharmed(database: Database, is_missing: bool) -> bool:
+    """Returns False in any doubt. The event loop calls this, because the kernel has just looked these names up."""
+    location = database.location
+    return not (damage.has_any_marker(database.shared.fs, location) or (is_missing and second_copy.exists(location)))
 
 
 def _accepted_loss(request: Request, *, is_row: bool) -> Loss:

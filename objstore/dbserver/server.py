@@ -21,10 +21,11 @@ from objstore.core.limits import Limits
 from objstore.core.names import BackendPath
 from objstore.core.policy import Policies
 from objstore.core.timestamp import Timestamp
+from objstore.db import losses
 from objstore.db import metadata as meta
 from objstore.db.database import Database, Databases
 from objstore.db.kind import DatabaseKind
-from objstore.dbserver.incomplete import guarded
+from objstore.dbserver.incomplete import FIRST_LOOK, guarded
 from objstore.dbserver.settings import DatabaseServerSettings
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.dispatch import BackendApp, Handler
@@ -147,7 +148,7 @@ class DatabaseServer:
         return app
 
     def _wrapped(self, method: str, handler: Handler) -> Handler:
-        complete = guarded(method, handler, self.databases.kind.datadir, self.database)
+        complete = guarded(method, handler, self.databases.kind.datadir, self.database, self.devices)
         return self._with_sync_state(method, self._with_leases(method, complete))
 
     def _with_sync_state(self, method: str, handler: Handler) -> Handler:
@@ -168,8 +169,9 @@ class DatabaseServer:
             digest = self.secrets.digest(path.account, path.container)
             # This is checked before the read. A replica that finishes its backfill in between must not vouch for data
             # that was read earlier.
-            is_in_sync = self.databases.threads.read_short(
-                self.devices.path(path.device), self.votes.covers, path.device, digest.hex()
+            database = self.databases.at(self.devices.path(path.device), path.partition, hash_hex := digest.hex())
+            is_in_sync, request.environ[FIRST_LOOK] = database.read_in_thread(
+                lambda: (self.votes.covers(path.device, hash_hex), losses.look(database))
             )
             response = handler(request)
             if not is_in_sync:
