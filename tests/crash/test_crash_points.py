@@ -374,7 +374,10 @@ DATABASES = {
         lambda place, fs: retired.drop_rows(broker_at(place, fs).database), rows_of_retired, retired_root
     ),
     "quarantine": Operation(
-        lambda place, fs: quarantine(fs, broker_at(place, fs).database.location), where_databases_are, made("a")
+        lambda place, fs: quarantine(fs, broker_at(place, fs).database.location),
+        where_databases_are,
+        made("a"),
+        fits=lambda found, old, new, is_done: found == new or (not is_done and found in (old, [*old, "damaged"])),
     ),
 }
 
