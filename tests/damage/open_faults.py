@@ -24,16 +24,8 @@ class OpenFault(NamedTuple):
 OPEN_FAULTS = (
     # Beyond tolerance
     OpenFault(
-        "The check does not report the damage markers of databases.",
-        False, " in (account|container) database:", {Broken.CHECK_OK},
-    ),
-    OpenFault(
         "A root keeps the last counts of a shard that has lost its rows.",
         False, " in container database:", {Broken.WRONG_LISTING}, "of '.shards_",
-    ),
-    OpenFault(
-        "A database that cannot be read gets no damage marker.",
-        False, "read error in (account|container) database:", {Broken.STATUS_OK},
     ),
     OpenFault(
         "A pending file that is too short looks like one whose last append was never acknowledged.",
