@@ -370,11 +370,26 @@ def test_a_replacement_that_another_has_overtaken_succeeds(new_race):
     assert (race.complete(race.first, ONE, BODIES | {2: NEW}).status, race.check()) == (200, 1)
 
 
-def test_concurrent_replacements_of_one_worker_share_their_announcements(new_race):
-    race, posts = new_race(), []
-    race.first.swift.faults.append(lambda environ: posts.extend(["POST"] * (environ["REQUEST_METHOD"] == "POST")))
+def test_concurrent_replacements_of_one_worker_share_their_announcements(new_race, monkeypatch):
+    race, posts, queued, all_queued = new_race(), [], [], green.Future()
+    turn = upload_marks.ReplacementQueues.turn
+
+    def counted(queues, name, own):
+        queued.append(own)
+        if len(queued) == len(BODIES):
+            all_queued.set(None)
+        return turn(queues, name, own)
+
+    def hold_first_post(environ):
+        if environ["REQUEST_METHOD"] == "POST":
+            posts.append(environ)
+            if len(queued) < len(BODIES):
+                all_queued.wait()
+
+    monkeypatch.setattr(upload_marks.ReplacementQueues, "turn", counted)
+    race.first.swift.faults.append(hold_first_post)
     puts = [green.spawn(race.put, race.first, number) for number in BODIES]
-    assert [each.join().status for each in puts] == [200] * 4 and 0 < len(posts) < 4
+    assert [each.join().status for each in puts] == [200] * 4 and len(posts) in (1, 2)
     assert (race.complete(race.second, ONE, dict.fromkeys(BODIES, NEW)).status, race.check()) == (200, 1)
 
 
