@@ -23,6 +23,10 @@ SMALL_BODY_BYTES = 16 << 20
 """The largest body that a server returns. The limit for manifests is half of that."""
 
 
+AUDITS = "audits"
+"""The key with which the result of a ping announces CONTENTS, AUDIT and the corrections. Release 0.5 lacks them."""
+
+
 class CheckOperation(StrEnum):
     PING = "ping"
     SPACE = "space"
@@ -33,6 +37,28 @@ class CheckOperation(StrEnum):
     DATABASES = "databases"
     SUMMARIES = "summaries"
     ROWS = "rows"
+    CONTENTS = "contents"
+    AUDIT = "audit"
+    CORRECT_ROW = "correct_row"
+    CORRECT_SETTING = "correct_setting"
+    COMPARE = "compare"
+    LOWER = "lower"
+    MARKERS = "markers"
+    MARKERS_OF = "markers_of"
+    MARK = "mark"
+    UNMARK = "unmark"
+    IN_SYNC = "in_sync"
+    SET_ASIDE = "set_aside"
+    ROW_TIMES = "row_times"
+    INSPECT = "inspect"
+    END_LOSS = "end_loss"
+    SALVAGE = "salvage"
+    RECREATE = "recreate"
+    REPLACE_ROW = "replace_row"
+
+
+KNOWS_MARKERS = "knows_markers"
+"""The key with which the result of a ping announces the operations from MARKERS on. Release 0.5 lacks them."""
 
 
 class DriveHolding(NamedTuple):
@@ -97,13 +123,46 @@ class DatabaseDescription(NamedTuple):
     bytes_used: int = 0
 
 
+class RowContents(NamedTuple):
+    """The columns of an object's row as they are stored. `times` is created_at."""
+
+    size: int
+    etag: str
+    content_type: str
+    times: str
+
+
 class ListedRow(NamedTuple):
-    """The row of an object or a container. `timestamp` is that of its data or its deletion, in the internal form."""
+    """The row of an object or a container. `timestamp` is that of its data or its deletion, in the internal form.
+
+    contents: The RowContents of an object's live row. The operation ROWS leaves this field out.
+    """
 
     name: str
     timestamp: str
     is_deleted: bool
     policy_index: int
+    contents: Sequence[Any] = ()
+
+
+class RowTimes(NamedTuple):
+    """The row of an object, with the timestamps of its data or deletion and of its last change."""
+
+    name: str
+    written: str
+    changed: str
+    is_deleted: bool
+    policy_index: int
+
+
+class DatabaseSettings(NamedTuple):
+    """What a database has besides its rows. `metadata` has [value, timestamp] by name, or is None if it is unknown."""
+
+    path: str
+    put_timestamp: str
+    delete_timestamp: str
+    policy_index: int
+    metadata: Mapping[str, Sequence[str]] | None
 
 
 def encode_request(operation: CheckOperation, arguments: Mapping[str, object]) -> bytes:
