@@ -32,10 +32,6 @@ OPEN_FAULTS = (
         False, " in container database:", {Broken.WRONG_LISTING}, "of '.shards_",
     ),
     OpenFault(
-        "A database that cannot be read gets no damage marker.",
-        False, "read error in (account|container) database:", {Broken.STATUS_OK},
-    ),
-    OpenFault(
         "A pending file that is too short looks like one whose last append was never acknowledged.",
         False, "(truncation|missing file|older copy) in pending file:", {Broken.WRONG_LISTING, Broken.STATUS_OK},
     ),
